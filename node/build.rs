@@ -37,7 +37,7 @@ fn main() -> Result<()> {
         fs::write(out_dir.join(format!("{name}.gz")), encoder.finish()?)?;
     }
 
-    // The archive omits the notices of the bundled libraries, so the text says where they are published.
+    // The archive omits the notices of the bundled libraries, so the text points to where they are published.
     let license = format!(
         "{root}, https://github.com/swagger-api/swagger-ui\n{}\n\
          The notices of the bundled libraries are in swagger-ui-bundle.js.LICENSE.txt of the npm package swagger-ui-dist, at the same version.\n\n{}",

@@ -1,6 +1,6 @@
-//! Prints the OpenAPI document that a member serves, for a linter or a client generator: `dev/lint-openapi` uses it.
+//! Prints the OpenAPI document that a member serves, as input for a linter or a client generator. Used by `dev/lint-openapi`.
 
-#![allow(clippy::print_stdout, reason = "printing is what it does")]
+#![allow(clippy::print_stdout, reason = "the example prints the document")]
 
 fn main() {
     println!("{:#}", kvfleet_api::openapi::document(env!("CARGO_PKG_VERSION")));

@@ -1,41 +1,45 @@
-//! The admin port: members, formation, settings.
+//! Request and response types of the admin port: membership, group formation and settings.
 //!
-//! Calls (all mTLS; writes only for the identity `kvfleet://<clusterId>/operator`):
-//! `GET /admin/members` → [`MemberReport`]; `POST /admin/membership/initialize` [`Initialize`] → 204;
-//! `POST /admin/members` [`NewMember`], `POST /admin/members/{id}/promote`, `POST /admin/members/{id}/replace` [`NewMember`],
-//! `DELETE /admin/members/{id}` → [`MembersChanged`], 200 when done, 202 while it goes on
-//! (a learner that was added catches up: always 202);
-//! `POST /admin/membership/rebuild` [`Rebuild`] → 204;
-//! `GET /admin/tenants` → `[TenantStatus]`; `GET|PUT|DELETE /admin/tenants/{name}`; `GET|PUT /admin/settings` [`Settings`] → [`SettingsStatus`];
-//! `POST /admin/leadership/transfer[?to=ID,ID]` → 204; `GET /admin/stats`, `GET /admin/metrics`.
-//! A write to a follower is forwarded to the leader. Reads of tenants are linearizable; `GET /admin/members` speaks of the answering member only.
+//! All endpoints use mTLS, and only the identity `kvfleet://<clusterId>/operator` may write. A follower forwards writes to the leader.
+//! Tenant reads are linearizable. `GET /admin/members` returns the local view of the responding member.
+//!
+//! | endpoint | request | response |
+//! |---|---|---|
+//! | `GET /admin/members` | | [`MemberReport`] |
+//! | `POST /admin/members` | [`NewMember`] | [`MembersChanged`], always 202 because the new learner has to catch up |
+//! | `POST /admin/members/{id}/replace` | [`NewMember`] | [`MembersChanged`], 200 if complete, 202 if in progress |
+//! | `POST /admin/members/{id}/promote`, `DELETE /admin/members/{id}` | | [`MembersChanged`], 200 if complete, 202 if in progress |
+//! | `POST /admin/membership/initialize` | [`Initialize`] | 204 |
+//! | `POST /admin/membership/rebuild` | [`Rebuild`] | 204 |
+//! | `POST /admin/leadership/transfer[?to=ID,ID]` | | 204 |
+//! | `PUT /admin/fenced` | `Fenced` | 204 |
+//! | `POST /admin/release` | | `Released` |
+//! | `GET /admin/tenants` | | `[TenantStatus]` |
+//! | `GET`, `PUT`, `DELETE /admin/tenants/{name}` | `TenantConfig` for PUT | `TenantStatus` for GET and PUT |
+//! | `GET`, `PUT /admin/settings` | [`Settings`] for PUT | [`SettingsStatus`] |
+//! | `GET /admin/stats`, `GET /admin/metrics` | | statistics, Prometheus metrics |
 
 use serde::{Deserialize, Serialize};
 
 use crate::tolerant;
 
-/// In a call, the epoch of the operator that makes it; in the answer, the highest that the member has seen. A write below that is refused.
+/// Header with the operator's epoch in a request, and with the highest epoch that the member has seen in a response. A write with a lower
+/// epoch is rejected.
 pub const EPOCH_HEADER: &str = "kv-epoch";
 
-/// The shard that a call is meant for. A member of another refuses it.
+/// Header with the target shard of a request. A member of another shard rejects the request.
 pub const SHARD_HEADER: &str = "kv-shard";
 
-/// Ids travel as decimal strings: JSON numbers lose bits above 2^53.
+/// Serializes ids as decimal strings, because JSON numbers lose precision above 2^53.
 pub mod id_string {
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
-    /// Writes the id.
-    ///
-    /// # Errors
-    /// Only those of the serializer.
+    /// Serializes the id.
     pub fn serialize<S: Serializer>(id: &u64, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(id)
     }
 
-    /// Reads the id.
-    ///
-    /// # Errors
-    /// When the text is no decimal u64.
+    /// Deserializes the id. Fails unless the string is a decimal `u64`.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
         let text = std::borrow::Cow::<'de, str>::deserialize(deserializer)?;
         text.parse()
@@ -43,14 +47,11 @@ pub mod id_string {
     }
 }
 
-/// An id that may be missing, as [`id_string`] otherwise.
+/// Like [`id_string`], for an optional id.
 pub mod optional_id_string {
     use serde::{Deserialize, Deserializer, Serializer};
 
-    /// Writes the id, or null.
-    ///
-    /// # Errors
-    /// Only those of the serializer.
+    /// Serializes the id, or null.
     #[allow(clippy::ref_option)]
     pub fn serialize<S: Serializer>(id: &Option<u64>, serializer: S) -> Result<S::Ok, S::Error> {
         match id {
@@ -59,10 +60,7 @@ pub mod optional_id_string {
         }
     }
 
-    /// Reads the id.
-    ///
-    /// # Errors
-    /// When there is a text that is no decimal u64.
+    /// Deserializes the id. Fails unless the value is null or a string with a decimal `u64`.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
         #[derive(Deserialize)]
         struct Id(#[serde(with = "super::id_string")] u64);
@@ -70,29 +68,29 @@ pub mod optional_id_string {
     }
 }
 
-/// Where a member stands in its life.
+/// The lifecycle state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberState {
-    /// Its data directory has never been part of a group.
+    /// The data directory has never been part of a group.
     Blank,
-    /// It takes part in its group.
+    /// The member participates in its group.
     Member,
-    /// It was removed from its group. In a moment it has set its data aside and is blank, under a new id.
+    /// The member was removed from its group. It will shortly move its data aside and become blank under a new id.
     Removed,
-    /// It is closing down.
+    /// The member is shutting down.
     Draining,
-    /// It cannot vouch for its data: it takes no part, and never votes again. Only a replacement helps.
+    /// The member's data cannot be trusted. It no longer participates, never votes again, and must be replaced.
     Quarantined,
 }
 
-/// A member's place in the group.
+/// A member's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
     /// The Raft leader.
     Primary,
-    /// A voter that follows, or stands for election.
+    /// A voter that is a follower or a candidate.
     Follower,
-    /// Receives the log, does not vote.
+    /// Receives the log but does not vote.
     Learner,
 }
 
@@ -105,13 +103,13 @@ pub struct MemberAddress {
     pub id: u64,
     /// The pod's name, or `--name`.
     pub name: String,
-    /// `host:port` of its peer port.
+    /// `host:port` of the peer port.
     pub peer: String,
-    /// Whether it votes.
+    /// Whether the member votes.
     pub voter: bool,
 }
 
-/// One member as the answering one knows it.
+/// The status of one group member, as known to the responding member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberInfo {
@@ -120,146 +118,146 @@ pub struct MemberInfo {
     pub id: u64,
     /// The pod's name, or `--name`.
     pub name: String,
-    /// `host:port` of its peer port.
+    /// `host:port` of the peer port.
     pub peer: String,
-    /// Whether it votes.
+    /// Whether the member votes.
     pub voter: bool,
-    /// Its role.
+    /// The member's role.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub role: Role,
-    /// Entries of the leader's log that it is not known to have stored. Only the leader tells.
+    /// Number of entries in the leader's log that the member is not known to have stored. Reported only by the leader.
     pub lag: Option<u64>,
-    /// About how many bytes those entries are on the leader's disk, those that the leader itself has dropped not counted. Only the leader
-    /// tells.
+    /// Approximate size of those entries on the leader's disk, excluding entries that the leader has purged. Reported only by the leader.
     #[serde(default)]
     pub lag_bytes: Option<u64>,
-    /// Whether the leader, by entries, by bytes and by when it last heard it, takes it for caught up: a learner may vote then. Only the
-    /// leader tells; of any other member, and of one too old to know, the answer is false.
+    /// Whether the leader considers the member caught up, judging by entries, bytes and last contact. A learner can then be promoted.
+    /// Always false if the responding member is not the leader or predates this field.
     #[serde(default)]
     pub caught_up: bool,
-    /// How long ago the leader heard it, milliseconds. Only the leader tells, and not of itself.
+    /// Milliseconds since the leader's last contact with the member. Reported only by the leader, and not for itself.
     pub heard_ms: Option<u64>,
-    /// How far its clock is ahead of the median of the voters' clocks, milliseconds. Only the leader tells, of voters that it hears.
+    /// Milliseconds by which the member's clock is ahead of the median of the voters' clocks. Reported only by the leader, for reachable
+    /// voters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_skew_ms: Option<i64>,
 }
 
-/// What a change of the members is about.
+/// The kind of a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangeKind {
     /// A learner is added.
     AddLearner,
-    /// A learner gets a vote.
+    /// A learner becomes a voter.
     Promote,
-    /// A member is taken out.
+    /// A member is removed.
     Remove,
-    /// A new member takes the place of a voter.
+    /// A new member replaces a voter.
     Replace,
 }
 
-/// How far a change is.
+/// The stage of a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangeStage {
-    /// The new learner is being made known.
+    /// The new learner is being added to the group.
     Adding,
-    /// The new learner is sent what it lacks.
+    /// The new learner is receiving the data that it is missing.
     CatchingUp,
     /// The voters are being changed.
     Committing,
 }
 
-/// A change of the members that runs on the leader.
+/// A membership change in progress on the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MembershipChange {
-    /// What it is about.
+    /// The kind of change.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub kind: ChangeKind,
-    /// The member that comes, or goes.
+    /// The member that is added, promoted or removed.
     #[serde(with = "id_string")]
     pub id: u64,
-    /// The member whose place it takes.
+    /// The member that is replaced.
     #[serde(with = "optional_id_string", default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<u64>,
-    /// When it began, Unix milliseconds.
+    /// Start time in Unix milliseconds.
     pub since_ms: u64,
-    /// How far it is.
+    /// The current stage.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub stage: ChangeStage,
-    /// While catching up: entries that the new member lacks.
+    /// Number of entries that the new member is missing. Set while it catches up.
     pub entries_behind: Option<u64>,
-    /// While catching up: about how many bytes those entries are.
+    /// Approximate size of the missing entries. Set while the new member catches up.
     #[serde(default)]
     pub bytes_behind: Option<u64>,
 }
 
-/// `GET /admin/members`: what the answering member knows of itself and its group.
+/// Response of `GET /admin/members`: the responding member's view of itself and its group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberReport {
-    /// The cluster that its data directory belongs to.
+    /// The cluster that the data directory belongs to.
     pub cluster_id: String,
     /// The shard's index.
     pub shard: u32,
-    /// The answering member's id, made with its data directory.
+    /// The responding member's id, generated with its data directory.
     #[serde(with = "id_string")]
     pub id: u64,
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// The version of the program.
+    /// The version of `kvnode`.
     pub version: String,
-    /// The format version of its data directory.
+    /// The format version of the data directory.
     pub format: u32,
-    /// Where it stands.
+    /// The lifecycle state.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub state: MemberState,
-    /// Why it is quarantined.
+    /// The reason for a quarantine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Its role, none while blank.
+    /// The Raft role. `None` while the member is blank.
     #[serde(default, deserialize_with = "tolerant::deserialize")]
     pub role: Option<Role>,
-    /// Whether `/readyz` answers 200.
+    /// Whether `/readyz` returns 200.
     pub ready: bool,
-    /// See [`Fenced`]; none from a member that cannot be fenced: it is quarantined, or its program is older.
+    /// See [`Fenced`]. `None` if the member cannot be fenced because it is quarantined or runs an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced: Option<bool>,
     /// The current term.
     pub term: u64,
-    /// The leader that it knows.
+    /// The current leader, if known.
     pub leader: Option<MemberAddress>,
-    /// The last log index on its disk.
+    /// The index of the last log entry on disk.
     pub last_log_index: Option<u64>,
-    /// The term of that entry. A program that does not report it cannot [`Rebuild`].
+    /// The term of the last log entry. A version that does not report it does not support [`Rebuild`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_log_term: Option<u64>,
-    /// The TLS files that new connections use. An older program does not report them.
+    /// The TLS files that new connections use. Older versions do not report them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trust: Option<Trust>,
     /// The last applied log index.
     pub applied_index: Option<u64>,
     /// The last applied revision.
     pub applied_revision: u64,
-    /// The members that its log names.
+    /// The membership according to this member's log.
     pub members: Vec<MemberInfo>,
-    /// The change of the members that runs, if the answering member leads and one does.
+    /// The membership change in progress, if any. Reported only by the leader.
     #[serde(default)]
     pub change: Option<MembershipChange>,
-    /// The feature level of the group, as far as this member has applied it; none while it is blank or quarantined.
+    /// The group's feature level as applied by this member. `None` while it is blank or quarantined.
     #[serde(default)]
     pub level: Option<u32>,
-    /// On a leader that would raise the level: who or what holds it.
+    /// The members or settings that prevent the leader from raising the feature level. Reported only by the leader.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub level_held_by: Vec<String>,
-    /// The feature levels that its program knows; 0 to 0 if it [predates them](MemberReport::predates_feature_levels).
+    /// The feature levels that this version supports, or 0 to 0 if it [predates them](MemberReport::predates_feature_levels).
     #[serde(default)]
     pub supported_levels: LevelRange,
-    /// Bytes of its data directory.
+    /// Size of the data directory in bytes.
     pub storage_used: u64,
-    /// Its file system; none from a quarantined member, and from versions that do not report it.
+    /// File system statistics. `None` for a quarantined member and for versions that do not report them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<DiskStats>,
-    /// How many tenants it serves (released ones not counted).
+    /// Number of tenants served, excluding released ones.
     pub tenants: u64,
 }
 
@@ -270,39 +268,40 @@ impl MemberReport {
     }
 }
 
-/// The file system of a member's data directory.
+/// Size and free space of the file system that holds a member's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskStats {
-    /// Its size, bytes.
+    /// Total size in bytes.
     pub size: u64,
-    /// Bytes free above the member's reserve; at 0 writes that add data are refused.
+    /// Free bytes above the member's reserve. At 0, writes that add data are rejected.
     pub room: u64,
 }
 
-/// A member on a smaller file system accepts no data, unless `--disk-reserve` is set: the storage engine's journal alone takes 64 MB.
+/// Minimum size of the file system. Below it a member accepts no data unless `--disk-reserve` is set, because the storage engine's journal
+/// alone takes 64 MB.
 pub const MIN_FILE_SYSTEM_BYTES: u64 = 96 << 20;
 
-/// From this feature level on, every member of a group forwards the requests of tenants of other shards.
+/// The feature level from which every member of a group forwards requests for tenants of other shards.
 pub const LEVEL_SHARDS: u32 = 4;
 
-/// `PUT /admin/fenced` → 204.
+/// Body of `PUT /admin/fenced`, which returns 204.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fenced {
-    /// While true, also after a restart, the member is not ready and hands leadership on. It still replicates and votes.
+    /// While true, the member is not ready and transfers leadership away. It still replicates and votes. Persists across restarts.
     pub fenced: bool,
 }
 
-/// The feature levels that a program knows.
+/// The range of feature levels that a version of `kvnode` supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelRange {
-    /// The lowest level of a group that it can be part of.
+    /// The lowest supported level.
     pub lowest: u32,
-    /// The highest one.
+    /// The highest supported level.
     pub highest: u32,
 }
 
-/// The answer of `POST /admin/release`: the quarantined member has put its data aside and starts as this one.
+/// Response of `POST /admin/release`: the quarantined member has moved its data aside and starts as a new member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Released {
@@ -311,8 +310,9 @@ pub struct Released {
     pub id: u64,
 }
 
-/// `POST /admin/membership/initialize`: form the group, on the named bootstrap member only, while it is blank.
-/// Answers 204 also when this very formation is done already; 409 `conflict` when it has another one.
+/// Body of `POST /admin/membership/initialize`, which forms the group. Only the blank bootstrap member accepts it.
+///
+/// Returns 204, also if the same formation is already complete, and 409 `conflict` if the member belongs to a different formation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Initialize {
@@ -325,17 +325,17 @@ pub struct Initialize {
     pub members: Vec<MemberAddress>,
 }
 
-/// The TLS files that a member has loaded, each as its SHA-256 in hex.
+/// Fingerprints of the TLS files that a member has loaded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trust {
-    /// Of `ca.crt`.
+    /// SHA-256 of `ca.crt` in hex.
     pub bundle: String,
-    /// Of `tls.crt`.
+    /// SHA-256 of `tls.crt` in hex.
     pub certificate: String,
 }
 
-/// `POST /admin/membership/rebuild`: the receiver exits, and starts again under a new id as the only voter of a new group, with everything
-/// in its log. Answers 204 also when that is done already; 409 `conflict` while its group has a quorum.
+/// Body of `POST /admin/membership/rebuild`. The receiver exits and restarts under a new id as the only voter of a new group, keeping every
+/// entry of its log. Returns 204, also if the rebuild is already complete, and 409 `conflict` while the group has a quorum.
 ///
 /// The same JSON in the [fence file](Rebuild::fence_file) quarantines every other member of the old group when it starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -351,7 +351,8 @@ pub struct Rebuild {
 }
 
 impl Rebuild {
-    /// More elections than a group ever holds, so a term tells which side of a rebuild a member is on.
+    /// The term increment of a rebuild. It exceeds the number of elections that a group ever holds, so a member's term shows whether it is
+    /// from before or after a rebuild.
     pub const TERM_STEP: u64 = 1_000_000_000;
 
     /// The name of a shard's fence file in the members' TLS directory.
@@ -360,71 +361,72 @@ impl Rebuild {
     }
 }
 
-/// `POST /admin/members`, and the successor of `POST /admin/members/{id}/replace`.
+/// Body of `POST /admin/members` and of `POST /admin/members/{id}/replace`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct NewMember {
-    /// Its id, as it says itself.
+    /// The id that the new member reports for itself.
     #[serde(with = "id_string")]
     pub id: u64,
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// `host:port` of its peer port.
+    /// `host:port` of the peer port.
     pub peer: String,
 }
 
-/// The answer to a change of the members.
+/// Response to a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MembersChanged {
-    /// Whether the change holds; otherwise it goes on.
+    /// Whether the change is complete. If false, it is still in progress.
     pub done: bool,
-    /// How many members vote, as the answering member knows it.
+    /// Number of voters, as known to the responding member.
     pub voters: u32,
-    /// What a person should know: how far it is, or that an even number of voters bears no more losses than one less.
+    /// A human-readable note: the progress of the change, or a warning that an even number of voters tolerates no more failures than one
+    /// voter fewer.
     pub note: Option<String>,
 }
 
-/// What travels through the log for all members of a shard and is in force without a restart.
+/// Shard-wide settings. They are replicated through the log and take effect without a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Settings {
-    /// The KvCluster's generation; may not go down (409).
+    /// The KvCluster's generation. A lower one than the stored generation is rejected with 409.
     pub generation: u64,
     /// `trace`, `debug`, `info`, `warn` or `error`.
     pub log_level: String,
-    /// The sweep's longest delay, milliseconds.
+    /// Maximum delay of the expiry sweep in milliseconds.
     pub sweep_interval_ms: u64,
-    /// Default page of a scan, items (ceiling 1,000).
+    /// Default number of items in a scan page (at most 1,000).
     pub scan_items: u32,
-    /// Largest page of a scan, bytes (ceiling 8 MiB).
+    /// Maximum size of a scan page in bytes (at most 8 MiB).
     pub scan_bytes: u64,
-    /// Deadline of a request that names none, milliseconds.
+    /// Default request timeout in milliseconds.
     pub request_timeout_ms: u64,
-    /// The longest deadline that a request may name, milliseconds.
+    /// Maximum timeout that a request may specify, in milliseconds.
     pub max_request_timeout_ms: u64,
-    /// Whether the feature level stays as it is, so that the members' program can still be rolled back.
+    /// Whether to hold the current feature level, so that the members can still be rolled back to the previous version.
     #[serde(default)]
     pub hold_level: bool,
-    /// How long a request with an `Idempotency-Key` is remembered, milliseconds (ceiling 24 h).
+    /// Retention of the result of a request with an `Idempotency-Key`, in milliseconds (at most 24 hours).
     #[serde(
         default = "default_to::<{ Settings::IDEMPOTENCY_RETENTION_MS }>",
         skip_serializing_if = "is_default::<{ Settings::IDEMPOTENCY_RETENTION_MS }>"
     )]
     pub idempotency_retention_ms: u64,
-    /// How long the tombstone of a record with a client's timestamp is kept, milliseconds (ceiling 7 days).
+    /// Retention of the tombstone of a record with a client timestamp, in milliseconds (at most 7 days).
     #[serde(
         default = "default_to::<{ Settings::TOMBSTONE_RETENTION_MS }>",
         skip_serializing_if = "is_default::<{ Settings::TOMBSTONE_RETENTION_MS }>"
     )]
     pub tombstone_retention_ms: u64,
-    /// How long changes of records are kept for those who follow them, milliseconds (ceiling 7 days).
+    /// Retention of the change history in milliseconds (at most 7 days).
     #[serde(
         default = "default_to::<{ Settings::HISTORY_RETENTION_MS }>",
         skip_serializing_if = "is_default::<{ Settings::HISTORY_RETENTION_MS }>"
     )]
     pub history_retention_ms: u64,
-    /// How long an answer waits for a change at most, and unless asked for less, milliseconds (ceiling 5 minutes).
+    /// Default and maximum time that a long poll waits for a change, in milliseconds (at most 5 minutes).
     #[serde(
         default = "default_to::<{ Settings::LONG_POLL_MS }>",
         skip_serializing_if = "is_default::<{ Settings::LONG_POLL_MS }>"
@@ -432,17 +434,17 @@ pub struct Settings {
     pub long_poll_ms: u64,
 }
 
-/// What holds unless it is said. A field with such a value is not sent: older members do not know it.
+/// Defaults and limits. A field with its default value is not serialized, because older members do not know it.
 impl Settings {
-    /// Changes are kept for 24 hours.
+    /// Default history retention: 24 hours.
     pub const HISTORY_RETENTION_MS: u64 = 24 * 3_600_000;
-    /// An answer waits for a change for 30 seconds.
+    /// Default long-poll timeout: 30 seconds.
     pub const LONG_POLL_MS: u64 = 30_000;
-    /// Requests are remembered for 10 minutes.
+    /// Default retention of idempotency keys: 10 minutes.
     pub const IDEMPOTENCY_RETENTION_MS: u64 = 600_000;
-    /// Tombstones are kept for 24 hours.
+    /// Default tombstone retention: 24 hours.
     pub const TOMBSTONE_RETENTION_MS: u64 = 24 * 3_600_000;
-    /// The longest that they may be kept: 7 days.
+    /// Maximum tombstone retention: 7 days.
     pub const TOMBSTONE_RETENTION_MAX_MS: u64 = 7 * 24 * 3_600_000;
 }
 
@@ -450,7 +452,7 @@ fn default_to<const VALUE: u64>() -> u64 {
     VALUE
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde gives a reference")]
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn is_default<const VALUE: u64>(value: &u64) -> bool {
     *value == VALUE
 }
@@ -474,13 +476,13 @@ impl Default for Settings {
     }
 }
 
-/// The answer of `GET` and `PUT /admin/settings`.
+/// Response of `GET` and `PUT /admin/settings`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SettingsStatus {
-    /// The revision that these settings took.
+    /// The revision at which these settings were stored.
     pub revision: u64,
-    /// The settings in force.
+    /// The settings in effect.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub settings: Settings,
 }

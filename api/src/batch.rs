@@ -1,28 +1,30 @@
-//! What `POST /batch` and `POST /txn` answer. Their bodies are read piece by piece where they are served: a value never passes through a type.
+//! Response types of `POST /batch` and `POST /txn`. There are no request types: the server parses those bodies incrementally and keeps
+//! values as raw bytes.
 
 use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
 
 use crate::error::Code;
 
-/// What became of one operation.
+/// The result of one operation.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(from = "RawOperationResult")]
 pub struct OperationResult {
     /// The record's key.
     pub key: String,
-    /// As the operation alone would have been answered: 201, 204, 404, …
+    /// The HTTP status that the operation would have as a single request: 201, 204, 404, …
     pub status: u16,
-    /// The revision that it took; none when it changed nothing.
+    /// The revision of the write. `None` if nothing changed.
     pub revision: Option<u64>,
-    /// Why it was refused. A code that has no variant is read as [`Code::Internal`], and its text is appended to `detail`.
+    /// The error code, if the operation was rejected. A code without a variant is read as [`Code::Internal`], and its text is appended to
+    /// `detail`.
     pub code: Option<Code>,
-    /// The same for a person.
+    /// A human-readable description of the error.
     pub detail: Option<String>,
-    /// Of a counter: what it has now, as its digits.
+    /// The new value of a counter, in decimal.
     pub value: Option<String>,
-    /// Of a list: how many elements it has now.
+    /// The new length of a list.
     pub count: Option<u64>,
-    /// Of a list: the elements that were taken off, in this order.
+    /// The elements popped from a list, in order of removal.
     pub values: Option<Vec<String>>,
 }
 
@@ -33,7 +35,7 @@ impl Serialize for OperationResult {
         map.serialize_entry("status", &self.status)?;
         match &self.code {
             Some(code) => map.serialize_entry("code", code)?,
-            // Null if nothing changed, so that every success has the member.
+            // Null if nothing changed, so that every successful result has the field.
             None => map.serialize_entry("revision", &self.revision)?,
         }
         if let Some(detail) = &self.detail {
@@ -52,7 +54,7 @@ impl Serialize for OperationResult {
     }
 }
 
-/// A [`OperationResult`] whose code may be unknown.
+/// An [`OperationResult`] whose code may be unknown.
 #[derive(Deserialize)]
 struct RawOperationResult {
     key: String,
@@ -88,24 +90,24 @@ impl From<RawOperationResult> for OperationResult {
     }
 }
 
-/// The answer of a batch: 200 when all was done, 207 when some was.
+/// Response of a batch. The status is 200 if all operations succeeded and 207 if only some did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchResponse {
-    /// The highest revision that it took; none when nothing was changed.
+    /// The highest revision written. `None` if nothing changed.
     pub revision: Option<u64>,
-    /// One for each operation, in their order.
+    /// One result per operation, in request order.
     pub results: Vec<OperationResult>,
-    /// The keys that were written or deleted, each once, in their order.
+    /// The keys that were written or deleted, in request order and without duplicates.
     pub updated: Vec<String>,
 }
 
-/// The answer of a transaction.
+/// Response of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransactionResponse {
-    /// Whether all of `if` held: then `then` was done, otherwise `else`.
+    /// Whether all `if` conditions held. If so, `then` was executed, otherwise `else`.
     pub succeeded: bool,
-    /// The highest revision that it took; none when nothing was changed.
+    /// The highest revision written. `None` if nothing changed.
     pub revision: Option<u64>,
-    /// One for each operation that was done, in their order.
+    /// One result per executed operation, in request order.
     pub results: Vec<OperationResult>,
 }

@@ -1,86 +1,86 @@
-//! The calls of the data port, in one table: what routes are counted under, what `Allow` says, and what the OpenAPI document describes.
+//! The table of the data port's endpoints. It defines the route labels of metrics, the `Allow` header and the OpenAPI document.
 
 use crate::{error::Code, path};
 
-/// One call.
+/// One endpoint: a method on a path.
 #[derive(Clone, Copy, Debug)]
 pub struct Call {
-    /// GET, PUT, …; a HEAD answers as its GET without the body.
+    /// The HTTP method. Every GET also serves HEAD, without the body.
     pub method: &'static str,
-    /// Its path, a template of [`path`].
+    /// A path template from [`path`].
     pub path: &'static str,
-    /// A name for generated clients.
+    /// The OpenAPI operation id, which generated clients use as a name.
     pub id: &'static str,
-    /// What it does, in a line.
+    /// A one-line description.
     pub summary: &'static str,
-    /// What its query may say.
+    /// The accepted query parameters.
     pub query: &'static [Parameter],
-    /// Which headers it obeys, beside those that every call does.
+    /// The accepted headers, in addition to those that every endpoint accepts.
     pub headers: &'static [Parameter],
-    /// What it takes.
+    /// The request body.
     pub body: Body,
-    /// What it answers when it succeeds.
+    /// The successful responses.
     pub answers: &'static [Response],
-    /// What it may be refused for, beside what every call may.
+    /// The possible errors, in addition to `COMMON_ERRORS`.
     pub errors: &'static [Code],
 }
 
-/// A member of a query, or a header.
+/// A query parameter or a header.
 #[derive(Clone, Copy, Debug)]
 pub struct Parameter {
-    /// As it is sent.
+    /// The name on the wire.
     pub name: &'static str,
-    /// What it means, with its form and its default.
+    /// A description, including the format and the default.
     pub about: &'static str,
-    /// What values look like.
+    /// The type of the value.
     pub form: ParameterType,
 }
 
-/// What a value looks like.
+/// The type of a parameter's value.
 #[derive(Clone, Copy, Debug)]
 pub enum ParameterType {
-    /// Any text.
+    /// A string.
     Text,
-    /// Any text, and the parameter may be given several times.
+    /// A string. The parameter may be repeated.
     Texts,
-    /// A whole number from 0 on.
+    /// A non-negative integer.
     Number,
     /// `true` or `false`.
     Flag,
-    /// One of these.
+    /// One of these strings.
     OneOf(&'static [&'static str]),
 }
 
-/// What a call takes.
+/// The type of a request body.
 #[derive(Clone, Copy, Debug)]
 pub enum Body {
-    /// Nothing.
+    /// No body.
     None,
-    /// A value of any media type, as it is.
+    /// A raw value of any media type.
     Value,
     /// JSON of this schema.
     Json(&'static str),
-    /// A patch: a value, a merge patch or a list of steps.
+    /// A new value, a JSON merge patch or a JSON patch.
     Patch,
-    /// A line of JSON for each record.
+    /// NDJSON, one record per line.
     Lines,
 }
 
-/// A successful answer.
+/// A successful response.
 #[derive(Clone, Copy, Debug)]
 pub struct Response {
-    /// The status.
+    /// The HTTP status.
     pub status: u16,
-    /// When it comes.
+    /// A description of the case in which it is returned.
     pub about: &'static str,
-    /// What it carries.
+    /// The response body.
     pub body: ResponseBody,
 }
 
-/// What an answer carries.
+/// The type of a response body.
 #[derive(Clone, Copy, Debug)]
 pub enum ResponseBody {
-    /// Nothing.
+    /// No body.
     Nothing,
     /// The value as it was written, or its envelope.
     Value,
@@ -88,9 +88,9 @@ pub enum ResponseBody {
     Json(&'static str),
     /// Markdown.
     Page,
-    /// A page for a browser, or a part of it.
+    /// An HTML page, or a file that it loads.
     Html,
-    /// A line of JSON for each record.
+    /// NDJSON, one record per line.
     Lines,
 }
 
@@ -120,51 +120,51 @@ const fn flag(name: &'static str, about: &'static str) -> Parameter {
 
 const KEY_ENCODING: Parameter = Parameter {
     name: "key_encoding",
-    about: "The key is base64url: for keys that a proxy would change.",
+    about: "The key is encoded in base64url. Use this for keys that a proxy would alter.",
     form: ParameterType::OneOf(&["base64url"]),
 };
 const CONSISTENCY: Parameter = Parameter {
     name: "consistency",
-    about: "How fresh the answer must be; linearizable unless said.",
+    about: "The consistency level of the read. Defaults to linearizable.",
     form: ParameterType::OneOf(&["linearizable", "leader", "bounded", "any"]),
 };
 const MAX_STALENESS: Parameter = text(
     "max_staleness",
-    "With consistency=bounded: how old what the member has may be, as 500ms or 5s; 5s unless said.",
+    "With consistency=bounded: the maximum age of the member's data, such as 500ms or 5s. Defaults to 5s.",
 );
 const MIN_REVISION: Parameter = number(
     "min_revision",
-    "The answer must have this revision of the shard or a later one: that of a write of one's own, say.",
+    "The read must see this revision of the shard or a later one. Use it to read your own writes.",
 );
 const TTL: Parameter = text(
     "ttl",
-    "How long the record lives: seconds, or a duration such as 90s, 1.5h or 7d; 0 = it never expires.",
+    "The record's time to live: seconds, or a duration such as 90s, 1.5h or 7d. 0 means no expiry.",
 );
 const EXPIRES_AT: Parameter = text(
     "expires_at",
-    "When the record expires, RFC 3339 or Unix milliseconds; in place of ttl.",
+    "The record's expiry time, in RFC 3339 or Unix milliseconds. An alternative to ttl.",
 );
 const TIMESTAMP: Parameter = text(
     "timestamp",
-    "When the write happened by the client's clock, RFC 3339 or Unix milliseconds (not seconds): refused if something later is there.",
+    "The client's time of the write, in RFC 3339 or Unix milliseconds (not seconds). Rejected if the key has a later timestamp.",
 );
 const ACK: Parameter = Parameter {
     name: "ack",
-    about: "When the write is answered: when a majority has it on disk, or when every voting member has applied it, too.",
+    about: "Acknowledge the write once a majority has it on disk (quorum), or once every voter has also applied it (all).",
     form: ParameterType::OneOf(&["quorum", "all"]),
 };
-const IF_MATCH: Parameter = text("If-Match", "The record must have one of these entity tags, or be there (*).");
+const IF_MATCH: Parameter = text("If-Match", "The record must have one of these entity tags, or exist (*).");
 const IF_NONE_MATCH: Parameter = text(
     "If-None-Match",
-    "A read is 304, and a write 412, if the record has one of these entity tags, or is there (*).",
+    "A read returns 304 and a write 412 if the record has one of these entity tags, or exists (*).",
 );
 const IF_REVISION: Parameter = number(
     "KV-If-Revision",
-    "The record must have this revision; 0 = it must be absent. For proxies that weaken entity tags.",
+    "The record must have this revision, or be absent if it is 0. For proxies that weaken entity tags.",
 );
 const KIND: Parameter = Parameter {
     name: "KV-Kind",
-    about: "The kind of the value; unless said, by its media type.",
+    about: "The kind of the value. By default it is derived from the media type.",
     form: ParameterType::OneOf(&["string", "json", "bytes", "counter", "list"]),
 };
 
@@ -175,25 +175,25 @@ const METADATA: Parameter = text(
 
 const PREFER: Parameter = Parameter {
     name: "Prefer",
-    about: "Whether a write answers with the record. PATCH does unless it is told not to, PUT and POST do not.",
+    about: "Whether the response to a write contains the record. By default it does for PATCH, but not for PUT and POST.",
     form: ParameterType::OneOf(&["return=representation", "return=minimal"]),
 };
 
 const IDEMPOTENCY_KEY: Parameter = text(
     "Idempotency-Key",
-    "1 to 255 characters in quotes: sent again with the same key, the request gets the first answer and changes nothing.",
+    "1 to 255 characters in quotes. A retry with the same key returns the first response and changes nothing.",
 );
 
-const MAX_BYTES: Parameter = number("max_bytes", "Bytes of a page: at most 8388608.");
+const MAX_BYTES: Parameter = number("max_bytes", "Maximum page size in bytes, up to 8388608.");
 
 const READ_PARAMS: [Parameter; 3] = [CONSISTENCY, MAX_STALENESS, MIN_REVISION];
 const TOO_STALE: Code = Code::TooStale;
 const QUOTA_ERRORS: [Code; 2] = [Code::StorageQuotaExceeded, Code::KeyCountExceeded];
 
-/// What a write with a timestamp may be refused for.
+/// Errors of a write with a timestamp.
 const TIMESTAMP_ERRORS: [Code; 2] = [Code::StaleTimestamp, Code::TimestampInFuture];
 
-/// What a batch or a transaction may be refused for: all that its operations may.
+/// Errors of a batch or a transaction, including those of its operations.
 const BATCH_ERRORS: &[Code] = &[
     Code::InvalidKey,
     Code::InvalidTtl,
@@ -216,7 +216,7 @@ const BATCH_ERRORS: &[Code] = &[
     Code::NotYetSupported,
 ];
 
-/// What any call may be refused for.
+/// Errors that any endpoint may return.
 pub const COMMON_ERRORS: &[Code] = &[
     Code::InvalidParameter,
     Code::TokenMissing,
@@ -235,17 +235,17 @@ pub const COMMON_ERRORS: &[Code] = &[
     Code::DeadlineExceeded,
 ];
 
-/// All of them, in the order of the document.
+/// All endpoints, in the order of the OpenAPI document.
 pub const CALLS: &[Call] = &[
     Call {
         method: "GET",
         path: path::KEY,
         id: "getKey",
-        summary: "Read a record: the value as it was written, or with view=item its envelope.",
+        summary: "Read a record: its value as it was written, or its envelope with view=item.",
         query: &[
             Parameter {
                 name: "view",
-                about: "The value alone, or the record with its revisions and times.",
+                about: "Return only the value, or the record with its revisions and times.",
                 form: ParameterType::OneOf(&["value", "item"]),
             },
             READ_PARAMS[0],
@@ -263,7 +263,7 @@ pub const CALLS: &[Call] = &[
             },
             Response {
                 status: 304,
-                about: "It still has the entity tag of If-None-Match.",
+                about: "The record still matches the entity tag in If-None-Match.",
                 body: ResponseBody::Nothing,
             },
         ],
@@ -273,24 +273,24 @@ pub const CALLS: &[Call] = &[
         method: "PUT",
         path: path::KEY,
         id: "putKey",
-        summary: "Write a record, whatever is there.",
+        summary: "Create or replace a record.",
         query: &[TTL, EXPIRES_AT, TIMESTAMP, ACK, KEY_ENCODING],
         headers: &[KIND, METADATA, IF_MATCH, IF_NONE_MATCH, IF_REVISION, PREFER],
         body: Body::Value,
         answers: &[
             Response {
                 status: 200,
-                about: "It took the place of another, and was preferred with the answer.",
+                about: "The record was replaced, and the request had Prefer: return=representation.",
                 body: ResponseBody::Json("Item"),
             },
             Response {
                 status: 201,
-                about: "It was absent before. With Prefer: return=representation the body is the record, as with 200.",
+                about: "The record was created. With Prefer: return=representation, the body is the record, as with 200.",
                 body: ResponseBody::Nothing,
             },
             Response {
                 status: 204,
-                about: "It took the place of another.",
+                about: "The record was replaced.",
                 body: ResponseBody::Nothing,
             },
         ],
@@ -314,20 +314,20 @@ pub const CALLS: &[Call] = &[
         method: "PATCH",
         path: path::KEY,
         id: "patchKey",
-        summary: "Change a record that is there: its value, its metadata, its end. A JSON value takes merge patches and JSON patches; \
-                  a body of any other media type, also application/json, replaces the whole value.",
+        summary: "Update the value, metadata or expiry of an existing record. A JSON value accepts merge patches and JSON patches. A body of \
+             any other media type, including application/json, replaces the whole value.",
         query: &[TTL, EXPIRES_AT, TIMESTAMP, ACK, KEY_ENCODING],
         headers: &[KIND, METADATA, IF_MATCH, IF_REVISION, PREFER, IDEMPOTENCY_KEY],
         body: Body::Patch,
         answers: &[
             Response {
                 status: 200,
-                about: "The record as it is now.",
+                about: "The updated record.",
                 body: ResponseBody::Json("Item"),
             },
             Response {
                 status: 204,
-                about: "It was changed, and was not preferred with the answer, or could not be read again in time.",
+                about: "The record was updated. The request had Prefer: return=minimal, or the record could not be read back in time.",
                 body: ResponseBody::Nothing,
             },
         ],
@@ -354,13 +354,13 @@ pub const CALLS: &[Call] = &[
         method: "DELETE",
         path: path::KEY,
         id: "deleteKey",
-        summary: "Delete a record; KV-Existed says whether it was there.",
+        summary: "Delete a record. KV-Existed reports whether it existed.",
         query: &[TIMESTAMP, ACK, KEY_ENCODING],
         headers: &[IF_MATCH, IF_REVISION],
         body: Body::None,
         answers: &[Response {
             status: 204,
-            about: "It is absent now.",
+            about: "The record was deleted or did not exist.",
             body: ResponseBody::Nothing,
         }],
         errors: &[
@@ -376,28 +376,28 @@ pub const CALLS: &[Call] = &[
         method: "GET",
         path: path::KEYS,
         id: "listKeys",
-        summary: "A page of records in bytewise order of their keys; their number; or, with several key=, those records.",
+        summary: "List a page of records in bytewise key order, count them, or read the records named by several key parameters.",
         query: &[
-            text("prefix", "Only keys that begin so."),
-            text("start", "From this key on."),
-            text("end", "Up to this key, without it."),
-            text("start_after", "From behind this key on."),
-            flag("reverse", "The last key first."),
-            number("limit", "Records of a page: at most 1000."),
+            text("prefix", "Only keys with this prefix."),
+            text("start", "The start of the key range, inclusive."),
+            text("end", "The end of the key range, exclusive."),
+            text("start_after", "Start after this key."),
+            flag("reverse", "List in descending key order."),
+            number("limit", "Maximum number of records in a page, up to 1000."),
             MAX_BYTES,
-            flag("keys_only", "Neither values nor metadata."),
+            flag("keys_only", "Omit values and metadata."),
             text(
                 "delimiter",
-                "Keys that have it after the prefix are shown as one member of prefixes, up to its first place.",
+                "Group keys that contain this after the prefix into prefixes, up to and including its first occurrence.",
             ),
             flag(
                 "count",
-                "Only how many records there are. With a cursor it is a part: add up those of all answers.",
+                "Return only the number of records. If the response has a cursor, continue and add up the counts.",
             ),
-            text("cursor", "From where the page before ended."),
+            text("cursor", "The cursor of the previous page."),
             Parameter {
                 name: "key",
-                about: "Given at least twice: the records of these keys, as of one moment. Goes with max_bytes, key_encoding, consistency.",
+                about: "If repeated: read these keys from one snapshot. Can be combined with max_bytes, key_encoding and consistency.",
                 form: ParameterType::Texts,
             },
             KEY_ENCODING,
@@ -409,10 +409,10 @@ pub const CALLS: &[Call] = &[
         body: Body::None,
         answers: &[Response {
             status: 200,
-            about: "The page, or the count; with a cursor when there is more.",
+            about: "The page or the count, with a cursor if there is more.",
             body: ResponseBody::Json("Listing"),
         }],
-        // The last two: of one record, which one `key=` alone asks for.
+        // The last two apply when a single `key=` reads one record.
         errors: &[
             Code::InvalidKey,
             Code::InvalidCursor,
@@ -426,13 +426,13 @@ pub const CALLS: &[Call] = &[
         method: "POST",
         path: path::KEYS,
         id: "createKey",
-        summary: "Make a record from an envelope, where there is none.",
+        summary: "Create a record from an envelope, if the key does not exist.",
         query: &[TIMESTAMP, ACK],
         headers: &[PREFER, IDEMPOTENCY_KEY],
         body: Body::Json("Operation"),
         answers: &[Response {
             status: 201,
-            about: "It was made; Location says where it is. With Prefer: return=representation the body is its envelope.",
+            about: "The record was created, and Location has its URL. With Prefer: return=representation, the body is its envelope.",
             body: ResponseBody::Nothing,
         }],
         errors: &[
@@ -456,13 +456,13 @@ pub const CALLS: &[Call] = &[
         method: "POST",
         path: path::COUNTER,
         id: "addToCounter",
-        summary: "Add to a counter; it is made where there is none.",
+        summary: "Add to a counter, creating it if it does not exist.",
         query: &[TIMESTAMP, ACK, KEY_ENCODING],
         headers: &[IF_MATCH, IF_REVISION, IDEMPOTENCY_KEY],
         body: Body::Json("Add"),
         answers: &[Response {
             status: 200,
-            about: "What the counter has now.",
+            about: "The counter's new value.",
             body: ResponseBody::Json("Done"),
         }],
         errors: &[
@@ -487,19 +487,19 @@ pub const CALLS: &[Call] = &[
         method: "POST",
         path: path::LIST,
         id: "changeList",
-        summary: "Add elements to a list, at either end, or take some off; push makes the list where there is none.",
+        summary: "Push or pop elements at either end of a list. A push creates the list if it does not exist.",
         query: &[TIMESTAMP, ACK, KEY_ENCODING],
         headers: &[IF_MATCH, IF_REVISION, IDEMPOTENCY_KEY],
         body: Body::Json("ListChange"),
         answers: &[
             Response {
                 status: 200,
-                about: "The list as it is now, without its elements: their number, and those that were taken off.",
+                about: "The updated list without its elements: its length, and the popped elements.",
                 body: ResponseBody::Json("ChangedList"),
             },
             Response {
                 status: 201,
-                about: "The same of a list that was made.",
+                about: "The list was created. The body is the same as with 200.",
                 body: ResponseBody::Json("ChangedList"),
             },
         ],
@@ -527,19 +527,19 @@ pub const CALLS: &[Call] = &[
         method: "POST",
         path: path::BATCH,
         id: "batch",
-        summary: "Do many operations in one write: all or none, or with \"atomic\": false each that can be done.",
+        summary: "Execute several operations in one write: all or none, or with \"atomic\": false each one that can succeed.",
         query: &[ACK],
         headers: &[IDEMPOTENCY_KEY],
         body: Body::Json("Batch"),
         answers: &[
             Response {
                 status: 200,
-                about: "All was done.",
+                about: "All operations succeeded.",
                 body: ResponseBody::Json("BatchAnswer"),
             },
             Response {
                 status: 207,
-                about: "Some was done; each result has its status.",
+                about: "Some operations succeeded. Each result has its own status.",
                 body: ResponseBody::Json("BatchAnswer"),
             },
         ],
@@ -549,13 +549,13 @@ pub const CALLS: &[Call] = &[
         method: "POST",
         path: path::BATCH_GET,
         id: "batchGet",
-        summary: "Read many records by their keys, all as of one moment. Needs the scope read only.",
+        summary: "Read several records by key from one snapshot. Needs only the read scope.",
         query: &[MAX_BYTES, READ_PARAMS[0], READ_PARAMS[1], READ_PARAMS[2]],
         headers: &[],
         body: Body::Json("Keys"),
         answers: &[Response {
             status: 200,
-            about: "Those that are there, in the order of the keys; left names the keys that the page had no room for.",
+            about: "The records that exist, in the order of the keys. Keys that did not fit in the page are listed in left.",
             body: ResponseBody::Json("Page"),
         }],
         errors: &[
@@ -570,13 +570,13 @@ pub const CALLS: &[Call] = &[
         method: "POST",
         path: path::TRANSACTION,
         id: "transaction",
-        summary: "Do one of two lists of operations as a whole, by what is there.",
+        summary: "Evaluate conditions, and atomically execute one of two lists of operations.",
         query: &[ACK],
         headers: &[IDEMPOTENCY_KEY],
         body: Body::Json("Transaction"),
         answers: &[Response {
             status: 200,
-            about: "Which list was done, and what became of it.",
+            about: "The branch that was executed, and its results.",
             body: ResponseBody::Json("TransactionAnswer"),
         }],
         errors: BATCH_ERRORS,
@@ -585,15 +585,18 @@ pub const CALLS: &[Call] = &[
         method: "DELETE",
         path: path::KEYS,
         id: "deleteKeys",
-        summary: "Delete all records whose keys begin with a prefix; with key= one record, as the call for it does.",
+        summary: "Delete all records whose keys have a prefix. With key, delete one record like deleteKey.",
         query: &[
-            text("prefix", "Only keys that begin so. Empty: all keys, which needs all=true."),
-            flag("all", "Yes, delete every record of the tenant. Only with an empty prefix."),
+            text(
+                "prefix",
+                "Only keys with this prefix. An empty prefix matches all keys and requires all=true.",
+            ),
+            flag("all", "Confirms deleting every record of the tenant. Only with an empty prefix."),
             flag("dry_run", "Only count the records that would be deleted."),
             ACK,
-            text("key", "In place of prefix: one record."),
+            text("key", "Delete this one record. An alternative to prefix."),
             Parameter {
-                about: "With key: as of the call for one record.",
+                about: "Only with key. The client's time of the deletion, as in deleteKey.",
                 ..TIMESTAMP
             },
             KEY_ENCODING,
@@ -603,17 +606,17 @@ pub const CALLS: &[Call] = &[
         answers: &[
             Response {
                 status: 200,
-                about: "They are deleted; or, with dry_run, counted.",
+                about: "The records were deleted, or with dry_run counted.",
                 body: ResponseBody::Json("RangeDeleted"),
             },
             Response {
                 status: 202,
-                about: "They are absent from now on. There are more than 1000: their bytes and events follow, and progress says how many are left.",
+                about: "More than 1000 records were deleted. Their space is freed and their events are sent later; poll progress.",
                 body: ResponseBody::Json("RangeDeleted"),
             },
             Response {
                 status: 204,
-                about: "With key: the record is absent now.",
+                about: "With key: the record was deleted or did not exist.",
                 body: ResponseBody::Nothing,
             },
         ],
@@ -629,13 +632,13 @@ pub const CALLS: &[Call] = &[
         method: "GET",
         path: path::DELETION,
         id: "getDeletion",
-        summary: "What a range delete has left to remove; its records are absent already.",
+        summary: "Get the progress of a range delete. Its records are already invisible.",
         query: &READ_PARAMS,
         headers: &[],
         body: Body::None,
         answers: &[Response {
             status: 200,
-            about: "How many records are left; 0 when it is finished.",
+            about: "The number of records left to remove, or 0 if the deletion is complete.",
             body: ResponseBody::Json("RangeLeft"),
         }],
         errors: &[Code::RouteNotFound, TOO_STALE],
@@ -644,30 +647,30 @@ pub const CALLS: &[Call] = &[
         method: "GET",
         path: path::CHANGES,
         id: "followChanges",
-        summary: "Every change of the records, once and in order: as JSON as soon as there is one, or as a stream of lines or of server-sent events.",
+        summary: "Follow every change exactly once and in order: as a JSON long poll, or as a stream of NDJSON or server-sent events.",
         query: &[
-            number("since", "Changes after this revision; unless said, those to come."),
+            number("since", "Return changes after this revision. Defaults to future changes only."),
             text(
                 "since_time",
-                "Changes from this moment on, RFC 3339 or Unix milliseconds; in place of since.",
+                "Return changes from this time on, in RFC 3339 or Unix milliseconds. An alternative to since.",
             ),
-            text("prefix", "Only of keys that begin so."),
-            flag("initial", "A stream only: first every record as it is, then changes."),
-            number("limit", "JSON only: changes of an answer, at most 1000."),
-            number("max_bytes", "JSON only: bytes of an answer, at most 8388608."),
+            text("prefix", "Only changes of keys with this prefix."),
+            flag("initial", "Streams only: send all current records before the changes."),
+            number("limit", "JSON only: maximum number of changes in a response, up to 1000."),
+            number("max_bytes", "JSON only: maximum response size in bytes, up to 8388608."),
             text(
                 "timeout",
-                "JSON only: how long to wait for a change, at most as the KvCluster says (30s), and so long unless said.",
+                "JSON only: the time to wait for a change. The KvCluster sets the default and maximum (30s unless configured).",
             ),
         ],
         headers: &[text(
             "Last-Event-ID",
-            "Server-sent events only: the last revision that came; it wins over since.",
+            "Server-sent events only: the last revision received. Takes precedence over since.",
         )],
         body: Body::None,
         answers: &[Response {
             status: 200,
-            about: "The changes, and the revision to go on from. With Accept: application/x-ndjson or text/event-stream, a stream of them.",
+            about: "The changes, and the revision to resume from. A stream with Accept: application/x-ndjson or text/event-stream.",
             body: ResponseBody::Json("Changes"),
         }],
         errors: &[Code::RevisionCompacted, Code::TooManyFeeds, TOO_STALE],
@@ -676,10 +679,10 @@ pub const CALLS: &[Call] = &[
         method: "GET",
         path: path::EXPORT,
         id: "exportRecords",
-        summary: "All records, a line of JSON each, in the order of their keys. The last line says whether that was all.",
+        summary: "Export all records as NDJSON in key order. The last line reports whether the export is complete.",
         query: &[
-            text("prefix", "Only keys that begin so."),
-            text("start_after", "From behind this key on: where an export that broke off had come."),
+            text("prefix", "Only keys with this prefix."),
+            text("start_after", "Start after this key, to resume an interrupted export."),
             READ_PARAMS[0],
             READ_PARAMS[1],
             READ_PARAMS[2],
@@ -688,7 +691,7 @@ pub const CALLS: &[Call] = &[
         body: Body::None,
         answers: &[Response {
             status: 200,
-            about: "The records, as importRecords takes them.",
+            about: "The records, in the format that importRecords accepts.",
             body: ResponseBody::Lines,
         }],
         errors: &[TOO_STALE],
@@ -697,17 +700,17 @@ pub const CALLS: &[Call] = &[
         method: "POST",
         path: path::IMPORT,
         id: "importRecords",
-        summary: "Write records from lines of JSON, as an export has them.",
+        summary: "Import records from NDJSON in the format of an export.",
         query: &[Parameter {
             name: "on_conflict",
-            about: "What is done about a key that is there: overwrite unless said.",
+            about: "The action for a key that already exists. Defaults to overwrite.",
             form: ParameterType::OneOf(&["overwrite", "skip", "fail"]),
         }],
         headers: &[],
         body: Body::Lines,
         answers: &[Response {
             status: 200,
-            about: "How many were written, and how many left out.",
+            about: "The numbers of imported and skipped records.",
             body: ResponseBody::Json("Imported"),
         }],
         errors: BATCH_ERRORS,
@@ -716,7 +719,7 @@ pub const CALLS: &[Call] = &[
         method: "GET",
         path: path::USAGE,
         id: "getUsage",
-        summary: "What the tenant uses, and its limits.",
+        summary: "Get the tenant's usage and limits.",
         query: &READ_PARAMS,
         headers: &[],
         body: Body::None,
@@ -731,7 +734,7 @@ pub const CALLS: &[Call] = &[
         method: "GET",
         path: path::WHOAMI,
         id: "whoami",
-        summary: "What the token is good for.",
+        summary: "Get the token's cluster, tenant and scopes.",
         query: &[],
         headers: &[],
         body: Body::None,
@@ -746,7 +749,7 @@ pub const CALLS: &[Call] = &[
         method: "GET",
         path: path::OPENAPI,
         id: "getOpenApi",
-        summary: "This document. Needs no token.",
+        summary: "Get this OpenAPI document. Needs no token.",
         query: &[],
         headers: &[],
         body: Body::None,
@@ -761,7 +764,7 @@ pub const CALLS: &[Call] = &[
         method: "GET",
         path: path::ERROR,
         id: "getErrorPage",
-        summary: "What an error code means, and what to do. Needs no token.",
+        summary: "Get the explanation and the remedy for an error code. Needs no token.",
         query: &[],
         headers: &[],
         body: Body::None,
@@ -776,7 +779,7 @@ pub const CALLS: &[Call] = &[
         method: "GET",
         path: path::SWAGGER,
         id: "getSwagger",
-        summary: "This document in a browser, to read and to try: index.html. Needs no token.",
+        summary: "Browse and try this API in Swagger UI, starting at index.html. Needs no token.",
         query: &[],
         headers: &[],
         body: Body::None,
@@ -789,7 +792,7 @@ pub const CALLS: &[Call] = &[
     },
 ];
 
-/// The value of `Allow` for a path: its methods, each GET with its HEAD.
+/// Returns the `Allow` header for a path. GET implies HEAD.
 pub fn allow(path: &str) -> String {
     let methods = CALLS.iter().filter(|call| call.path == path).map(|call| call.method);
     let with_head = methods.map(|method| if method == "GET" { "GET, HEAD" } else { method });

@@ -1,4 +1,4 @@
-//! Error codes and the problem document (RFC 9457) that every 4xx and 5xx carries.
+//! Error codes, and the problem document (RFC 9457) that is the body of every 4xx and 5xx response.
 
 use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
 
@@ -13,7 +13,7 @@ macro_rules! codes {
         pub enum Code { $($(#[$doc])* #[serde(rename = $text)] $variant,)* }
 
         impl Code {
-            /// Every code, in the order of the catalogue.
+            /// All codes, in catalog order.
             pub const ALL: &'static [Code] = &[$(Code::$variant,)*];
 
             /// The text of the code.
@@ -22,10 +22,10 @@ macro_rules! codes {
             /// Returns the variant with this text.
             pub fn parse(text: &str) -> Option<Code> { match text { $($text => Some(Code::$variant),)* _ => None } }
 
-            /// The HTTP status that the code goes with.
+            /// The HTTP status of the code.
             pub const fn status(self) -> u16 { match self { $(Code::$variant => $status,)* } }
 
-            /// A short title, the same at every occurrence.
+            /// A short title that is the same for every occurrence.
             pub const fn title(self) -> &'static str { match self { $(Code::$variant => $title,)* } }
 
             /// Whether the same request may succeed later without a change.
@@ -35,57 +35,57 @@ macro_rules! codes {
 }
 
 codes! {
-    /// The key is empty, too long, not UTF-8, or holds NUL.
+    /// The key is empty, too long, not UTF-8, or contains NUL.
     InvalidKey = "invalid-key", 400, "The key is not acceptable", false;
-    /// `ttl` or `expires_at` cannot be used.
+    /// `ttl` or `expires_at` is invalid.
     InvalidTtl = "invalid-ttl", 400, "The time to live is not acceptable", false;
-    /// A scan cursor is malformed or of another query.
+    /// A scan cursor is malformed or belongs to another query.
     InvalidCursor = "invalid-cursor", 400, "The cursor is not acceptable", false;
-    /// The body does not fit its kind or the call.
+    /// The body is invalid for its kind or for the endpoint.
     InvalidBody = "invalid-body", 400, "The body is not acceptable", false;
-    /// A query member or header is unknown or has a bad value.
+    /// A query parameter or header is unknown or has an invalid value.
     InvalidParameter = "invalid-parameter", 400, "A parameter is not acceptable", false;
-    /// The timestamp lies too far ahead of the shard's clock.
+    /// The timestamp is too far ahead of the shard's clock.
     TimestampInFuture = "timestamp-in-future", 400, "The timestamp lies in the future", false;
     /// No token was sent.
     TokenMissing = "token-missing", 401, "A token is required", false;
-    /// The token is malformed, forged, of another cluster, or no longer accepted.
+    /// The token is malformed, forged, revoked, or belongs to another cluster.
     TokenInvalid = "token-invalid", 401, "The token is not accepted", false;
-    /// The token's time is over.
+    /// The token has expired.
     TokenExpired = "token-expired", 401, "The token has expired", false;
-    /// The token is not for this tenant, or the tenant does not exist: both look the same.
+    /// The token is not for this tenant, or the tenant does not exist. The two cases are indistinguishable.
     TenantForbidden = "tenant-forbidden", 403, "The token gives no access to this tenant", false;
-    /// The token lacks the scope that the call needs.
+    /// The token lacks the scope that the request needs.
     ScopeMissing = "scope-missing", 403, "The token lacks a scope", false;
-    /// The write would grow the tenant above its storage quota.
+    /// The write would exceed the tenant's storage quota.
     StorageQuotaExceeded = "storage-quota-exceeded", 403, "The storage quota is exhausted", false;
-    /// The write would give the tenant more keys than its quota.
+    /// The write would exceed the tenant's key quota.
     KeyCountExceeded = "key-count-exceeded", 403, "The key quota is exhausted", false;
-    /// The tenant is suspended: every call is refused.
+    /// The tenant is suspended, so every request is rejected.
     TenantSuspended = "tenant-suspended", 403, "The tenant is suspended", false;
-    /// The tenant is read-only: every write is refused.
+    /// The tenant is read-only, so every write is rejected.
     TenantReadOnly = "tenant-read-only", 403, "The tenant is read-only", false;
-    /// The key is not there, or has expired.
+    /// The key does not exist or has expired.
     KeyNotFound = "key-not-found", 404, "The key does not exist", false;
     /// No such path.
     RouteNotFound = "route-not-found", 404, "There is nothing at this path", false;
-    /// The path exists, the method does not.
+    /// The path does not support the method.
     MethodNotAllowed = "method-not-allowed", 405, "The method is not allowed here", false;
-    /// The request's body did not come in time.
+    /// The request body did not arrive in time.
     RequestTimeout = "request-timeout", 408, "The request did not arrive in time", true;
-    /// There is a record of this key already.
+    /// A record with this key already exists.
     KeyExists = "key-exists", 409, "The key exists already", false;
-    /// The write has a timestamp that is older than that of what is there.
+    /// The write's timestamp is older than the stored one.
     StaleTimestamp = "stale-timestamp", 409, "A later write is there already", false;
-    /// The record is of another kind than the call needs.
+    /// The record's kind does not support the operation.
     KindMismatch = "kind-mismatch", 409, "The record is of another kind", false;
-    /// The counter would leave the bounds that the call gives it.
+    /// The counter would exceed the bounds given in the request.
     OutOfBounds = "out-of-bounds", 409, "The counter would leave its bounds", false;
-    /// A JSON patch or an admin call conflicts with what is stored.
+    /// A JSON patch or an admin request conflicts with the stored state.
     Conflict = "conflict", 409, "The call conflicts with the current state", false;
     /// The tenant's name belongs to another Tenant object.
     TenantNameTaken = "tenant-name-taken", 409, "The tenant's name is taken", false;
-    /// The changes that a feed is to begin with are no longer kept.
+    /// The history no longer contains the changes at which the feed should start.
     RevisionCompacted = "revision-compacted", 410, "The changes are no longer kept", false;
     /// A condition of the request does not hold.
     PreconditionFailed = "precondition-failed", 412, "A precondition does not hold", false;
@@ -93,45 +93,45 @@ codes! {
     ValueTooLarge = "value-too-large", 413, "The value is too large", false;
     /// A batch has more bytes or operations than the tenant's limit.
     BatchTooLarge = "batch-too-large", 413, "The batch is too large", false;
-    /// The path or a header is longer than the server takes.
+    /// The path or a header exceeds the server's size limit.
     RequestTooLarge = "request-too-large", 414, "The request line or a header is too large", false;
-    /// The media type cannot be used for this call.
+    /// The endpoint does not support the media type.
     UnsupportedMediaType = "unsupported-media-type", 415, "The media type is not supported", false;
-    /// A patch that is malformed, or exceeds a limit of depth or work.
+    /// The patch is malformed, or exceeds a limit on depth or work.
     UnsupportedPatch = "unsupported-patch", 415, "The patch is not supported", false;
     /// Another request has the same `Idempotency-Key`.
     IdempotencyMismatch = "idempotency-mismatch", 422, "The idempotency key belongs to another request", false;
-    /// The tenant sends more than its rate limit.
+    /// The tenant has exceeded its rate limit.
     RateLimited = "rate-limited", 429, "The tenant sends more than its rate limit", true;
-    /// The tenant has as many requests for changes open at the member as it may have.
+    /// The tenant has reached its limit of open change feeds on this member.
     TooManyFeeds = "too-many-feeds", 429, "The tenant has too many requests for changes open", true;
-    /// A failure inside the server.
+    /// An internal server error.
     Internal = "internal", 500, "The server failed", true;
-    /// Some members of the shard may not know it yet: it needs a higher feature level.
+    /// The request needs a higher feature level, because some members of the shard may not support it yet.
     NotYetSupported = "not-yet-supported", 501, "The shard does not support this yet", true;
     /// The shard has no leader at the moment.
     NoLeader = "no-leader", 503, "The shard has no leader", true;
     /// The member is shutting down.
     Draining = "draining", 503, "The member is shutting down", true;
-    /// The member cannot vouch for its data and takes no part.
+    /// The member's data cannot be trusted, so it no longer participates in its group.
     Quarantined = "quarantined", 503, "The member is quarantined", true;
-    /// The member has too much to do.
+    /// The member is overloaded.
     Overloaded = "overloaded", 503, "The member is overloaded", true;
-    /// What the member has is older than the read allows.
+    /// The member's data is older than the read allows.
     TooStale = "too-stale", 503, "The member's data is too old", true;
-    /// The deadline passed; `outcome` says whether the write may have been applied.
+    /// The deadline passed. `outcome` indicates whether the write may have been applied.
     DeadlineExceeded = "deadline-exceeded", 504, "The deadline has passed", true;
     /// The disk is full.
     InsufficientStorage = "insufficient-storage", 507, "The disk is full", true;
 }
 
-/// Whether a write that was not answered in time took effect.
+/// Whether a write that failed or timed out took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// It did not, and will not.
+    /// The write did not take effect, and never will.
     NotApplied,
-    /// No one knows yet.
+    /// The write may or may not take effect.
     Unknown,
 }
 
@@ -147,28 +147,28 @@ pub struct Problem {
     pub status: u16,
     /// The stable code; [`Code::Internal`] if a received code has no variant. `status` and `retryable` are always the server's.
     pub code: Code,
-    /// What happened here and what to do, for a person.
+    /// A human-readable description of the error and its remedy.
     pub detail: String,
     /// Whether the same request may succeed later.
     pub retryable: bool,
-    /// Finds the request in the member's log.
+    /// Identifies the request in the member's log.
     pub trace_id: String,
-    /// With 412: the record's revision, 0 when it is absent. With 504 of a write with `ack=all`: the write's revision, if it stands.
+    /// With 412, the record's revision, or 0 if it is absent. With 504 for a write with `ack=all`, the write's revision if it is committed.
     pub current_revision: Option<u64>,
-    /// With `stale-timestamp`: the timestamp of what is there, Unix milliseconds.
+    /// With `stale-timestamp`, the stored timestamp in Unix milliseconds.
     pub current_timestamp: Option<u64>,
-    /// With 410: the oldest revision after which all changes are kept.
+    /// With 410, the oldest revision after which all changes are retained.
     pub oldest_revision: Option<u64>,
-    /// The limit that was met, in its own unit (bytes, characters, keys, milliseconds).
+    /// The limit that was exceeded, in its own unit (bytes, characters, keys, milliseconds).
     pub limit: Option<u64>,
-    /// The member of the request that is at fault: a JSON pointer into the body, or the name of a parameter or header.
+    /// The invalid part of the request: a JSON pointer into the body, or the name of a parameter or header.
     pub pointer: Option<String>,
-    /// With 503 and 504 of a write: whether it took effect.
+    /// With 503 or 504 for a write, whether it took effect.
     pub outcome: Option<Outcome>,
 }
 
 impl Problem {
-    /// A problem of this code; the optional members are set by the caller.
+    /// Creates a problem with this code and without optional fields.
     pub fn new(code: Code, detail: impl Into<String>, trace_id: impl Into<String>) -> Self {
         Problem {
             kind: path::of(path::ERROR, code.as_str()),

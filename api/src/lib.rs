@@ -1,7 +1,7 @@
 //! The wire contract between node, client and operator.
 //!
-//! Plain types, no behaviour beyond what both ends must agree on: paths, headers, the names in queries, error codes, the problem document,
-//! the tenant's configuration, and the answers of the admin port. Absent by design: HTTP, Kubernetes, Raft.
+//! Defines paths, headers, query values, error codes, the problem document, tenant configuration and the types of the admin port. The types
+//! are plain data, with only the logic that both ends must agree on. The crate depends on no HTTP, Kubernetes or Raft library.
 
 pub mod admin;
 pub mod batch;
@@ -19,35 +19,35 @@ pub mod v0_1;
 
 pub use error::{Code, Problem};
 
-/// Header names that kvfleet defines, in the lower case that HTTP/2 and `http::HeaderName` want.
+/// Header names that kvfleet defines, in lower case as HTTP/2 and `http::HeaderName` require.
 pub mod header {
-    /// The revision that a write took, or of which a read speaks.
+    /// The revision of a write, or the revision that a read observed.
     pub const REVISION: &str = "kv-revision";
-    /// `true` or `false`: whether a deleted record was there.
+    /// `true` or `false`: whether the deleted record existed.
     pub const EXISTED: &str = "kv-existed";
-    /// The kind of the value: `string`, `json`, `bytes`.
+    /// The kind of the value: `string`, `json`, `bytes`, `counter` or `list`.
     pub const KIND: &str = "kv-kind";
-    /// When the record expires, RFC 3339.
+    /// The record's expiry time in RFC 3339.
     pub const EXPIRES: &str = "kv-expires";
-    /// Compare-and-set for proxies that weaken entity tags; 0 = must be absent.
+    /// Compare-and-set for proxies that weaken entity tags. 0 means that the record must be absent.
     pub const IF_REVISION: &str = "kv-if-revision";
-    /// By what a POST or PATCH is known when it is sent again: it is done once.
+    /// Identifies a POST or PATCH across retries, so that it is executed only once.
     pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
-    /// The longest time that the caller wants to wait, as a duration (`500ms`, `2s`).
+    /// The request's timeout, as a duration (`500ms`, `2s`).
     pub const TIMEOUT: &str = "kv-timeout";
-    /// The member that answered; sent with `Prefer: kv-details`.
+    /// The responding member. Sent if the request has `Prefer: kv-details`.
     pub const NODE: &str = "kv-node";
-    /// How old the data of a local read may be at most, milliseconds.
+    /// An upper bound on the age of the data of a local read, in milliseconds.
     pub const STALENESS_MS: &str = "kv-staleness-ms";
     /// Prefix of metadata headers.
     pub const META_PREFIX: &str = "kv-meta-";
     /// Metadata of a write as one JSON object, for names that a proxy drops as headers.
     pub const METADATA: &str = "kv-metadata";
-    /// The number of a record's metadata entries, sent in their place when they are too many for headers. The envelope has them.
+    /// The number of a record's metadata entries, sent instead of the entries if they do not fit in headers. The envelope has all of them.
     pub const METADATA_OMITTED: &str = "kv-metadata-omitted";
 }
 
-/// The ports of a member, as the chart, the Services and the network policy know them.
+/// The ports of a member, as used by the chart, the Services and the network policy.
 pub mod port {
     /// REST.
     pub const DATA: u16 = 8080;

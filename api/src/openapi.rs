@@ -1,9 +1,6 @@
-//! The OpenAPI 3.1 document of the data port. In: the table of calls, which also routes. Out: JSON, with an example for every call and error.
+//! Generates the OpenAPI 3.1 document of the data port from the endpoint table, with an example for every endpoint and error.
 
-#![allow(
-    clippy::indexing_slicing,
-    reason = "members of JSON objects that are made here, by name: that does not panic"
-)]
+#![allow(clippy::indexing_slicing, reason = "indexing the JSON objects built here by key does not panic")]
 
 use std::collections::BTreeMap;
 
@@ -15,7 +12,7 @@ use crate::{
     tenant::bounds::BATCH_OPERATIONS,
 };
 
-/// The whole document.
+/// Returns the OpenAPI document.
 pub fn document(version: &str) -> Value {
     let mut paths: BTreeMap<&str, Map<String, Value>> = BTreeMap::new();
     for call in CALLS {
@@ -24,7 +21,7 @@ pub fn document(version: &str) -> Value {
         if call.method == "GET" {
             let mut head = operation(call);
             head["operationId"] = format!("head{}", capitalize(call.id)).into();
-            head["summary"] = "The same without the body.".into();
+            head["summary"] = "Like GET, but without the response body.".into();
             for response in head["responses"].as_object_mut().into_iter().flat_map(Map::values_mut) {
                 *response = json!({"description": response["description"]});
             }
@@ -36,15 +33,15 @@ pub fn document(version: &str) -> Value {
         "info": {
             "title": "kvfleet",
             "version": version,
-            "description": "A multi-tenant key-value store on Kubernetes. A value is a body, a key is a path, a condition is a header.",
+            "description": "A multi-tenant key-value store on Kubernetes. Keys are paths, values are bodies, and conditions are headers.",
             "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
         },
         "servers": [{"url": "/", "description": "Any member of the cluster."}],
         "security": [{"token": []}],
         "tags": [
-            {"name": "records", "description": "One record, or a page of them."},
-            {"name": "many at once", "description": "Many operations in one write, many records in one read."},
-            {"name": "about", "description": "The token, the tenant's limits, and this interface itself."},
+            {"name": "records", "description": "Single records and pages of records."},
+            {"name": "many at once", "description": "Batches, transactions, export and import."},
+            {"name": "about", "description": "The token, the tenant's limits, and the API documentation."},
         ],
         "paths": paths,
         "components": {
@@ -70,10 +67,10 @@ fn operation(call: &Call) -> Value {
     let parameters = in_path
         .map(|name| {
             let description = match name {
-                "tenant" => "The tenant's name; `@me` stands for the token's own.",
-                "key" => "The key; it may have slashes, and is percent-decoded once.",
-                "revision" => "The revision that the range delete took.",
-                "file" => "The page is `index.html`.",
+                "tenant" => "The tenant's name, or `@me` for the token's own tenant.",
+                "key" => "The key. It may contain slashes, and is percent-decoded once.",
+                "revision" => "The revision of the range delete.",
+                "file" => "The file name. Start at `index.html`.",
                 _ => "An error code: the last part of a problem's `type`.",
             };
             json!({"name": name, "in": "path", "required": true, "description": description, "schema": {"type": "string", "minLength": 1}, "example": path_example(name)})
@@ -91,7 +88,7 @@ fn operation(call: &Call) -> Value {
     for code in common.iter().chain(call.errors) {
         errors_by_status.entry(code.status()).or_default().push(code.as_str());
     }
-    // One code, two statuses: HTTP tells a long target from long headers.
+    // One code has two statuses, because HTTP distinguishes a long URI (414) from long headers (431).
     errors_by_status.insert(431, vec![Code::RequestTooLarge.as_str()]);
     for (status, mut codes) in errors_by_status {
         codes.sort_unstable();
@@ -161,9 +158,9 @@ fn body(body: Body) -> Option<Value> {
         Body::Lines => ndjson_content(),
         Body::Patch => json!({
             "application/merge-patch+json": {"schema": reference("MergePatch"), "example": {"state": "paid", "note": null}},
-            // No schema: see `values`.
+            // No schema: see `value_content`.
             "application/json-patch+json": {"example": [{"op": "replace", "path": "/state", "value": "paid"}]},
-            "application/octet-stream": {"schema": binary("The new value. KV-Kind names the record's kind unless that is bytes."), "example": "hello"},
+            "application/octet-stream": {"schema": binary("The new value. Set KV-Kind to the record's kind unless that is bytes."), "example": "hello"},
             "text/plain": {"schema": {"type": "string", "description": "The new value, of any media type."}, "example": "hello"},
         }),
     };
@@ -175,7 +172,7 @@ fn response(spec: &Response) -> Value {
         ResponseBody::Nothing => return json!({"description": spec.about}),
         ResponseBody::Value => json!({
             "*/*": {"schema": {"description": "The value, with the media type that it was written with."}, "example": "hello"},
-            // Generators take the first media type that they know, and must not parse a value as an envelope.
+            // Generators use the first media type that they support, and must not parse a value as an envelope.
             "application/octet-stream": {"schema": binary("The value, whatever its media type."), "example": "hello"},
             "application/vnd.kv.item+json": {"schema": reference("Item"), "example": example("Item")},
         }),
@@ -190,8 +187,8 @@ fn response(spec: &Response) -> Value {
 fn ndjson_content() -> Value {
     let line = format!("{}\n", example("Item"));
     json!({
-        "application/x-ndjson": {"schema": {"type": "string", "description": "An Item on each line."}, "example": line},
-        "application/octet-stream": {"schema": binary("The same lines, for generators that do not know NDJSON."), "example": line},
+        "application/x-ndjson": {"schema": {"type": "string", "description": "One Item per line."}, "example": line},
+        "application/octet-stream": {"schema": binary("The same lines, for generators without NDJSON support."), "example": line},
     })
 }
 
@@ -204,7 +201,7 @@ fn example_refs(codes: &[&str]) -> Value {
     Value::Object(codes.iter().map(to_entry).collect())
 }
 
-/// An example of every error that a call names. They stand in one place, because most calls may be refused for the same reasons.
+/// Returns an example of every error that an endpoint lists. The examples are shared, because most endpoints have the same errors.
 fn error_examples() -> Value {
     let is_used = |code: &&Code| COMMON_ERRORS.contains(code) || CALLS.iter().any(|call| call.errors.contains(code));
     let to_entry = |code: &Code| {
@@ -214,7 +211,7 @@ fn error_examples() -> Value {
     Value::Object(Code::ALL.iter().filter(is_used).map(to_entry).collect())
 }
 
-/// With the members that help a program with this code.
+/// Returns an example problem with the optional fields that are typical for `code`.
 fn problem(code: Code) -> Problem {
     let mut problem = Problem::new(code, code.title(), "0af7651916cd43dd8448eb211c80319c");
     match code {
@@ -232,13 +229,13 @@ fn problem(code: Code) -> Problem {
     problem
 }
 
-/// A value as a body. A browser offers the media types, and the first one goes with a request unless another is chosen; so no `*/*`, which
-/// would be kept with the record.
+/// Returns the media types of a value in a request body. Swagger UI sends the first one by default, so `*/*` is not listed: it would be
+/// stored with the record.
 ///
 /// JSON has no schema, which allows any document. openapi-python-client chooses among several bodies with `isinstance`, and the whole call
 /// raises if one of the schemas is untyped or an array.
 fn value_content() -> Value {
-    let description = "Any other media type will do; it comes back as it was sent.";
+    let description = "Any other media type is accepted too, and is returned as it was sent.";
     json!({
         "application/json": {"example": {"total": "9.90", "state": "new"}},
         "text/plain": {"schema": {"type": "string", "description": description}, "example": "hello"},
@@ -246,7 +243,7 @@ fn value_content() -> Value {
     })
 }
 
-/// What a value of this schema may look like.
+/// Returns an example value for the schema.
 fn example(schema: &str) -> Value {
     let item = json!({
         "key": "orders/17", "kind": "string", "value": "paid", "revision": 42, "create_revision": 40,
@@ -299,19 +296,18 @@ fn schemas() -> Value {
     let strict = |required: &[&str], properties: Value| json!({"type": "object", "required": required, "properties": properties, "additionalProperties": false});
     let list = |schema: &str| json!({"type": "array", "items": reference(schema)});
     let condition = json!({"revision": number(), "exists": {"type": "boolean"}});
-    let strings = || json!({"type": "array", "items": text(), "description": "What is added, one after the other."});
-    // No schema has a `default`: generated clients send it with every request, also where the member does not belong.
-    let pop_count =
-        || json!({"type": "integer", "minimum": 1, "maximum": 1_000, "description": "Of pop: how many at most; 1 unless given."});
-    let end = || json!({"type": "string", "enum": ["tail", "head"], "description": "Of push and pop; tail unless given."});
+    let strings = || json!({"type": "array", "items": text(), "description": "The elements to push, in order."});
+    // No schema has a `default`: generated clients would send it with every request, even where the field is not allowed.
+    let pop_count = || json!({"type": "integer", "minimum": 1, "maximum": 1_000, "description": "Maximum number to pop. Defaults to 1."});
+    let end = || json!({"type": "string", "enum": ["tail", "head"], "description": "The end to push to or pop from. Defaults to tail."});
     let revision = || json!({"type": ["integer", "null"], "format": "int64", "minimum": 0, "description": "Null if nothing was changed."});
-    let int64 = || json!({"type": ["integer", "string"], "description": "A whole number of 64 bits, in quotes or not."});
+    let int64 = || json!({"type": ["integer", "string"], "description": "A 64-bit integer, as a number or a string."});
     let gauge = object(&["used", "provisioned"], json!({"used": number(), "provisioned": number()}));
     json!({
         "Problem": object(
             &["type", "title", "status", "code", "detail", "retryable", "trace_id"],
             json!({
-                "type": {"type": "string", "format": "uri-reference", "description": "A page that says what to do."},
+                "type": {"type": "string", "format": "uri-reference", "description": "A page that explains the error and its remedy."},
                 "title": text(), "status": {"type": "integer"},
                 "code": {"type": "string", "enum": Code::ALL.iter().map(|code| code.as_str()).collect::<Vec<_>>()},
                 "detail": text(), "retryable": {"type": "boolean"}, "trace_id": text(),
@@ -323,13 +319,13 @@ fn schemas() -> Value {
             &["key", "kind", "revision", "create_revision", "created_at", "updated_at", "ttl_seconds", "expires_at"],
             json!({
                 "key": text(), "kind": {"type": "string", "enum": ["string", "json", "bytes", "counter", "list"]},
-                "value": {"description": "As it was written: JSON as JSON, all else as a string."},
-                "value_base64": {"type": "string", "contentEncoding": "base64", "description": "In place of value, where it is no text."},
-                "count": {"type": "integer", "minimum": 0, "description": "In a change of a long list, in place of value: how many elements it has."},
+                "value": {"description": "The value as it was written: JSON as JSON, other kinds as a string."},
+                "value_base64": {"type": "string", "contentEncoding": "base64", "description": "Replaces value if that is not text."},
+                "count": {"type": "integer", "minimum": 0, "description": "The length of a long list. Replaces value in a change."},
                 "content_type": text(),
                 "revision": number(), "create_revision": number(),
                 "created_at": {"type": "string", "format": "date-time"}, "updated_at": {"type": "string", "format": "date-time"},
-                "timestamp": {"type": "string", "format": "date-time", "description": "By its client's clock; only of a record that has one."},
+                "timestamp": {"type": "string", "format": "date-time", "description": "The client's timestamp, if the record has one."},
                 "ttl_seconds": nullable("integer"), "expires_at": nullable("string"),
                 "meta": {"type": "object", "additionalProperties": {"type": "string"}},
             }),
@@ -338,10 +334,10 @@ fn schemas() -> Value {
             "items": list("Item"),
             "prefixes": {
                 "type": "array", "items": object(&["prefix"], json!({"prefix": text()})),
-                "description": "With a delimiter: what the keys that are not in items begin with.",
+                "description": "With a delimiter: the common prefixes of the keys that are not in items.",
             },
             "cursor": text(),
-            "left": {"type": "array", "items": text(), "description": "Of many keys: those that the page had no room for."},
+            "left": {"type": "array", "items": text(), "description": "In a read of several keys: those that did not fit in the page."},
             "revision": number(),
         })),
         "Change": object(&["type", "revision", "time"], json!({
@@ -350,7 +346,7 @@ fn schemas() -> Value {
             "problem": reference("Problem"),
             "initial": {
                 "type": "boolean",
-                "description": "Streams only: the initial records are not complete, so do not resume from here. Such an end omits revision.",
+                "description": "Streams only: the initial records are incomplete, so do not resume here. An end with this flag has no revision.",
             },
         })),
         "Changes": object(&["changes", "revision"], json!({"changes": list("Change"), "revision": number()})),
@@ -381,8 +377,8 @@ fn schemas() -> Value {
             &["key", "kind", "count", "values", "revision", "create_revision", "created_at", "updated_at", "ttl_seconds", "expires_at", "meta"],
             json!({
                 "key": text(), "kind": {"type": "string", "enum": ["list"]},
-                "count": {"type": "integer", "minimum": 0, "description": "How many elements it has."},
-                "values": {"type": "array", "items": text(), "description": "The elements that were taken off, in this order; empty after a push."},
+                "count": {"type": "integer", "minimum": 0, "description": "The length of the list."},
+                "values": {"type": "array", "items": text(), "description": "The popped elements, in order of removal. Empty after a push."},
                 "revision": number(), "create_revision": number(),
                 "created_at": {"type": "string", "format": "date-time"}, "updated_at": {"type": "string", "format": "date-time"},
                 "timestamp": {"type": "string", "format": "date-time"},
@@ -395,7 +391,7 @@ fn schemas() -> Value {
             "key": text(), "status": {"type": "integer"}, "revision": revision(), "code": text(), "detail": text(), "value": text(),
             "count": number(), "values": {"type": "array", "items": text()},
         })),
-        "Batch": strict(&["ops"], json!({"atomic": {"type": "boolean", "description": "True unless given."}, "ops": list("Operation")})),
+        "Batch": strict(&["ops"], json!({"atomic": {"type": "boolean", "description": "Defaults to true."}, "ops": list("Operation")})),
         "BatchAnswer": object(&["revision", "results", "updated"], json!({
             "revision": nullable("integer"), "results": list("Done"), "updated": {"type": "array", "items": text()},
         })),
@@ -403,11 +399,11 @@ fn schemas() -> Value {
         "MergePatch": {"type": "object", "additionalProperties": true, "description": "RFC 7396"},
         "RangeDeleted": object(&[], json!({
             "deleted": number(), "revision": revision(),
-            "would_delete": {"type": "integer", "format": "int64", "minimum": 0, "description": "With dry_run, in place of deleted."},
-            "progress": {"type": "string", "format": "uri-reference", "description": "With 202, in place of deleted: GET it to see what is left."},
+            "would_delete": {"type": "integer", "format": "int64", "minimum": 0, "description": "Replaces deleted with dry_run."},
+            "progress": {"type": "string", "format": "uri-reference", "description": "Replaces deleted with 202. GET it to see what is left."},
         })),
         "RangeLeft": object(&["left"], json!({
-            "left": number(), "more": {"type": "boolean", "description": "Whether more than these are left."},
+            "left": number(), "more": {"type": "boolean", "description": "Whether more records are left than were counted."},
         })),
         "Check": strict(&["key"], json!({"key": {"type": "string", "minLength": 1}, "revision": condition["revision"], "exists": condition["exists"]})),
         "Transaction": strict(&[], json!({"if": list("Check"), "then": list("Operation"), "else": list("Operation")})),

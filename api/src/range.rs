@@ -1,17 +1,17 @@
-//! What `DELETE /keys?prefix=` and its progress answer.
+//! Response types of range deletes (`DELETE /keys?prefix=`) and of their progress endpoint.
 
 use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
 
-/// What has become of a range delete.
+/// Response of a range delete.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct RangeDeleted {
-    /// How many records were deleted; none while some are left to remove, and after a dry run.
+    /// Number of deleted records. `None` while their removal is in progress, and for a dry run.
     pub deleted: Option<u64>,
-    /// After a dry run: how many records would be deleted.
+    /// For a dry run, the number of records that would be deleted.
     pub would_delete: Option<u64>,
-    /// The revision that it took; none when there was nothing to delete.
+    /// The revision of the deletion. `None` if there was nothing to delete.
     pub revision: Option<u64>,
-    /// Where to see what is left to remove. All records are absent already.
+    /// The URL that reports the progress of the removal. All records are already invisible.
     pub progress: Option<String>,
 }
 
@@ -23,7 +23,7 @@ impl Serialize for RangeDeleted {
         }
         match &self.would_delete {
             Some(count) => map.serialize_entry("would_delete", count)?,
-            // Null if there was nothing to delete, so that every deletion has the member.
+            // Null if there was nothing to delete, so that every deletion has the field.
             None => map.serialize_entry("revision", &self.revision)?,
         }
         if let Some(progress) = &self.progress {
@@ -33,12 +33,12 @@ impl Serialize for RangeDeleted {
     }
 }
 
-/// What a range delete has left to remove.
+/// The progress of a range delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RangeLeft {
-    /// Records that are absent and take room still; 0 when it is finished.
+    /// Number of deleted records that still use storage. 0 once the deletion is complete.
     pub left: u64,
-    /// Whether there are more than these.
+    /// Whether more records are left than `left` counts.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub more: bool,
 }

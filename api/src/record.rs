@@ -1,4 +1,4 @@
-//! What a call of the data port says of a record, by the names that travel in its query and headers.
+//! Value kinds, acknowledgement levels and consistency levels, with their names in queries and headers.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ macro_rules! string_enum {
         pub enum $name { $($(#[$about])* $variant,)* }
 
         impl $name {
-            /// Every one.
+            /// All variants.
             pub const ALL: &[Self] = &[$(Self::$variant,)*];
 
-            /// As it travels.
+            /// Returns the name on the wire.
             pub const fn as_str(self) -> &'static str { match self { $(Self::$variant => $text,)* } }
 
-            /// The one of this name.
+            /// Returns the variant with this name.
             pub fn parse(name: &str) -> Option<Self> { match name { $($text => Some(Self::$variant),)* _ => None } }
         }
     };
@@ -28,46 +28,47 @@ string_enum! {
         String = "string",
         /// JSON, kept byte for byte.
         Json = "json",
-        /// Anything.
+        /// Arbitrary bytes.
         Bytes = "bytes",
-        /// A whole number of 64 bits, as its digits.
+        /// A 64-bit integer, in decimal.
         Counter = "counter",
-        /// Strings in an order, as a JSON array.
+        /// An ordered list of strings, as a JSON array.
         List = "list",
     }
 }
 
 string_enum! {
-    /// When a write is answered: `ack=`.
+    /// The point at which a write is acknowledged: `ack=`.
     #[derive(Default)]
     Ack {
-        /// A majority of the members has it on disk.
+        /// A majority of the voters has the write on disk.
         #[default]
         Quorum = "quorum",
-        /// Besides, every voting member has applied it.
+        /// In addition, every voter has applied the write.
         All = "all",
     }
 }
 
-/// How fresh a read must be: `consistency=`.
+/// The consistency level of a read: `consistency=`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Consistency {
-    /// It sees every write that was acknowledged, by any member, before it began.
+    /// The read sees every write that any member acknowledged before the read began.
     #[default]
     Linearizable,
-    /// The same, by the leader's lease: unless the members' monotonic clocks run at very different speeds.
+    /// Like `Linearizable`, but relies on the leader's lease. Holds unless the members' monotonic clocks run at very different speeds.
     Leader,
-    /// It sees every write that was acknowledged longer ago than this (`max_staleness=`) before it began, or is refused as `too-stale`.
+    /// The read sees every write that was acknowledged more than this duration (`max_staleness=`) before it began, or fails with
+    /// `too-stale`.
     Bounded(Duration),
-    /// It sees what the answering member has applied.
+    /// The read sees whatever the responding member has applied.
     Any,
 }
 
 impl Consistency {
-    /// The bound where the caller of `consistency=bounded` gives none: above the time that the election of a leader takes.
+    /// The default bound of `consistency=bounded`. It is longer than a leader election takes.
     pub const MAX_STALENESS: Duration = Duration::from_secs(5);
 
-    /// As it travels.
+    /// Returns the name on the wire.
     pub const fn as_str(self) -> &'static str {
         match self {
             Consistency::Linearizable => "linearizable",
@@ -77,7 +78,7 @@ impl Consistency {
         }
     }
 
-    /// The one of this name, bounded by `bound`.
+    /// Returns the level with this name. `bound` applies only to `bounded`.
     pub fn parse(name: &str, bound: Duration) -> Option<Self> {
         let all = [
             Consistency::Linearizable,

@@ -1,96 +1,95 @@
-//! A tenant's configuration as it travels from the operator through the log to every member: everything resolved, nothing optional.
+//! A tenant's fully resolved configuration, which the operator sends and the log replicates to every member.
 
 use serde::{Deserialize, Serialize};
 
 use crate::tolerant;
 
-/// Ceilings and defaults of `api.md`, Limits.
+/// Defaults and bounds of the tenant limits.
 pub mod bounds {
-    /// Default longest key, Unicode scalar values.
+    /// Default key length limit, in Unicode scalar values.
     pub const KEY_LENGTH_DEFAULT: u32 = 512;
-    /// Ceiling of the key length in scalar values, and of its UTF-8 bytes.
+    /// Maximum key length, both in scalar values and in UTF-8 bytes.
     pub const KEY_LENGTH_MAX: u32 = 2_048;
-    /// Default largest value, bytes.
+    /// Default value size limit in bytes.
     pub const VALUE_SIZE_DEFAULT: u64 = 1 << 20;
-    /// Ceiling of the value size, bytes.
+    /// Maximum value size in bytes.
     pub const VALUE_SIZE_MAX: u64 = 8 << 20;
-    /// Default metadata per key, bytes.
+    /// Default limit on the metadata of a key, in bytes.
     pub const METADATA_SIZE_DEFAULT: u64 = 1 << 10;
-    /// Ceiling of metadata per key, bytes.
+    /// Maximum metadata of a key in bytes.
     pub const METADATA_SIZE_MAX: u64 = 8 << 10;
-    /// Default storage quota, bytes.
+    /// Default storage quota in bytes.
     pub const QUOTA_STORAGE_DEFAULT: u64 = 1 << 30;
     /// Default key quota.
     pub const QUOTA_KEYS_DEFAULT: u64 = 1_000_000;
-    /// Ceiling of the elements of a list.
+    /// Maximum number of elements in a list.
     pub const LIST_LENGTH_MAX: u64 = 100_000;
-    /// Default of the elements of a list.
+    /// Default limit on the elements in a list.
     pub const LIST_LENGTH_DEFAULT: u64 = 10_000;
-    /// Operations and conditions of one batch.
-    /// Default operations and conditions of one batch, and the keys of one read of several.
+    /// Default limit on the operations and conditions in a batch. Also the limit on the keys in a multi-key read.
     pub const BATCH_OPERATIONS: usize = 1_000;
-    /// Ceiling of the operations of one batch.
+    /// Maximum number of operations in a batch.
     pub const BATCH_OPERATIONS_MAX: usize = 10_000;
-    /// Default bytes of all values of one batch.
+    /// Default limit on the total size of a batch's values, in bytes.
     pub const BATCH_BYTES: u64 = 4 << 20;
-    /// Ceiling of the bytes of all values of one batch.
+    /// Maximum total size of a batch's values in bytes.
     pub const BATCH_BYTES_MAX: u64 = 16 << 20;
-    /// Default requests per second: the ceiling.
+    /// Default request rate, which equals the maximum.
     pub const REQUESTS_PER_SECOND: u64 = REQUESTS_MAX;
-    /// Ceiling of the requests per second, and of the burst.
+    /// Maximum requests per second, and maximum burst.
     pub const REQUESTS_MAX: u64 = 1_000_000;
-    /// How many seconds' requests may come at once, unless configured.
+    /// Default burst, in seconds of the request rate.
     pub const BURST_SECONDS: u64 = 2;
-    /// The burst that goes with so many requests per second, unless configured.
+    /// Returns the default burst for a request rate.
     pub const fn burst(requests_per_second: u64) -> u64 {
         let burst = requests_per_second.saturating_mul(BURST_SECONDS);
         if burst < REQUESTS_MAX { burst } else { REQUESTS_MAX }
     }
-    /// Least bytes per second, where they are limited.
+    /// Lowest configurable limit on bytes per second.
     pub const BYTES_PER_SECOND_MIN: u64 = 1 << 10;
-    /// Most bytes per second, where they are limited.
+    /// Highest configurable limit on bytes per second.
     pub const BYTES_PER_SECOND_MAX: u64 = 1 << 40;
-    /// Default open feeds of changes, at each member.
+    /// Default limit on open change feeds per member.
     pub const FEEDS_DEFAULT: u64 = 100;
-    /// Ceiling of open feeds.
+    /// Maximum number of open change feeds per member.
     pub const FEEDS_MAX: u64 = 1_000;
-    /// Shortest TTL, milliseconds.
+    /// Minimum TTL in milliseconds.
     pub const TTL_MIN_MS: u64 = 1_000;
-    /// Longest TTL, milliseconds: ten years of 365 days.
+    /// Maximum TTL in milliseconds: ten years of 365 days.
     pub const TTL_MAX_MS: u64 = 10 * 365 * 24 * 3_600_000;
 }
 
-/// Who may do what.
+/// A tenant's access mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Access {
-    /// Reads and writes.
+    /// Reads and writes are allowed.
     #[default]
     ReadWrite,
-    /// Every write is refused; expiry goes on.
+    /// Every write is rejected. Records still expire.
     ReadOnly,
-    /// Everything is refused.
+    /// Every request is rejected.
     Suspended,
 }
 
-/// What a write does that the tenant's quota has no room for.
+/// The policy for a write that would exceed the tenant's quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Eviction {
-    /// It is refused.
+    /// Reject the write.
     #[default]
     Reject,
-    /// It removes the records that were used least recently, as many as it needs.
+    /// Evict as many least recently used records as the write needs.
     LeastRecentlyUsed,
 }
 
-/// How much a tenant may send and be sent.
+/// A tenant's request and bandwidth limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RateLimit {
-    /// Requests per second, on average. A batch is one.
+    /// Average requests per second. A batch counts as one request.
     pub requests_per_second: u64,
-    /// Requests at once, after a pause.
+    /// Number of requests allowed at once after an idle period.
     pub burst: u64,
-    /// Bytes of bodies per second, in both directions together; none = no limit.
+    /// Body bytes per second, requests and responses combined. `None` means unlimited.
     pub bytes_per_second: Option<u64>,
 }
 
@@ -102,7 +101,8 @@ impl RateLimit {
         bytes_per_second: None,
     };
 
-    /// The default of release 0.2.0. Its programs assume it for JSON without a rate limit, and all releases for a stored tenant without one.
+    /// The default of release 0.2.0. That release assumes it for JSON without a rate limit, and every release assumes it for a stored
+    /// tenant without one.
     pub const DEFAULT_0_2: RateLimit = RateLimit {
         requests_per_second: 1_000,
         burst: 2_000,
@@ -132,55 +132,55 @@ fn default_feeds() -> u64 {
     bounds::FEEDS_DEFAULT
 }
 
-/// What a member enforces for one tenant.
+/// The limits that members enforce for one tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TenantLimits {
-    /// Storage quota, bytes (what counts: `api.md`, Quota).
+    /// Storage quota in bytes, counting keys, values and metadata.
     pub quota_storage: u64,
-    /// Key quota.
+    /// Maximum number of keys.
     pub quota_keys: u64,
-    /// Longest key, Unicode scalar values.
+    /// Maximum key length in Unicode scalar values.
     pub max_key_length: u32,
-    /// Largest value, bytes.
+    /// Maximum value size in bytes.
     pub max_value_size: u64,
-    /// Metadata per key, bytes.
+    /// Maximum metadata of a key in bytes.
     pub max_metadata_size: u64,
-    /// TTL of a record that names none, milliseconds; none = never expires.
+    /// TTL of a record that is written without one, in milliseconds. `None` means no expiry.
     pub ttl_default_ms: Option<u64>,
-    /// Longest TTL, milliseconds; none = no ceiling, and "never" is allowed.
+    /// Maximum TTL in milliseconds. `None` means unlimited, and allows records that never expire.
     pub ttl_max_ms: Option<u64>,
-    /// Who may do what.
+    /// The access mode.
     pub access: Access,
-    /// Elements of a list.
+    /// Maximum number of elements in a list.
     #[serde(default = "default_list_length")]
     pub max_list_length: u64,
-    /// All values of one batch, bytes.
+    /// Maximum total size of a batch's values in bytes.
     #[serde(default = "default_batch_size")]
     pub max_batch_size: u64,
-    /// Operations and conditions of one batch.
+    /// Maximum number of operations and conditions in a batch.
     #[serde(default = "default_batch_operations")]
     pub max_batch_operations: u64,
-    /// How much it may send.
+    /// The request and bandwidth limits.
     #[serde(default)]
     pub rate_limit: RateLimit,
-    /// What a write above the quota does.
+    /// The policy for a write that would exceed the quota.
     #[serde(default)]
     pub eviction: Eviction,
-    /// Feeds of changes that may be open at each member.
+    /// Maximum number of open change feeds per member.
     #[serde(default = "default_feeds")]
     pub max_feeds: u64,
 }
 
 impl TenantLimits {
-    /// Whether the tenant is a cache: a write above its quota makes room for itself.
+    /// Whether the tenant is a cache, in which a write that would exceed the quota evicts other records.
     pub fn evicts(&self) -> bool {
         self.eviction == Eviction::LeastRecentlyUsed
     }
 }
 
 impl Default for TenantLimits {
-    /// The defaults of `api.md`, Limits: what a Tenant without any field gets.
+    /// Returns the limits of a Tenant that sets no field.
     fn default() -> Self {
         TenantLimits {
             quota_storage: bounds::QUOTA_STORAGE_DEFAULT,
@@ -201,31 +201,31 @@ impl Default for TenantLimits {
     }
 }
 
-/// `PUT /admin/tenants/{name}`: the whole configuration. For the same `uid` no generation may go down (409 `conflict`).
+/// Body of `PUT /admin/tenants/{name}`: the complete configuration. For the same `uid`, no generation may decrease (409 `conflict`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TenantConfig {
-    /// The Tenant object's uid; `standalone` where there is no Kubernetes.
+    /// The Tenant object's uid, or `standalone` without Kubernetes.
     pub uid: String,
-    /// `<namespace>/<name>` of the Tenant object: a released tenant is adopted again only by the same one.
+    /// `<namespace>/<name>` of the Tenant object. Only the same owner can adopt a released tenant.
     pub owner: String,
     /// The Tenant's generation.
     pub generation: u64,
-    /// The KvCluster's generation (its defaults and ceilings took part).
+    /// The generation of the KvCluster whose defaults and ceilings were applied.
     pub cluster_generation: u64,
     /// The credential generation that tokens carry; starts at 1.
     pub credential_generation: u64,
-    /// While it is set, tokens of the generation before are accepted too, if they were issued at or after this (Unix seconds): the overlap
-    /// of a rotation. Needs feature level 4.
+    /// Set during the overlap of a rotation: tokens of the previous generation are also accepted if they were issued at or after this time
+    /// (Unix seconds). Needs feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_credential_issued_at: Option<u64>,
-    /// What is enforced.
+    /// The enforced limits.
     pub limits: TenantLimits,
 }
 
 impl TenantConfig {
-    /// Whether a token of this generation and time of issue is in force, when the current generation came at `current_issued_at`. The time
-    /// counts because a released tenant that a new object adopts may begin its generations again.
+    /// Whether a token with this generation and issue time is valid, given that the current generation was issued at `current_issued_at`.
+    /// The time matters because generations may restart when a new object adopts a released tenant.
     pub fn accepts_token(&self, current_issued_at: u64, generation: u64, issued_at: u64) -> bool {
         let earliest = match self.credential_generation.checked_sub(generation) {
             Some(0) => Some(current_issued_at),
@@ -239,40 +239,40 @@ impl TenantConfig {
 /// Whether a tenant is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TenantState {
-    /// Served as its limits say.
+    /// The tenant is served within its limits.
     Active,
-    /// Its Tenant object is gone and the data is kept: access is refused until the same owner returns.
+    /// The Tenant object was deleted and the data is retained. Access is rejected until the same owner adopts the tenant again.
     Released,
 }
 
-/// `GET /admin/tenants/{name}`, the answer of a PUT, and an element of `GET /admin/tenants`.
+/// Response of `GET` and `PUT /admin/tenants/{name}`, and an element of the response of `GET /admin/tenants`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantStatus {
     /// The name in URLs.
     pub name: String,
-    /// The tenant's id, never used again after it.
+    /// The tenant's id, which is never reused.
     pub id: u32,
-    /// Served or released.
+    /// Whether the tenant is active or released.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub state: TenantState,
-    /// The revision that this configuration took: a member whose `appliedRevision` is at least this enforces it.
+    /// The revision at which this configuration was stored. A member enforces it once its `appliedRevision` is at least this.
     pub revision: u64,
-    /// The configuration in force.
+    /// The configuration in effect.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub config: TenantConfig,
-    /// Unix seconds of the stamp with which the current credential generation came: the token's `iat`.
+    /// The log time at which the current credential generation was stored, in Unix seconds. Used as the token's `iat`.
     pub credential_issued_at: u64,
-    /// What the tenant uses now.
+    /// The tenant's current usage.
     pub usage: crate::usage::Used,
 }
 
-/// `DELETE /admin/tenants/{name}?mode=`.
+/// The `mode` parameter of `DELETE /admin/tenants/{name}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DeleteMode {
-    /// Refuse access, keep the data.
+    /// Reject access, but retain the data.
     Release,
-    /// Destroy the data: invisible at once, its bytes are given back by the sweep.
+    /// Delete the data. It is invisible at once, and the sweep frees its space.
     Delete,
 }

@@ -1,9 +1,9 @@
-//! What a token says. It is a JWT (RFC 7519) signed with Ed25519 (`alg: EdDSA`, RFC 8037); the operator signs, every member verifies
-//! with the public keys of a JWK set (RFC 7517).
+//! Token claims and keys. A token is a JWT (RFC 7519) signed with Ed25519 (`alg: EdDSA`, RFC 8037). The operator signs tokens, and every
+//! member verifies them with the public keys of a JWK set (RFC 7517).
 
 use serde::{Deserialize, Serialize};
 
-/// The header of a token, in this order of members.
+/// The header of a token. Fields are serialized in this order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     /// Always `EdDSA`.
@@ -14,26 +14,28 @@ pub struct Header {
     pub kid: String,
 }
 
-/// The claims of a tenant's token, in this order of members: equal inputs give equal bytes. There is no `exp`: an operator that is down
-/// expires no one; a token dies with its credential generation.
+/// The claims of a tenant's token. Fields are serialized in this order, so equal inputs give equal bytes.
+///
+/// The operator sets no `exp`, so that tokens do not expire while it is down. A token is valid as long as its credential generation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claims {
     /// The cluster id.
     pub iss: String,
     /// The tenant's name.
     pub sub: String,
-    /// The tenant's id: a later tenant of the same name has another.
+    /// The tenant's id. A later tenant with the same name has a different id.
     pub tid: u32,
-    /// Space-separated: `read`, `write`.
+    /// Space-separated scopes: `read`, `write`.
     pub scope: String,
     /// The credential generation.
     pub r#gen: u64,
-    /// Unix seconds, from the replicated configuration.
+    /// Issue time in Unix seconds, from the replicated configuration.
     pub iat: u64,
-    /// Unix seconds; none for a tenant's own token.
+    /// Expiry time in Unix seconds. `None` for a tenant's own token.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub exp: Option<u64>,
-    /// The shard that holds the tenant, and that `tid` counts in. Left out for the first, whose tokens so stay as they were.
+    /// The shard that holds the tenant, and within which `tid` is unique. Omitted for shard 0, so that its tokens are the same as in
+    /// releases without shards.
     #[serde(skip_serializing_if = "is_first_shard", default)]
     pub shard: u32,
 }
@@ -42,43 +44,43 @@ fn is_first_shard(shard: &u32) -> bool {
     *shard == 0
 }
 
-/// The answer of `GET /api/v1/whoami`: what a token is good for.
+/// Response of `GET /api/v1/whoami`: the cluster, tenant and scopes of a token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Whoami {
     /// The cluster id.
     pub cluster: String,
     /// The tenant's name.
     pub tenant: String,
-    /// `read`, `write`.
+    /// The scopes: `read`, `write`.
     pub scope: Vec<String>,
-    /// When the token expires, RFC 3339; none for a tenant's own token.
+    /// The token's expiry time in RFC 3339. `None` for a tenant's own token.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub expires_at: Option<String>,
 }
 
-/// The claims of a join token, in this order of members: it lets one new member into a group.
+/// The claims of a join token, which admits one new member to a group. Fields are serialized in this order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinClaims {
     /// The cluster id.
     pub iss: String,
-    /// Always [`JOIN_AUDIENCE`]: a tenant's token lets no one in, and a join token opens no tenant.
+    /// Always [`JOIN_AUDIENCE`], so that tenant tokens and join tokens cannot be used for each other's purpose.
     pub aud: String,
-    /// The token's number, made at random. A group remembers whom it has let in by it, so the token works once.
+    /// A random token id. The group records which member joined with it, so the token works only once.
     #[serde(with = "crate::admin::id_string")]
     pub jti: u64,
-    /// Unix seconds.
+    /// Issue time in Unix seconds.
     pub iat: u64,
-    /// Unix seconds.
+    /// Expiry time in Unix seconds.
     pub exp: u64,
 }
 
-/// What [`JoinClaims::aud`] says.
+/// The value of [`JoinClaims::aud`].
 pub const JOIN_AUDIENCE: &str = "kvfleet-join";
 
 /// A set of public keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JwkSet {
-    /// The keys; a member accepts any of them, by `kid`.
+    /// The keys. A member accepts any of them, selected by `kid`.
     pub keys: Vec<Jwk>,
 }
 
@@ -89,7 +91,7 @@ pub struct Jwk {
     pub kty: String,
     /// Always `Ed25519`.
     pub crv: String,
-    /// The key's name.
+    /// The key id.
     pub kid: String,
     /// The public key, base64url without padding.
     pub x: String,

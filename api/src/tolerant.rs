@@ -9,9 +9,9 @@ use serde::{
 };
 use serde_json::Value;
 
-/// The variant that stands for an unknown value of each enum: the one on which a caller does the least harm.
+/// The fallback variant for an unknown value of each enum, chosen so that a caller that acts on it does the least harm.
 const FALLBACKS: [(&str, &str); 8] = [
-    // A restriction or a guarantee is not assumed to be in force, so the operator sends it again.
+    // Never assume that a restriction or a guarantee is in effect, so that the operator sends it again.
     ("Access", "ReadWrite"),
     ("Eviction", "LeastRecentlyUsed"),
     ("TenantState", "Released"),

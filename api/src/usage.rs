@@ -1,48 +1,48 @@
-//! `GET /usage`.
+//! Response types of `GET /usage`.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{tenant::TenantLimits, tolerant};
 
-/// Counters of one tenant.
+/// The usage counters of one tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Used {
-    /// Bytes: keys, values and metadata.
+    /// Bytes of keys, values and metadata.
     pub storage: u64,
-    /// Records, those past their expiry not counted.
+    /// Number of records, excluding expired ones.
     pub keys: u64,
 }
 
-/// One figure against its quota.
+/// The usage of one resource, and its quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gauge {
-    /// In use.
+    /// The amount in use.
     pub used: u64,
-    /// Allowed.
+    /// The quota.
     pub provisioned: u64,
 }
 
-/// What is kept beside the records, outside the quota.
+/// Storage that is retained in addition to the records and does not count toward the quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetainedBytes {
     /// Bytes in use.
     pub used: u64,
 }
 
-/// The answer of `GET /api/v1/tenants/{tenant}/usage`.
+/// Response of `GET /api/v1/tenants/{tenant}/usage`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// Bytes.
+    /// Storage in bytes.
     pub storage: Gauge,
-    /// Records.
+    /// Number of records.
     pub keys: Gauge,
-    /// Changes of records, for those who follow them, at the member that answers.
+    /// The change history on the responding member.
     #[serde(default)]
     pub history: RetainedBytes,
-    /// Tombstones: what is left of deleted records with a client's timestamp.
+    /// Tombstones of deleted records that had a client timestamp.
     #[serde(default)]
     pub tombstones: RetainedBytes,
-    /// What the tenant's configuration allows.
+    /// The tenant's limits.
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub limits: TenantLimits,
 }

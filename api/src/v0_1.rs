@@ -1,4 +1,4 @@
-//! The JSON of release 0.1.0, whose members and Rust client refuse unknown fields in limits, tenant configurations and settings
+//! JSON bodies for release 0.1.0, whose members and Rust client reject unknown fields in limits, tenant configurations and settings
 //! (docs/adr/0047).
 
 use serde_json::{Map, Value, json};

@@ -1,4 +1,5 @@
-//! The ceiling: an axum handler that answers every GET with 256 bytes, in a process of its own.
+//! Baseline server: an axum handler that responds to every GET with 256 bytes. It runs in its own process and gives an upper bound for read
+//! throughput.
 
 use std::{env, net::Ipv4Addr, path::Path, process::Command};
 
@@ -11,13 +12,10 @@ use super::{
     request::VALUE_BYTES,
 };
 
-/// The hidden command of `kvbench` that serves it.
+/// Hidden `kvbench` subcommand that runs the server.
 pub const COMMAND: &str = "serve-bare";
 
-/// Serves until it is ended.
-///
-/// # Errors
-/// When the port is taken.
+/// Serves on `port` until the process is killed.
 pub fn serve(port: u16) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
@@ -29,10 +27,7 @@ pub fn serve(port: u16) -> Result<()> {
     })
 }
 
-/// Starts it beside this process.
-///
-/// # Errors
-/// When it does not come up.
+/// Starts the server as a child process and waits until it serves requests.
 pub fn start(parent: &Path) -> Result<Cluster> {
     let directory = TempDir::new(parent, "bare")?;
     let port = ports::find_free(1, 18_000)?;

@@ -1,4 +1,4 @@
-//! A system under load: its processes, who leads, and where it is asked.
+//! A running system under test: its processes, its leader and the address that receives the load.
 
 use std::{
     fs, io,
@@ -18,26 +18,25 @@ use super::{
     response,
 };
 
-/// A new group of members answers within seconds; this is for a machine that is busy with something else.
+/// A new cluster is ready within seconds. The margin is for a busy machine.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
-/// Between two questions whether it is there.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// A system is at rest when it uses less than this share of one processor.
+/// A system counts as idle when it uses less than this share of one CPU.
 const IDLE_CPU_SHARE: f64 = 0.08;
 
-/// Which system.
+/// A system that can be benchmarked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum System {
-    /// Ours.
+    /// kvfleet.
     Kvfleet,
     /// etcd, 3.6 or newer.
     Etcd,
-    /// An HTTP server that answers with 256 bytes and does nothing else: the most that any could reach.
+    /// An HTTP server that only responds with 256 bytes: an upper bound for the other systems.
     Bare,
 }
 
 impl System {
-    /// As in `target/bench.json`.
+    /// Returns the name used in `target/bench.json`.
     pub fn name(self) -> &'static str {
         match self {
             System::Kvfleet => "kvfleet",
@@ -47,30 +46,24 @@ impl System {
     }
 }
 
-/// A running system. Its processes end and its files go with this value.
+/// A running system. Dropping it kills its processes and removes its files.
 pub struct Cluster {
-    /// Which one.
     pub system: System,
-    /// The members; the leader is one of them.
     pub members: Vec<Process>,
-    /// Which of the members leads.
+    /// Index of the leader in `members`.
     pub leader: usize,
-    /// The leader's data port.
+    /// Address of the leader's data port.
     pub address: SocketAddr,
-    /// The data port of the member of that number, if it leads.
+    /// Returns the data port of the member with the given index, if that member is the leader.
     leader_port: Box<dyn Fn(usize) -> Option<u16>>,
-    /// What a client shows; only kvfleet asks for one.
+    /// Bearer token of the tenant. Empty except for kvfleet.
     pub token: String,
-    /// Everything that it keeps. Dropped last.
+    /// Data and logs of all members. Declared last, so that it is dropped last.
     pub directory: TempDir,
 }
 
 impl Cluster {
-    /// Members that were just started, as soon as their leader takes a request. `leads` gives the data port of the member of that number, if
-    /// it leads; only kvfleet has a token.
-    ///
-    /// # Errors
-    /// When they do not come up.
+    /// Wraps members that were just started, and waits until their leader serves a request.
     pub fn from_members(
         system: System,
         members: Vec<Process>,
@@ -87,16 +80,16 @@ impl Cluster {
             token,
             directory,
         };
-        // The bare handler knows only reads.
+        // The bare handler supports only reads.
         let operation = if system == System::Bare { Operation::Gets } else { Operation::Puts };
         let request = cluster.template(operation, 1);
-        cluster.wait_for_leader("takes a request", |port| {
+        cluster.wait_for_leader("serves a request", |port| {
             send_request(port, request.clone().fill(0, &mut fastrand::Rng::new())).is_ok()
         })?;
         Ok(cluster)
     }
 
-    /// Requests of this kind.
+    /// Builds the request template of `operation` for this system.
     pub fn template(&self, operation: Operation, keys: usize) -> Template {
         match self.system {
             System::Kvfleet | System::Bare => {
@@ -107,10 +100,7 @@ impl Cluster {
         }
     }
 
-    /// Turns to the member that leads now: on a busy machine leadership may have moved, and a follower would forward each request.
-    ///
-    /// # Errors
-    /// When no leader is found in time.
+    /// Points `address` at the current leader. On a busy machine leadership may have moved, and a follower would forward each request.
     pub fn refresh_leader(&mut self) -> Result<()> {
         self.wait_for_leader("has a leader", |_| true)
     }
@@ -125,18 +115,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// What each member has used so far, in their order.
-    ///
-    /// # Errors
-    /// When one has ended.
+    /// Returns the resource usage of each member, in the order of `members`. Fails if a member has exited.
     pub fn usage(&self) -> Result<Vec<ResourceUsage>> {
         self.members.iter().map(Process::usage).collect()
     }
 
-    /// Waits until the system does next to nothing (what it has put off is done), 20 seconds at most. Returns whether it came to rest.
-    ///
-    /// # Errors
-    /// When a member has ended.
+    /// Waits up to 20 seconds for the system to finish its background work. Returns whether it became idle.
     pub fn wait_idle(&self) -> Result<bool> {
         let cpu = || -> Result<f64> { Ok(self.usage()?.iter().map(|usage| usage.cpu).sum()) };
         let deadline = Instant::now() + Duration::from_secs(20);
@@ -152,14 +136,11 @@ impl Cluster {
     }
 }
 
-/// A directory that goes with this value.
+/// A directory that is removed on drop.
 pub struct TempDir(PathBuf);
 
 impl TempDir {
-    /// A new one below `parent`.
-    ///
-    /// # Errors
-    /// When it cannot be made.
+    /// Creates an empty directory under `parent`.
     pub fn new(parent: &Path, name: &str) -> Result<TempDir> {
         // Several clusters of one system may run at once.
         static NEXT_ID: AtomicUsize = AtomicUsize::new(0);
@@ -168,11 +149,10 @@ impl TempDir {
         if path.exists() {
             fs::remove_dir_all(&path)?;
         }
-        fs::create_dir_all(&path).with_context(|| format!("cannot make {}", path.display()))?;
+        fs::create_dir_all(&path).with_context(|| format!("cannot create {}", path.display()))?;
         Ok(TempDir(path))
     }
 
-    /// Where it is.
     pub fn path(&self) -> &Path {
         &self.0
     }
@@ -180,15 +160,15 @@ impl TempDir {
 
 impl Drop for TempDir {
     fn drop(&mut self) {
-        // What cannot be removed is below target/, where `cargo clean` finds it.
+        // Leftovers are under target/, where `cargo clean` removes them.
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-/// Asks until there is an answer.
+/// Calls `poll` until it returns a value.
 ///
 /// # Errors
-/// When there is none in time or a member has ended; it names the end of the members' output.
+/// Fails on timeout, or if a member exits. In that case the error includes the tail of the member's log.
 pub fn poll_until<T>(what: &str, members: &mut [Process], poll: impl Fn() -> Option<T>) -> Result<T> {
     let started = Instant::now();
     loop {
@@ -197,20 +177,17 @@ pub fn poll_until<T>(what: &str, members: &mut [Process], poll: impl Fn() -> Opt
         }
         for member in members.iter_mut() {
             if let Some(status) = member.try_wait()? {
-                bail!("{what}: a member has ended with {status}; its output is\n{}", member.log_tail());
+                bail!("{what}: a member exited with {status}; its log ends with\n{}", member.log_tail());
             }
         }
         if started.elapsed() > STARTUP_TIMEOUT {
-            bail!("{what}: not within {STARTUP_TIMEOUT:?}");
+            bail!("{what}: timed out after {STARTUP_TIMEOUT:?}");
         }
         thread::sleep(POLL_INTERVAL);
     }
 }
 
-/// One request, as a whole, and the body of its answer.
-///
-/// # Errors
-/// When no one is there, or the status is not 2xx.
+/// Sends a raw HTTP request on a new connection and returns the response body. Fails unless the status is 2xx.
 pub fn send_request(port: u16, request: &[u8]) -> Result<Vec<u8>> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(1))?;

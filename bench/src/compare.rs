@@ -1,8 +1,7 @@
-//! Programs beside each other: is this one as fast as the one before?
+//! `kvbench beside`: compares the performance of two or more `kvnode` binaries with that of the first.
 //!
-//! In: two or more `kvnode` programs, and what to ask. Out: how each compares with the first. All groups run the whole time and one is
-//! loaded at a time, for less than a second, in turns: a machine whose speed changes from minute to minute changes it for all of them. Each
-//! turn gives one ratio, and the spread of the ratios says what their mean is worth.
+//! All clusters run the whole time and are loaded one at a time, round-robin, for less than a second each. Drift in the machine's speed
+//! therefore affects all of them equally. Each round yields one ratio, and the spread of the ratios gives the error of their mean.
 
 use std::{fmt, path::PathBuf};
 
@@ -14,12 +13,12 @@ use super::{
     workload::{self, RunStats, Workload},
 };
 
-/// A figure of one program over that of the first, as a mean of all turns.
+/// Ratio of a metric between one binary and the first, averaged over all rounds.
 #[derive(Clone, Copy, Debug)]
 pub struct Ratio {
-    /// The geometric mean.
+    /// Geometric mean.
     pub mean: f64,
-    /// The standard error of the mean, as a share of it.
+    /// Standard error, relative to the mean.
     pub error: f64,
 }
 
@@ -45,24 +44,20 @@ impl fmt::Display for Ratio {
     }
 }
 
-/// What a program reached, and how that compares with the first program.
+/// Results of one binary, and their ratios to those of the first binary.
 pub struct BinaryComparison {
-    /// The program.
     pub binary: PathBuf,
-    /// Medians of all turns.
+    /// Medians over all rounds.
     pub stats: RunStats,
-    /// Good answers per second.
+    /// Successful responses per second.
     pub rate: Ratio,
-    /// Processor time of all members per request.
+    /// CPU time of all members per request.
     pub cpu: Ratio,
-    /// The latency that one request in a hundred exceeds.
+    /// 99th percentile of latency.
     pub p99: Ratio,
 }
 
-/// Compares programs; every one but the first gets its ratios to the first.
-///
-/// # Errors
-/// When a program does not come up, or an answer is no good one.
+/// Measures each binary and computes its ratios to the first. Fails if any request fails.
 pub fn run(launcher: &Launcher, binaries: &[PathBuf], workload: &Workload, rounds: usize) -> Result<Vec<BinaryComparison>> {
     let mut clusters: Vec<Cluster> = Vec::new();
     for binary in binaries {
@@ -79,7 +74,7 @@ pub fn run(launcher: &Launcher, binaries: &[PathBuf], workload: &Workload, round
     let mut measured = vec![Vec::new(); binaries.len()];
     for round in 0..rounds {
         for offset in 0..binaries.len() {
-            // Another one begins each turn: what one leaves behind falls on each in turn.
+            // Rotate the order each round, so that leftover work of one cluster does not always affect the same successor.
             let index = (round + offset) % binaries.len();
             if let (Some(cluster), Some(stats)) = (clusters.get_mut(index), measured.get_mut(index)) {
                 let result = workload::measure(cluster, workload)?;

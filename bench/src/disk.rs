@@ -1,22 +1,19 @@
-//! What a disk was made to write.
+//! Measures the bytes written to a block device.
 //!
-//! The device's own counter, for the whole machine: a process's `write_bytes` counts a page cache folio of up to two megabytes for each
-//! small write into it, and says nothing of the file system's journal.
+//! Reads the device's own counter, which covers the whole machine. A process's `write_bytes` is unsuitable: it counts a page cache folio of
+//! up to 2 MB for each small write, and omits the file system's journal.
 
 use std::{fs, os::unix::fs::MetadataExt, path::Path};
 
 use anyhow::{Context, Result};
 
-/// Of `/sys/dev/block/*/stat`, whatever the device's own sectors are.
+/// Unit of `/sys/dev/block/*/stat`, regardless of the device's sector size.
 const SECTOR_BYTES: u64 = 512;
 
-/// Bytes written so far to the device that holds `directory`; none when it is on no device (in memory).
-///
-/// # Errors
-/// When the kernel's counters cannot be read.
+/// Returns the bytes written so far to the device that holds `directory`, or `None` for an in-memory file system.
 pub fn bytes_written(directory: &Path) -> Result<Option<u64>> {
     let device = fs::metadata(directory)?.dev();
-    // As glibc's major() and minor().
+    // Matches glibc's major() and minor().
     let major = ((device >> 8) & 0xfff) | ((device >> 32) & !0xfff);
     let minor = (device & 0xff) | ((device >> 12) & !0xff);
     let Ok(stat) = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat")) else {
@@ -25,7 +22,7 @@ pub fn bytes_written(directory: &Path) -> Result<Option<u64>> {
     let sectors: u64 = stat
         .split_whitespace()
         .nth(6)
-        .context("a device has a counter of sectors")?
+        .context("the device statistics have no count of written sectors")?
         .parse()?;
     Ok(Some(sectors * SECTOR_BYTES))
 }

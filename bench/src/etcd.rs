@@ -1,4 +1,4 @@
-//! Members of etcd, with the settings of its own guide for a local cluster, asked through its JSON gateway.
+//! Starts an etcd cluster with the settings from etcd's guide for a local cluster. Requests go through its JSON gateway.
 
 use std::{
     env,
@@ -12,7 +12,7 @@ use serde::Deserialize;
 
 use super::cluster::{Cluster, System, TempDir, send_request};
 
-/// Where `dev/cluster/build etcd` puts the server.
+/// Returns the path at which `dev/cluster/build etcd` installs the server.
 pub fn default_binary() -> PathBuf {
     let cache = env::var_os("KIND_CACHE").map(PathBuf::from).unwrap_or_else(|| {
         let caches = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
@@ -35,13 +35,10 @@ struct Header {
     member_id: String,
 }
 
-/// Starts new members, and waits until the leader takes a write.
-///
-/// # Errors
-/// When the program is not there or is older than 3.6, or they do not come up.
+/// Starts a new cluster and waits until the leader accepts a write. Requires etcd 3.6 or newer.
 pub fn start(binary: &Path, parent: &Path, members: usize) -> Result<Cluster> {
     if !binary.exists() {
-        bail!("{} is not there: dev/cluster/build etcd", binary.display());
+        bail!("{} does not exist: run dev/cluster/build etcd", binary.display());
     }
     let directory = TempDir::new(parent, "etcd")?;
     let root = directory.path();
@@ -74,7 +71,7 @@ pub fn start(binary: &Path, parent: &Path, members: usize) -> Result<Cluster> {
     let version = status(cluster.address.port())?.version;
     let mut parts = version.split('.').map(|part| part.parse::<u32>().unwrap_or_default());
     if (parts.next(), parts.next()) < (Some(3), Some(6)) {
-        bail!("{} is etcd {version}; the benchmark wants 3.6 or newer", binary.display());
+        bail!("{} is etcd {version}; the benchmark requires 3.6 or newer", binary.display());
     }
     Ok(cluster)
 }

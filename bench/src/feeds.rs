@@ -1,7 +1,7 @@
-//! What feeds of changes cost: the memory of an idle one, what thousands of idle ones do to reads, and what a hundred that follow do to writes.
+//! `kvbench feeds`: measures the overhead of change feeds. It reports the memory of an idle feed, read latency with thousands of idle
+//! feeds, and write throughput with a hundred active ones.
 //!
-//! In: how many. Out: four figures with and without them ([`FeedReport`]). All feeds are open at the leader, which has most to do. The feeds and the
-//! load share the machine with the members. Absent: what is good enough.
+//! All feeds connect to the leader, which is the busiest member. The feeds and the load generator share the machine with the members.
 
 use std::{
     fmt,
@@ -26,54 +26,52 @@ use super::{
     workload::{self, Workload},
 };
 
-/// Idle feeds of one tenant: a tenant alone may have no more than half of a member's connections.
+/// Idle feeds per tenant. One tenant may use at most half of a member's connections.
 const FEEDS_PER_TENANT: usize = 500;
-/// Connections that write.
+/// Number of writing connections.
 const WRITERS: u64 = 64;
-/// How often a write says when it was sent.
+/// Interval between probes: writes whose value is their send time.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 const PROBE_KEY: &str = "\"key\":\"probe\"";
 const VALUE_FIELD: &str = "\"value\":\"";
 
-/// How much of it.
 #[derive(Clone, Debug, clap::Args)]
 pub struct FeedOptions {
-    /// Feeds on which nothing happens.
+    /// Number of idle feeds.
     #[arg(long, default_value_t = 5_000)]
     pub idle: usize,
-    /// Feeds that follow the writes.
+    /// Number of feeds that follow the writes.
     #[arg(long, default_value_t = 100)]
     pub following: usize,
-    /// Writes in a second that are tried.
+    /// Target rate in writes per second.
     #[arg(long, default_value_t = 5_000)]
     pub writes: u64,
-    /// Seconds of each measurement.
+    /// Duration of each measurement in seconds.
     #[arg(long, default_value_t = 10)]
     pub seconds: u64,
-    /// Connections that read.
+    /// Number of reading connections.
     #[arg(long, default_value_t = 64)]
     pub connections: usize,
-    /// Different keys.
+    /// Number of distinct keys.
     #[arg(long, default_value_t = 100_000)]
     pub keys: usize,
-    /// Members.
+    /// Number of members.
     #[arg(long, default_value_t = 3)]
     pub members: usize,
 }
 
-/// What was measured.
 #[derive(Clone, Debug)]
 pub struct FeedReport {
     options: FeedOptions,
-    /// Of the leader's memory, for one idle feed.
+    /// Memory of the leader per idle feed.
     idle_bytes: u64,
-    /// p99 of gets without idle feeds and with them, milliseconds.
+    /// p99 of gets in milliseconds, without and with idle feeds.
     gets_p99_ms: [f64; 2],
-    /// Writes in a second without feeds that follow and with them.
+    /// Writes per second, without and with active feeds.
     writes: [f64; 2],
-    /// The longest time from a write to its change at a feed.
+    /// Maximum delay between sending a probe and receiving it on a feed.
     max_lag: Duration,
-    /// Changes that each feed has seen of those that were looked for: the fewest.
+    /// Minimum number of probes that a feed received.
     probes: u64,
 }
 
@@ -83,32 +81,29 @@ impl fmt::Display for FeedReport {
         let [baseline, with_feeds] = self.gets_p99_ms;
         writeln!(
             formatter,
-            "an idle feed takes {:.1} KB of the leader's memory",
+            "an idle feed uses {:.1} KB of the leader's memory",
             self.idle_bytes as f64 / 1e3
         )?;
         writeln!(
             formatter,
-            "p99 of gets: {baseline:.2} ms alone, {with_feeds:.2} ms beside {idle} idle feeds ({:+.0}%)",
+            "p99 of gets: {baseline:.2} ms without feeds, {with_feeds:.2} ms with {idle} idle feeds ({:+.0}%)",
             (with_feeds / baseline - 1.0) * 100.0
         )?;
         let [baseline, with_feeds] = self.writes;
         writeln!(
             formatter,
-            "writes: {baseline:.0}/s alone, {with_feeds:.0}/s with {following} feeds that follow ({:.0}%)",
+            "writes: {baseline:.0}/s without feeds, {with_feeds:.0}/s with {following} active feeds ({:.0}%)",
             with_feeds / baseline * 100.0
         )?;
         let (max_lag, probes) = (self.max_lag.as_millis(), self.probes);
         write!(
             formatter,
-            "the slowest feed was {max_lag} ms behind, and saw at least {probes} marked writes"
+            "the slowest feed lagged by {max_lag} ms; every feed received at least {probes} probes"
         )
     }
 }
 
-/// Measures all of it on one group.
-///
-/// # Errors
-/// When the members do not come up, or take no more connections.
+/// Runs all measurements on one cluster.
 pub fn run(launcher: &Launcher, options: &FeedOptions) -> Result<FeedReport> {
     let tenants = options.idle.div_ceil(FEEDS_PER_TENANT);
     let FeedCluster { mut cluster, tokens } = launcher.start_with_followers(options.members, tenants)?;
@@ -126,7 +121,7 @@ pub fn run(launcher: &Launcher, options: &FeedOptions) -> Result<FeedReport> {
     let before = leader_rss(&cluster)?;
     let idle = (0..options.idle).map(|number| {
         let (name, token) = tokens.get(number / FEEDS_PER_TENANT).context("a tenant for each idle feed")?;
-        open_feed(cluster.address, name, token).with_context(|| format!("idle feed {number}; `ulimit -n` must be above their number"))
+        open_feed(cluster.address, name, token).with_context(|| format!("idle feed {number}; `ulimit -n` must exceed the number of feeds"))
     });
     let idle = idle.collect::<Result<Vec<_>>>()?;
     let idle_bytes = leader_rss(&cluster)?.saturating_sub(before) / (options.idle as u64).max(1);
@@ -144,7 +139,7 @@ pub fn run(launcher: &Launcher, options: &FeedOptions) -> Result<FeedReport> {
     let feeds = feeds.collect::<Result<Vec<_>>>()?;
     let (feed_rate, sent) = write_load(&cluster, options, origin)?;
     stop.store(true, Ordering::Relaxed);
-    // The last one ends their wait.
+    // A final probe wakes the readers, so that they see the stop flag.
     send_probe(&mut connect(cluster.address)?, &cluster.token, origin)?;
     let (mut max_lag, mut probes) = (Duration::ZERO, sent);
     for feed in feeds {
@@ -173,7 +168,7 @@ fn connect(address: SocketAddr) -> Result<TcpStream> {
     Ok(stream)
 }
 
-/// A stream of changes whose first line has come.
+/// Opens a change feed and waits for its first bookmark.
 fn open_feed(address: SocketAddr, tenant: &str, token: &str) -> Result<TcpStream> {
     let mut stream = connect(address)?;
     let request = format!(
@@ -187,19 +182,19 @@ fn open_feed(address: SocketAddr, tenant: &str, token: &str) -> Result<TcpStream
         ensure!(read > 0, "the feed ended: {}", String::from_utf8_lossy(&received));
         received.extend_from_slice(chunk.get(..read).unwrap_or_default());
         let rejected = received.starts_with(b"HTTP/1.1 ") && !received.starts_with(b"HTTP/1.1 200");
-        ensure!(!rejected, "the feed was refused: {}", String::from_utf8_lossy(&received));
+        ensure!(!rejected, "the feed was rejected: {}", String::from_utf8_lossy(&received));
     }
     Ok(stream)
 }
 
-/// Reads until the end, and finds marked writes: how late the latest came, and how many.
+/// Reads the feed until `stop` is set. Returns the maximum lag of a probe and the number of probes received.
 fn follow(mut feed: TcpStream, origin: Instant, stop: &AtomicBool) -> Result<(Duration, u64)> {
     let (mut max_lag, mut probes) = (Duration::ZERO, 0);
     let mut text = Vec::new();
     let mut chunk = vec![0; 256 << 10];
     loop {
-        let read = feed.read(&mut chunk).context("a feed that follows")?;
-        ensure!(read > 0, "a feed that follows has ended");
+        let read = feed.read(&mut chunk).context("reading an active feed")?;
+        ensure!(read > 0, "an active feed ended");
         text.extend_from_slice(chunk.get(..read).unwrap_or_default());
         let complete = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
         let lines = String::from_utf8_lossy(text.get(..complete).unwrap_or_default()).into_owned();
@@ -214,16 +209,16 @@ fn follow(mut feed: TcpStream, origin: Instant, stop: &AtomicBool) -> Result<(Du
     }
 }
 
-/// What a marked write says, in the text behind its key. A change names the key twice.
+/// Parses a probe's send time from the text after its key. A change contains the key twice; only the second is followed by a value.
 fn sent_at(rest: &str) -> Option<Duration> {
     let (_, value) = rest.split_once(VALUE_FIELD)?;
     let digits = value.split('"').next()?;
     digits.parse().ok().map(Duration::from_micros)
 }
 
-/// Writes at the wanted pace. Answers how many a second there were, and how many were marked.
+/// Writes at the target rate. Returns the achieved writes per second and the number of probes sent.
 fn write_load(cluster: &Cluster, options: &FeedOptions, origin: Instant) -> Result<(f64, u64)> {
-    // Templates and connections first: they take their time.
+    // Build the templates and connect before the measurement starts, because both are slow.
     let clients = (0..WRITERS).map(|_| Ok((connect(cluster.address)?, cluster.template(Operation::Puts, options.keys))));
     let clients = clients.collect::<Result<Vec<_>>>()?;
     let duration = Duration::from_secs(options.seconds);
@@ -260,7 +255,7 @@ fn write_load(cluster: &Cluster, options: &FeedOptions, origin: Instant) -> Resu
     Ok((written.load(Ordering::Relaxed) as f64 / duration.as_secs_f64(), probes_sent))
 }
 
-/// A write whose value is when it was sent.
+/// Writes a record whose value is its send time, in microseconds since `origin`.
 fn send_probe(stream: &mut TcpStream, token: &str, origin: Instant) -> Result<()> {
     let value = origin.elapsed().as_micros().to_string();
     let request = format!(
@@ -271,19 +266,19 @@ fn send_probe(stream: &mut TcpStream, token: &str, origin: Instant) -> Result<()
     round_trip(stream, request.as_bytes())
 }
 
-/// One request and its answer.
+/// Sends one request and waits for a successful response.
 fn round_trip(stream: &mut TcpStream, request: &[u8]) -> Result<()> {
     stream.write_all(request)?;
     let mut received = Vec::new();
     let mut chunk = [0; 4 << 10];
     loop {
         let read = stream.read(&mut chunk)?;
-        ensure!(read > 0, "a connection that writes was closed");
+        ensure!(read > 0, "a writer's connection was closed");
         received.extend_from_slice(chunk.get(..read).unwrap_or_default());
         if let Some(parsed) = response::parse(&received)? {
             ensure!(
                 (200..300).contains(&parsed.status),
-                "a write was refused: {}",
+                "a write was rejected: {}",
                 String::from_utf8_lossy(&received)
             );
             return Ok(());
@@ -292,7 +287,7 @@ fn round_trip(stream: &mut TcpStream, request: &[u8]) -> Result<()> {
 }
 
 fn join<T>(thread: JoinHandle<T>) -> Result<T> {
-    thread.join().map_err(|_| anyhow!("a thread of the load panicked"))
+    thread.join().map_err(|_| anyhow!("a load thread panicked"))
 }
 
 #[cfg(test)]

@@ -1,34 +1,31 @@
-//! Latencies, counted in buckets: none is off by more than a hundredth of itself.
+//! Latency histogram with a relative error of at most 1%.
 
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-/// Nanoseconds up to an hour.
+/// One hour.
 const MAX_LATENCY_NS: u64 = 3_600_000_000_000;
 
-/// Counted latencies.
 #[derive(Clone)]
 pub struct Latencies(Histogram<u32>);
 
 impl Default for Latencies {
     fn default() -> Self {
-        Latencies(Histogram::new_with_bounds(1, MAX_LATENCY_NS, 2).expect("bounds that are apart"))
+        Latencies(Histogram::new_with_bounds(1, MAX_LATENCY_NS, 2).expect("the bounds are valid"))
     }
 }
 
 impl Latencies {
-    /// Counts one.
     pub fn record(&mut self, latency: Duration) {
         self.0.saturating_record(u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX));
     }
 
-    /// Adds what another has counted.
     pub fn merge(&mut self, other: &Latencies) {
-        self.0.add(&other.0).expect("all have the same bounds");
+        self.0.add(&other.0).expect("all histograms have the same bounds");
     }
 
-    /// Milliseconds that this share (0 to 1) of all did not exceed; 0 when none was counted.
+    /// Returns the latency at `quantile` (0 to 1) in milliseconds, or 0 if the histogram is empty.
     pub fn quantile_ms(&self, quantile: f64) -> f64 {
         self.0.value_at_quantile(quantile) as f64 / 1e6
     }

@@ -1,4 +1,4 @@
-//! Members of kvfleet, as `examples/standalone` starts them: mutual TLS between them, tokens checked, limits on.
+//! Starts a kvfleet cluster like `examples/standalone` does: with mutual TLS between members, token checks and limits.
 
 use std::{fs, path::Path, process::Command};
 
@@ -8,22 +8,22 @@ use kvfleet_local_cluster::{group::GroupConfig, ports, process::Process};
 use super::cluster::{Cluster, System, TempDir, poll_until, send_request};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
-/// Values and lists as long as they may be.
+/// The maximum value size and list length.
 const LIMITS: &str = "limits: {maxValueSize: 8Mi, maxListLength: 100000}";
 
-/// Requests a second that [`GREEDY`] may send.
+/// Rate limit of [`GREEDY`] in requests per second.
 pub const GREEDY_RATE: u32 = 1_000;
-/// A tenant that is measured beside `acme`.
+/// A second tenant, which runs alongside `acme`.
 pub const OTHER: &str = "other";
-/// A tenant with the usual rate limit.
+/// A tenant with a rate limit low enough for the load to exceed it.
 pub const GREEDY: &str = "greedy";
 
-/// What the tenant under load may keep. Its rate is far above what the load needs, and is checked on every request like any.
+/// Quota of the tenant under load. Its rate limit is far above the load, but is still checked on every request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TenantKind {
-    /// Far more than the load writes.
+    /// A quota far above what the load writes.
     Store,
-    /// A cache of so few keys that nearly every put of the load evicts one.
+    /// A cache so small that nearly every put evicts a record.
     FullCache,
 }
 
@@ -36,7 +36,7 @@ impl TenantKind {
         format!("- name: {name}\n  {quota}\n  {LIMITS}\n  rateLimit: {{requestsPerSecond: {rate}}}\n")
     }
 
-    /// What its usage says once all of it is in force.
+    /// Returns fragments that the usage response contains once all limits are applied.
     fn usage_markers(self) -> [&'static str; 2] {
         let eviction = match self {
             TenantKind::Store => "\"eviction\":\"Reject\"",
@@ -46,10 +46,7 @@ impl TenantKind {
     }
 }
 
-/// What a tenant shows.
-///
-/// # Errors
-/// When there is no such tenant.
+/// Reads the token of `tenant`.
 pub fn token(cluster: &Cluster, tenant: &str) -> Result<String> {
     let file = cluster.directory.path().join(format!("tokens/{tenant}.token"));
     Ok(fs::read_to_string(&file)
@@ -58,26 +55,19 @@ pub fn token(cluster: &Cluster, tenant: &str) -> Result<String> {
         .to_owned())
 }
 
-/// Members, and tenants that only follow changes, with their tokens.
+/// A cluster with additional tenants that only open change feeds.
 pub struct FeedCluster {
-    /// The members.
     pub cluster: Cluster,
-    /// Name and token of each.
+    /// Name and token of each additional tenant.
     pub tokens: Vec<(String, String)>,
 }
 
-/// Starts `members` (1 or 3) new members, and waits until the leader takes a write.
-///
-/// # Errors
-/// When the program is not there, or they do not come up.
+/// Starts a new cluster of 1 or 3 members and waits until the leader accepts a write.
 pub fn start(binary: &Path, parent: &Path, members: usize, tenant: TenantKind) -> Result<Cluster> {
     start_with_followers(binary, parent, members, tenant, 0).map(|started| started.cluster)
 }
 
-/// The same with so many tenants more, whose feeds are not limited by less than the ceiling.
-///
-/// # Errors
-/// As [`start`].
+/// Like [`start`], with `followers` additional tenants that have the highest allowed feed limit.
 pub fn start_with_followers(binary: &Path, parent: &Path, members: usize, tenant: TenantKind, followers: usize) -> Result<FeedCluster> {
     let follower = |number: usize| format!("follower-{number}");
     let follower_yaml = (0..followers).map(|number| format!("- name: {}\n  limits: {{maxFeeds: 1000}}\n", follower(number)));
@@ -85,12 +75,12 @@ pub fn start_with_followers(binary: &Path, parent: &Path, members: usize, tenant
     let tenants = tenant.to_yaml("acme", 1_000_000) + &others + &follower_yaml.collect::<String>();
     ensure!(
         binary.exists(),
-        "{} is not there: cargo build --release --locked -p kvfleet-node --bin kvnode",
+        "{} does not exist: run cargo build --release --locked -p kvfleet-node --bin kvnode",
         binary.display()
     );
     let directory = TempDir::new(parent, "kvfleet")?;
     let root = directory.path();
-    let names = NAMES.get(..members).context("kvfleet runs with up to 3 members here")?;
+    let names = NAMES.get(..members).context("the benchmark supports at most 3 kvfleet members")?;
     let group = GroupConfig::new(binary, root, &tenants)?;
     let base = ports::find_free(5 * members as u16, 0)?;
     let port = move |member: usize, offset: u16| base + 5 * member as u16 + offset;
@@ -112,10 +102,10 @@ pub fn start_with_followers(binary: &Path, parent: &Path, members: usize, tenant
     }
 
     let token = poll_until("kvfleet writes a token", &mut processes, || {
-        // That of the last one is written last.
+        // Tokens are written in the order of the tenants, and `GREEDY` is the last of the three.
         group.token(GREEDY).and_then(|_| group.token("acme")).ok()
     })?;
-    // A new group has the usual limits for a moment, between its last feature level and the tenant's own.
+    // A new cluster briefly has the default limits: the tenant's own are applied after the last feature level.
     poll_until("the tenant has its limits", &mut processes, || {
         let request =
             format!("GET /api/v1/tenants/acme/usage?consistency=any HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\r\n");
@@ -126,8 +116,8 @@ pub fn start_with_followers(binary: &Path, parent: &Path, members: usize, tenant
     let tokens = (0..followers).map(|number| {
         let name = follower(number);
         let token = poll_until("kvfleet writes a token for feeds", &mut processes, || group.token(&name).ok())?;
-        // Its limits come after the last feature level, too.
-        poll_until("a follower has its limits", &mut processes, || {
+        // These limits are also applied only after the last feature level.
+        poll_until("a feed tenant has its limits", &mut processes, || {
             let request = format!(
                 "GET /api/v1/tenants/{name}/usage?consistency=any HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\r\n"
             );
@@ -139,8 +129,8 @@ pub fn start_with_followers(binary: &Path, parent: &Path, members: usize, tenant
     let tokens = tokens.collect::<Result<Vec<_>>>()?;
     let leader_port = move |member| {
         let metrics = send_request(port(member, 2), b"GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n").ok()?;
-        let leader_port = String::from_utf8_lossy(&metrics).contains("\nkvfleet_raft_is_leader 1\n");
-        leader_port.then(|| port(member, 0))
+        let is_leader = String::from_utf8_lossy(&metrics).contains("\nkvfleet_raft_is_leader 1\n");
+        is_leader.then(|| port(member, 0))
     };
     let cluster = Cluster::from_members(System::Kvfleet, processes, directory, token, leader_port)?;
     Ok(FeedCluster { cluster, tokens })

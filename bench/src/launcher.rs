@@ -1,4 +1,4 @@
-//! Where the programs are, and where they may write.
+//! Locates the binaries and the data directory, and starts the systems under test.
 
 use std::{
     env,
@@ -14,36 +14,30 @@ use super::{
     kvfleet::{self, FeedCluster, TenantKind},
 };
 
-/// The programs under test, and the disk.
+/// Paths of the binaries under test and of their data directory.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Launcher {
-    /// The member's program; unless set, the one beside this.
+    /// Path of `kvnode`. Default: next to this binary.
     #[arg(long, env = "KVNODE")]
     pub kvnode: Option<PathBuf>,
-    /// etcd's server; unless set, where `dev/cluster/build etcd` puts it.
+    /// Path of the etcd server. Default: where `dev/cluster/build etcd` installs it.
     #[arg(long, env = "ETCD")]
     pub etcd: Option<PathBuf>,
-    /// The disk under test; unless set, the one of this program.
+    /// Directory on the disk under test. Default: the directory of this binary.
     #[arg(long)]
     pub directory: Option<PathBuf>,
 }
 
 impl Launcher {
     /// Starts a system on the disk under test.
-    ///
-    /// # Errors
-    /// When its program is not there, or it does not come up.
     pub fn start(&self, system: System, members: usize) -> Result<Cluster> {
         self.start_on(self.directory.as_deref(), system, members)
     }
 
-    /// Starts members of kvfleet with so many tenants that only follow changes.
-    ///
-    /// # Errors
-    /// As [`Launcher::start`].
+    /// Starts kvfleet with `followers` additional tenants that only open change feeds.
     pub fn start_with_followers(&self, members: usize, followers: usize) -> Result<FeedCluster> {
         let exe = env::current_exe()?;
-        let exe_dir = exe.parent().context("a program is in a folder")?;
+        let exe_dir = exe.parent().context("the executable has no parent directory")?;
         let binary = self.kvnode.clone().unwrap_or_else(|| exe_dir.join("kvnode"));
         kvfleet::start_with_followers(
             &binary,
@@ -54,10 +48,7 @@ impl Launcher {
         )
     }
 
-    /// Starts a system that writes below `directory`, unless set beside this program.
-    ///
-    /// # Errors
-    /// As [`Launcher::start`].
+    /// Starts a system with its data under `directory`, or next to this binary if that is `None`.
     pub fn start_on(&self, directory: Option<&Path>, system: System, members: usize) -> Result<Cluster> {
         match system {
             System::Kvfleet => self.start_kvfleet(directory, members, TenantKind::Store),
@@ -70,10 +61,7 @@ impl Launcher {
         }
     }
 
-    /// Starts kvfleet with this tenant, and writes below `directory`, unless set beside this program.
-    ///
-    /// # Errors
-    /// As [`Launcher::start`].
+    /// Starts kvfleet with this kind of tenant. Its data is under `directory`, or next to this binary if that is `None`.
     pub fn start_kvfleet(&self, directory: Option<&Path>, members: usize, tenant: TenantKind) -> Result<Cluster> {
         let exe_dir = exe_dir()?;
         let binary = self.kvnode.clone().unwrap_or_else(|| exe_dir.join("kvnode"));
@@ -81,8 +69,7 @@ impl Launcher {
     }
 }
 
-/// The folder of this program.
 fn exe_dir() -> Result<PathBuf> {
     let exe = env::current_exe()?;
-    Ok(exe.parent().context("a program is in a folder")?.to_owned())
+    Ok(exe.parent().context("the executable has no parent directory")?.to_owned())
 }

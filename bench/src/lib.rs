@@ -1,9 +1,9 @@
-//! `make bench`: kvfleet and etcd under one load, on one machine, in turns.
+//! `make bench`: measures kvfleet and etcd alternately, under the same load on one machine, without Kubernetes.
 //!
-//! In: two programs, `kvnode` and etcd's server. Out: rates, latencies, processor time, memory and bytes written, side by side
-//! ([`report`]). The load ([`load`]) is ours, because no other generator costs as little and speaks to both; it is a closed loop, so a
-//! connection that waits sends nothing: latencies are what such a client sees, not what a fixed rate would meet. Both systems share
-//! the machine with the load. Absolute figures are those of the machine; the ratio is what is compared. Absent: Kubernetes.
+//! The [`report`] compares throughput, latency, CPU time, memory and bytes written. The [`load`] generator is custom, because no existing
+//! one is as cheap and supports both systems. It is closed-loop: a connection sends nothing while it waits, so the latencies are not those
+//! of a fixed request rate. Both systems share the machine with the load generator. Absolute numbers depend on the machine, so compare the
+//! ratios.
 
 #![allow(missing_docs, reason = "not a public library")]
 

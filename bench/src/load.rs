@@ -1,8 +1,8 @@
-//! The load: connections that each send a request, wait for its answer, and send the next.
+//! Closed-loop load generator: each connection sends a request, waits for the response and sends the next.
 //!
-//! It shares the processors with what it measures, so it does little: requests are patched ([`super::request`]), answers barely read
-//! ([`super::response`]), and each of its few threads drives its connections alone. Every answer that is not a good one is counted by its
-//! kind; none is hidden in the rate.
+//! It shares the CPUs with the system under test, so it does little work. Requests are patched in place ([`super::request`]), responses are
+//! only minimally parsed ([`super::response`]), and each thread drives its own connections. Failed requests are counted by kind and
+//! excluded from the rate.
 
 use std::{
     collections::BTreeMap,
@@ -20,57 +20,50 @@ use tokio::{
 
 use super::{histogram::Latencies, request::Template, response};
 
-/// More than any answer to a 256-byte value, so that one read takes it whole.
+/// Larger than any response with a 256-byte value, so that one read is enough.
 const BUFFER_BYTES: usize = 16 << 10;
-/// Keeps a refused connection from becoming a busy loop.
+/// Prevents a busy loop when connections are refused.
 const RECONNECT_DELAY: Duration = Duration::from_millis(5);
-/// So long a connection may be refused before the load gives up.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a load runs, and over which keys.
+/// Duration and key selection of a load.
 #[derive(Clone, Copy, Debug)]
 pub enum LoadMode {
-    /// Keys at random; what is answered in the first span is not counted.
+    /// Random keys for a fixed time.
     Timed {
-        /// Not counted.
+        /// Initial period whose responses are not measured.
         warm_up: Duration,
-        /// Counted.
+        /// Measured period.
         duration: Duration,
     },
     /// Each key once.
     EachKey,
 }
 
-/// What to send, where, and how.
+/// Target and parameters of a load.
 #[derive(Clone)]
 pub struct Load {
-    /// The member that is asked.
     pub address: SocketAddr,
-    /// What is asked.
     pub template: Template,
-    /// Connections, each with one request at a time.
+    /// Number of connections, each with one request in flight.
     pub connections: usize,
-    /// Threads that drive them.
     pub threads: usize,
-    /// For how long.
     pub mode: LoadMode,
 }
 
-/// What the load saw.
 #[derive(Clone, Default)]
 pub struct LoadStats {
-    /// Good answers in the counted span.
+    /// Successful responses in the measured period.
     pub measured: u64,
-    /// Good answers in all.
+    /// All successful responses, including those of the warm-up.
     pub total: u64,
-    /// Latencies of the good answers.
+    /// Latencies of successful responses.
     pub latencies: Latencies,
-    /// Everything else, by kind: a status, `short`, `unreadable`, `broken`, `refused`.
+    /// Failures by kind: an HTTP status, `short`, `unreadable` or `broken`.
     pub errors: BTreeMap<String, u64>,
 }
 
 impl LoadStats {
-    /// Adds what another load saw.
     pub fn merge(&mut self, other: &LoadStats) {
         self.measured += other.measured;
         self.total += other.total;
@@ -85,10 +78,7 @@ impl LoadStats {
     }
 }
 
-/// Runs the load. `sample` is called when the counted span begins and when it ends.
-///
-/// # Errors
-/// When no connection can be made, or a sample cannot be taken.
+/// Runs the load. Calls `sample` at the start and at the end of the measured period, and returns both samples.
 pub fn run<T>(load: &Load, mut sample: impl FnMut() -> Result<T>) -> Result<(LoadStats, T, T)> {
     let threads = load.threads.clamp(1, load.connections.max(1));
     let ready = Arc::new(Barrier::new(threads + 1));
@@ -106,23 +96,23 @@ pub fn run<T>(load: &Load, mut sample: impl FnMut() -> Result<T>) -> Result<(Loa
             thread::sleep(duration);
             (before, Some(sample()?))
         }
-        // It ends with the last answer.
+        // The measured period ends with the last response.
         LoadMode::EachKey => (sample()?, None),
     };
     let mut stats = LoadStats::default();
     for worker in workers {
-        stats.merge(&worker.join().map_err(|_| anyhow!("a thread of the load panicked"))??);
+        stats.merge(&worker.join().map_err(|_| anyhow!("a load thread panicked"))??);
     }
     let after = after.map_or_else(sample, Ok)?;
     Ok((stats, before, after))
 }
 
-/// One thread: its connections, side by side.
+/// Drives the connections of one thread concurrently.
 fn drive(ids: &[usize], load: &Load, ready: &Barrier) -> Result<LoadStats> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .context("a runtime for the load")?;
+        .context("cannot create a runtime for the load")?;
     let opened: Result<Vec<TcpStream>> = runtime.block_on(async {
         let mut streams = Vec::new();
         for _ in ids {
@@ -130,7 +120,7 @@ fn drive(ids: &[usize], load: &Load, ready: &Barrier) -> Result<LoadStats> {
         }
         Ok(streams)
     });
-    // Every thread comes here, or the others would wait without end.
+    // Reach the barrier even if connecting failed, or the other threads would wait forever.
     ready.wait();
     let started = Instant::now();
     let mut stats = LoadStats::default();
@@ -163,7 +153,7 @@ async fn connect(address: SocketAddr) -> Result<TcpStream> {
                 return Ok(stream);
             }
             Err(_) if Instant::now() < deadline => tokio::time::sleep(RECONNECT_DELAY).await,
-            Err(error) => return Err(error).with_context(|| format!("{address} takes no connection")),
+            Err(error) => return Err(error).with_context(|| format!("cannot connect to {address}")),
         }
     }
 }
@@ -195,12 +185,12 @@ impl Connection {
             next += self.load.connections;
             let outcome = self.exchange(key).await;
             let now = Instant::now();
-            let duration = now >= from && to.is_none_or(|to| now <= to);
+            let in_window = now >= from && to.is_none_or(|to| now <= to);
             match outcome {
                 Ok(parsed) if !(200..300).contains(&parsed.status) => self.stats.record_error(parsed.status.to_string()),
                 Ok(parsed) if parsed.body < self.load.template.min_body_len => self.stats.record_error("short"),
                 Ok(_) => {
-                    self.stats.measured += u64::from(duration);
+                    self.stats.measured += u64::from(in_window);
                     self.stats.total += 1;
                     if now >= from {
                         self.stats.latencies.record(now - sent_at);
@@ -218,14 +208,14 @@ impl Connection {
         Ok(self.stats)
     }
 
-    /// One request and its answer; what went wrong otherwise.
+    /// Sends one request and reads its response. The error is the kind of failure.
     async fn exchange(&mut self, key: usize) -> Result<response::ParsedResponse, &'static str> {
         let request = self.load.template.fill(key, &mut self.rng);
         self.stream.write_all(request).await.map_err(|_| "broken")?;
         loop {
             let filled = self.buffer.get(..self.filled).unwrap_or_default();
             if let Some(parsed) = response::parse(filled).map_err(|_| "unreadable")? {
-                // One request at a time: nothing follows an answer.
+                // Only one request is in flight, so no bytes may follow the response.
                 if self.filled != parsed.length {
                     return Err("unreadable");
                 }

@@ -20,28 +20,27 @@ use super::{
 
 const TARGET_TIME: Duration = Duration::from_secs(60);
 const TARGET_MEBIBYTES: u64 = 256;
-/// A migration that takes longer is not waited for.
+/// Maximum wait for the migration, and then for the first response.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Arguments of the benchmark.
 #[derive(clap::Args)]
 pub struct MigrationOptions {
-    /// The `kvnode` of release 0.1.0.
+    /// The `kvnode` binary of release 0.1.0.
     old: PathBuf,
-    /// The `kvnode` that migrates.
+    /// The `kvnode` binary that performs the migration.
     new: PathBuf,
-    /// Records to migrate.
+    /// Number of records to migrate.
     #[arg(long, default_value_t = 1_000_000)]
     records: usize,
-    /// A folder on the disk under test.
+    /// Directory on the disk under test.
     #[arg(long, default_value_os_t = std::env::temp_dir())]
     directory: PathBuf,
 }
 
-/// Fills a member of 0.1.0, kills it, and measures the start of the new program. Prints the result.
+/// Fills a 0.1.0 member, kills it, measures the start-up of the new binary and prints the result.
 ///
 /// # Errors
-/// When a record is missing afterwards, or the target is missed.
+/// Fails if a record is missing afterwards, or if the time or memory target is missed.
 pub fn run(options: &MigrationOptions) -> Result<()> {
     let directory = TempDir::new(&options.directory, "migration")?;
     let root = directory.path();
@@ -70,7 +69,7 @@ pub fn run(options: &MigrationOptions) -> Result<()> {
         mode: LoadMode::EachKey,
     };
     let (stats, (), ()) = load::run(&fill, || Ok(()))?;
-    ensure!(stats.errors.is_empty(), "0.1.0 refused writes: {:?}", stats.errors);
+    ensure!(stats.errors.is_empty(), "0.1.0 rejected writes: {:?}", stats.errors);
     drop(old);
 
     let started = Instant::now();

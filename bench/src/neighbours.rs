@@ -1,7 +1,7 @@
-//! `kvbench neighbours`: what one tenant costs another, and two loads that are no point of the suite.
+//! `kvbench neighbours`: measures interference between tenants, plus two workloads that are not part of the suite.
 //!
-//! In: `kvnode`, and which parts to run. Out: a line for each figure. What is measured is a light load of `acme`, because under a full one
-//! the 99th percentile is that of the queue that the load itself makes. Absent: etcd, which has no tenants.
+//! The measured tenant `acme` sends a light load, because under full load the 99th percentile would only reflect its own queueing. etcd is
+//! not measured, because it has no tenants.
 
 mod expiry;
 mod greedy;
@@ -20,36 +20,34 @@ use super::{
     request::{Operation, Template, TenantAuth},
 };
 
-/// What to measure, and how.
 #[derive(Clone, Debug, clap::Args)]
 pub struct NeighbourOptions {
-    /// Which parts.
+    /// Parts to run.
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Hot, Part::Greedy, Part::Expiry, Part::Transfer])]
     pub parts: Vec<Part>,
-    /// Seconds of each measurement.
+    /// Duration of each measurement in seconds.
     #[arg(long, default_value_t = 5)]
     pub seconds: u64,
-    /// Connections of the tenant that is measured.
+    /// Number of connections of the measured tenant.
     #[arg(long, default_value_t = 4)]
     pub connections: usize,
-    /// Records that expire at once.
+    /// Number of records that expire at the same time.
     #[arg(long, default_value_t = 100_000)]
     pub expiring: usize,
-    /// Records that are exported and imported.
+    /// Number of records to export and import.
     #[arg(long, default_value_t = 1_000_000)]
     pub records: usize,
 }
 
-/// One part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Part {
-    /// Gets of one key, with a rate limit that is high and counted, beside the bare handler.
+    /// Gets of one key under a rate limit that is never reached, compared with the bare handler.
     Hot,
-    /// Gets and puts of a tenant while another sends more than its rate.
+    /// Gets and puts of one tenant while another exceeds its rate limit.
     Greedy,
-    /// Puts of a tenant while records of another expire, all at once.
+    /// Puts of one tenant while many records of another expire at the same time.
     Expiry,
-    /// An export and an import, and the memory that they take.
+    /// Speed and memory use of an export and an import.
     Transfer,
 }
 
@@ -59,10 +57,7 @@ impl NeighbourOptions {
     }
 }
 
-/// Runs the parts in order, each on members of its own.
-///
-/// # Errors
-/// When a system cannot be started or measured.
+/// Runs the parts in order, each on a new cluster.
 pub fn run(launcher: &Launcher, options: &NeighbourOptions) -> Result<()> {
     for part in &options.parts {
         match part {
@@ -75,7 +70,7 @@ pub fn run(launcher: &Launcher, options: &NeighbourOptions) -> Result<()> {
     Ok(())
 }
 
-/// What `acme` meets with so few connections for a while.
+/// Runs the light load of `acme` for `duration`.
 fn light_load(cluster: &Cluster, operation: Operation, options: &NeighbourOptions, duration: Duration) -> Result<LoadStats> {
     let load = Load {
         address: cluster.address,
@@ -90,7 +85,7 @@ fn light_load(cluster: &Cluster, operation: Operation, options: &NeighbourOption
     Ok(load::run(&load, || Ok(()))?.0)
 }
 
-/// The load of another tenant.
+/// Builds a load of 64 connections for the tenant `name`.
 fn tenant_load(cluster: &Cluster, name: &str, mode: LoadMode, template: impl FnOnce(&TenantAuth<'_>) -> Template) -> Result<Load> {
     let token = kvfleet::token(cluster, name)?;
     Ok(Load {

@@ -1,4 +1,4 @@
-//! What was measured: `target/bench.json`, and the same as tables.
+//! The benchmark report, as JSON (`target/bench.json`) and as Markdown tables.
 
 use std::{
     collections::BTreeMap,
@@ -13,53 +13,50 @@ use serde_json::Value;
 
 use super::{cluster::System, workload::RunStats};
 
-/// Everything.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SuiteReport {
-    /// Where.
     pub machine: Machine,
-    /// How often each point was measured; figures are medians.
+    /// Number of runs per workload. The reported metrics are medians.
     pub rounds: u32,
-    /// Seconds of each measurement.
+    /// Duration of each run.
     pub seconds: u64,
-    /// Durable writes, by connections.
+    /// Durable writes, by number of connections.
     pub puts: BTreeMap<usize, Comparison>,
     /// Linearizable reads.
     pub gets: BTreeMap<usize, Comparison>,
-    /// Reads of what the asked member has.
+    /// Reads from the member's local state.
     pub any: BTreeMap<usize, Comparison>,
-    /// Writes of new keys per second, 64 connections, one run.
+    /// Writes of new keys per second, by system. One run with 64 connections.
     pub creates: BTreeMap<String, f64>,
-    /// kvfleet alone, in several ways.
+    /// Results outside the main comparison, grouped by section.
     pub rows: Vec<ReportRow>,
-    /// What `cargo bench --bench log` found.
+    /// Output of `cargo bench --bench log`.
     pub log: Option<Value>,
-    /// What `cargo bench --bench reads` found.
+    /// Output of `cargo bench --bench reads`.
     pub point_reads: Option<Value>,
 }
 
-/// Systems at one point.
+/// Results of all systems for one workload.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Comparison {
     /// Requests per second.
     pub kvfleet: f64,
     /// Requests per second.
     pub etcd: f64,
-    /// kvfleet's rate over etcd's.
+    /// kvfleet's rate divided by etcd's.
     pub ratio: f64,
-    /// kvfleet's 99th percentile over etcd's; lower is better.
+    /// kvfleet's 99th percentile divided by etcd's. Lower is better.
     pub p99_ratio: f64,
-    /// kvfleet's rate over that of a bare handler.
+    /// kvfleet's rate divided by the bare handler's.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub of_bare: Option<f64>,
-    /// The medians, by system.
+    /// Medians, by system.
     pub figures: BTreeMap<String, RunStats>,
-    /// The rate of each round, by system.
+    /// Rate of each round, by system.
     pub rounds: BTreeMap<String, Vec<f64>>,
 }
 
 impl Comparison {
-    /// From the runs of each system.
     pub fn from_runs<'a>(runs: impl Iterator<Item = (System, &'a [RunStats])>) -> Comparison {
         let mut comparison = Comparison::default();
         for (system, runs) in runs {
@@ -82,21 +79,19 @@ fn ratio(value: f64, baseline: f64) -> f64 {
     if baseline > 0.0 { value / baseline } else { 0.0 }
 }
 
-/// kvfleet at one point, in one of several ways.
+/// A table row: the result of one variant of a workload.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReportRow {
-    /// What is compared.
+    /// Title of the table.
     pub section: String,
-    /// Which way.
+    /// Name of the variant.
     pub name: String,
-    /// Connections.
     pub connections: usize,
-    /// The median.
+    /// Medians over all rounds.
     pub figures: RunStats,
 }
 
 impl ReportRow {
-    /// From several runs.
     pub fn new(section: &str, name: &str, connections: usize, runs: &[RunStats]) -> ReportRow {
         ReportRow {
             section: section.to_owned(),
@@ -107,22 +102,15 @@ impl ReportRow {
     }
 }
 
-/// What the machine is.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Machine {
-    /// Processors.
     pub processors: usize,
-    /// What they call themselves.
+    /// CPU model name.
     pub model: String,
-    /// The kernel's release.
     pub kernel: String,
 }
 
 impl Machine {
-    /// This one.
-    ///
-    /// # Errors
-    /// When the kernel does not tell.
     pub fn detect() -> Result<Machine> {
         let cpus = fs::read_to_string("/proc/cpuinfo")?;
         let model = cpus.lines().find_map(|line| line.strip_prefix("model name")?.split_once(':'));
@@ -144,10 +132,7 @@ impl fmt::Display for SuiteReport {
         for (title, comparisons) in [
             ("Durable puts, 3 members", &self.puts),
             ("Linearizable gets, 3 members", &self.gets),
-            (
-                "Gets of what the asked member has (`consistency=any`; etcd: `serializable`)",
-                &self.any,
-            ),
+            ("Local gets (`consistency=any`; etcd: `serializable`)", &self.any),
         ] {
             write_comparisons(formatter, title, comparisons)?;
         }
@@ -214,7 +199,7 @@ fn cells(stats: &RunStats) -> String {
     )
 }
 
-/// The `rows` of another program's JSON: an array of objects with the same fields.
+/// Renders the `rows` of another benchmark's JSON output, an array of objects with the same fields, as a Markdown table.
 fn table(json: &Value) -> String {
     let mut out = String::new();
     let rows = json.get("rows").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
@@ -275,7 +260,7 @@ mod tests {
             point_reads: None,
         };
         let json = serde_json::to_value(&report).unwrap();
-        // The names that others read.
+        // External consumers depend on these paths.
         for (path, expected) in [
             ("/puts/64/kvfleet", 200.0),
             ("/puts/64/etcd", 50.0),

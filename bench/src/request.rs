@@ -1,17 +1,16 @@
-//! Requests, made once and patched: a new key and a new value are copied over the old ones, so a request costs the load two copies.
+//! Request templates. A request is built once, and each use overwrites its key and value in place, which costs only two copies.
 
 use std::{ops::Range, sync::Arc};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use fastrand::Rng;
 
-/// Bytes of every value.
 pub const VALUE_BYTES: usize = 256;
-/// Bytes of every key: `k` and seven digits.
+/// A key is one letter and seven digits.
 pub const KEY_BYTES: usize = 8;
-/// Puts of one batch.
+/// Number of puts per batch.
 pub const BATCH_SIZE: usize = 100;
-/// So many different values are written in turn: too many for a system to gain from equal ones, few enough to be there beforehand.
+/// Enough distinct values that a system cannot gain from duplicates, and few enough to generate in advance.
 const DISTINCT_VALUES: usize = 512;
 
 mod kvfleet;
@@ -20,7 +19,7 @@ mod operation;
 pub use kvfleet::{PUSH_BATCH, TenantAuth};
 pub use operation::Operation;
 
-/// Equally long strings, one after the other.
+/// Byte strings of equal length, stored contiguously.
 struct StringTable {
     bytes: Vec<u8>,
     width: usize,
@@ -48,7 +47,7 @@ impl StringTable {
     }
 }
 
-/// Where a record stands in a request.
+/// Byte ranges of one record's key and value within a request.
 #[derive(Clone)]
 struct Slot {
     key: Range<usize>,
@@ -65,7 +64,7 @@ impl Slot {
     }
 }
 
-/// JSON with a member for each of [`BATCH_SIZE`] puts, whose base64 keys or plain ones and base64 values are `widths` long.
+/// Builds a JSON body with [`BATCH_SIZE`] puts. `widths` are the encoded lengths of a key and of a value.
 fn batch_body(begin: &str, before_key: &str, before_value: &str, after: &str, end: &str, widths: (usize, usize)) -> (String, Vec<Slot>) {
     let mut body = begin.to_owned();
     let mut slots = Vec::new();
@@ -84,18 +83,17 @@ fn batch_body(begin: &str, before_key: &str, before_value: &str, after: &str, en
     (body, slots)
 }
 
-/// Requests to a system that are sent in turn, with places for keys and values.
+/// Requests that are sent round-robin, with slots for keys and values.
 #[derive(Clone)]
 pub struct Template {
     requests: Vec<Request>,
     next: usize,
     keys: Arc<StringTable>,
     values: Arc<StringTable>,
-    /// The fewest bytes that the body of a good answer has.
+    /// Minimum body length of a successful response.
     pub min_body_len: usize,
 }
 
-/// One of them.
 #[derive(Clone)]
 struct Request {
     bytes: Vec<u8>,
@@ -103,7 +101,7 @@ struct Request {
 }
 
 impl Request {
-    /// With the places of its body counted from there.
+    /// Joins head and body. The given `slots` are relative to the body.
     fn new(head: String, body: &str, slots: Vec<Slot>) -> Request {
         Request {
             slots: slots.into_iter().map(|slot| slot.shifted(head.len())).collect(),
@@ -113,7 +111,7 @@ impl Request {
 }
 
 impl Template {
-    /// A call of etcd's JSON gateway, where keys and values are base64.
+    /// Builds a template for etcd's JSON gateway, which encodes keys and values in base64.
     pub fn etcd(operation: Operation, keys: usize) -> Template {
         let keys = StringTable::new(key_names('k', keys).map(|name| STANDARD.encode(name).into_bytes()));
         let values = StringTable::new(random_values().map(|value| STANDARD.encode(value).into_bytes()));
@@ -155,12 +153,11 @@ impl Template {
         }
     }
 
-    /// How many keys there are.
     pub fn keys(&self) -> usize {
         self.keys.len()
     }
 
-    /// The next request for this key, and of a batch for those after it, with values taken at random.
+    /// Returns the next request, filled with `key` and a random value. A batch also uses the keys that follow `key`.
     pub fn fill(&mut self, key: usize, rng: &mut Rng) -> &[u8] {
         let next = self.next;
         self.next = (next + 1) % self.requests.len().max(1);
@@ -179,12 +176,12 @@ impl Template {
     }
 }
 
-/// `k0000000` and those after it; records of another kind have another letter.
+/// Generates `k0000000`, `k0000001` and so on. Each kind of record has its own `letter`.
 fn key_names(letter: char, count: usize) -> impl Iterator<Item = Vec<u8>> {
     (0..count).map(move |number| format!("{letter}{number:07}").into_bytes())
 }
 
-/// Values that nothing can compress.
+/// Generates incompressible values.
 fn random_values() -> impl Iterator<Item = Vec<u8>> {
     let mut rng = Rng::new();
     (0..DISTINCT_VALUES).map(move |_| std::iter::repeat_with(|| rng.u8(..)).take(VALUE_BYTES).collect())
@@ -254,7 +251,7 @@ mod tests {
             }
         }
     }
-    /// What a list gains it loses, so that it stays as long as it is said to be.
+    /// Alternating pushes and pops keep the list at its nominal length.
     #[test]
     fn list_requests_alternate_push_and_pop() {
         let mut template = Template::kvfleet(Operation::ListsOf1000, &ACME, 100);

@@ -1,25 +1,20 @@
-//! As much of an HTTP/1.1 answer as the load has to understand: its status, and where it ends.
+//! Minimal HTTP/1.1 response parser that extracts only the status and the length.
 
-/// An answer whose bytes are all there.
+/// Status and size of a complete response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ParsedResponse {
-    /// The status code.
     pub status: u16,
-    /// Bytes of the body.
+    /// Length of the body in bytes.
     pub body: usize,
-    /// Bytes of head and body.
+    /// Length of head and body in bytes.
     pub length: usize,
 }
 
-/// Bytes that are no answer with a length.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("the answer has no status line, or no length that can be read")]
+#[error("the response has no valid status line or length")]
 pub struct MalformedResponse;
 
-/// The answer at the beginning of `bytes`; `None` while some of it is missing.
-///
-/// # Errors
-/// When this cannot become an answer whose end is known.
+/// Parses the response at the start of `bytes`. Returns `None` while it is incomplete.
 pub fn parse(bytes: &[u8]) -> Result<Option<ParsedResponse>, MalformedResponse> {
     let Some(head) = bytes.windows(4).position(|window| window == b"\r\n\r\n") else {
         return Ok(None);
@@ -51,7 +46,7 @@ fn is_chunked(head: &[u8]) -> bool {
     head.split(|byte| *byte == b'\n').any(is_header)
 }
 
-/// The length of a body in chunks (etcd sends long answers so), with what stands between them; none while some of it is missing.
+/// Returns the length of a chunked body including its framing, or `None` while it is incomplete. etcd sends long responses in chunks.
 fn chunked_length(body: &[u8]) -> Result<Option<usize>, MalformedResponse> {
     let mut length = 0;
     loop {

@@ -1,7 +1,7 @@
-//! The whole benchmark: every point, in rounds, the systems in turns.
+//! The full benchmark suite: measures every workload in several rounds, alternating between the systems.
 //!
-//! All systems under comparison run beside each other the whole time and only one is loaded. Before each point the last one has come to
-//! rest. So a drift of the machine meets all alike, and each carries the same small burden: the others' heartbeats.
+//! The compared systems all run the whole time, and one is loaded at a time, after the previous one has become idle. Drift in the machine's
+//! speed therefore affects all of them equally, and each has the same small overhead from the others' heartbeats.
 //! (covers rows 75, 91, 93, 121)
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
@@ -17,34 +17,33 @@ use super::{
     workload::{self, RunStats, Workload},
 };
 
-/// How much to measure.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SuiteOptions {
-    /// Connections of the points.
+    /// Numbers of connections to measure.
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256])]
     pub connections: Vec<usize>,
-    /// How often each point is measured; the median counts.
+    /// Number of runs per workload. The median is reported.
     #[arg(long, env = "BENCH_ROUNDS", default_value_t = 3)]
     pub rounds: u32,
-    /// Seconds of each measurement.
+    /// Duration of each run in seconds.
     #[arg(long, env = "BENCH_SECONDS", default_value_t = 5)]
     pub seconds: u64,
-    /// Different keys.
+    /// Number of distinct keys.
     #[arg(long, default_value_t = 100_000)]
     pub keys: usize,
-    /// Threads of the load.
+    /// Number of load generator threads.
     #[arg(long, default_value_t = 2)]
     pub threads: usize,
 }
 
-/// A directory in memory, where Linux has one.
+/// An in-memory directory on most Linux systems.
 const TMPFS_DIR: &str = "/dev/shm";
-/// The table of what data can be kept in.
+/// Title of the table that compares storage engines.
 const ENGINES: &str = "storage engines";
-/// Where several ways are compared at one load, it is this one.
+/// Number of connections in the tables that compare variants.
 const CONNECTIONS: usize = 64;
 
-/// How fresh a read is, and how many members hold a write before it is acknowledged.
+/// Read consistency levels and write acknowledgement modes.
 const CONSISTENCY_MODES: [Operation; 5] = [
     Operation::Gets,
     Operation::Leader,
@@ -97,10 +96,7 @@ impl Series<'_> {
     }
 }
 
-/// Measures everything that needs whole systems.
-///
-/// # Errors
-/// When a system cannot be started or measured.
+/// Runs all benchmarks that need a running cluster.
 pub fn run(launcher: &Launcher, options: &SuiteOptions) -> Result<SuiteReport> {
     let mut series = Series {
         options,
@@ -122,7 +118,7 @@ pub fn run(launcher: &Launcher, options: &SuiteOptions) -> Result<SuiteReport> {
         for &connections in &options.connections {
             for operation in [Operation::Puts, Operation::Gets, Operation::Any] {
                 for cluster in &mut systems {
-                    // The bare handler knows only reads, and no difference between them.
+                    // The bare handler supports only reads, and has no consistency levels.
                     if cluster.system != System::Bare || operation == Operation::Any {
                         series.measure(cluster, operation, connections)?;
                     }
@@ -163,7 +159,7 @@ pub fn run(launcher: &Launcher, options: &SuiteOptions) -> Result<SuiteReport> {
         rows.push(ReportRow::new("the price of each operation", operation.title(), CONNECTIONS, &runs));
     }
 
-    // One member against three, and the storage engines: three members on the disk are still there.
+    // Compare one member with three, and the storage engines. The three-member cluster on disk is still running.
     let mut single = launcher.start(System::Kvfleet, 1)?;
     let memory = Some(Path::new(TMPFS_DIR)).filter(|memory| memory.is_dir());
     let mut in_memory = memory

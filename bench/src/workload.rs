@@ -1,4 +1,4 @@
-//! One point of the benchmark: a system, an operation, a number of connections; and the figures of one run.
+//! Prepares and measures one workload (an operation and a number of connections) on one system.
 
 use std::{
     collections::BTreeMap,
@@ -17,57 +17,50 @@ use super::{
     request::{Operation, PUSH_BATCH, Template, TenantAuth},
 };
 
-/// How a point is loaded.
 #[derive(Clone, Copy, Debug)]
 pub struct Workload {
-    /// What is asked.
     pub operation: Operation,
-    /// Connections.
     pub connections: usize,
-    /// Threads of the load.
+    /// Number of load generator threads.
     pub threads: usize,
-    /// Different keys.
+    /// Number of distinct keys.
     pub keys: usize,
-    /// Load that is not counted.
+    /// Initial period that is not measured.
     pub warm_up: Duration,
-    /// Load that is.
+    /// Measured period.
     pub duration: Duration,
 }
 
-/// What one run measured.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RunStats {
-    /// Good answers per second.
+    /// Successful responses per second.
     pub rate: f64,
-    /// Latency of good answers, milliseconds.
+    /// Median latency of successful responses.
     pub p50_ms: f64,
-    /// Likewise.
     pub p99_ms: f64,
-    /// Likewise.
     pub p999_ms: f64,
-    /// Likewise.
     pub max_ms: f64,
-    /// Answers that were none, by kind.
+    /// Failed requests by kind.
     pub errors: BTreeMap<String, u64>,
-    /// Processor seconds of each member per 1,000 requests; the leader's is first.
+    /// CPU seconds of each member per 1,000 requests, leader first.
     pub member_cpu_per_1000: Vec<f64>,
-    /// Processor seconds of the load per 1,000 requests.
+    /// CPU seconds of the load generator per 1,000 requests.
     pub load_cpu_per_1000: f64,
-    /// Bytes resident in each member at the end; the leader's is first.
+    /// Resident bytes of each member at the end of the run, leader first.
     pub resident: Vec<u64>,
-    /// Bytes that the disk wrote for each byte of key and value that a member stored, until the system was at rest again. None for reads and
-    /// in memory. Whatever else the machine wrote meanwhile is in it.
+    /// Write amplification: bytes written to the disk until the system was idle again, per byte of key and value that a member stored.
+    /// Includes all other writes on the machine. `None` for reads and for in-memory storage.
     pub written_per_stored: Option<f64>,
 }
 
-/// The middle one; 0 of none.
+/// Returns the median, or 0 if there are no values.
 pub fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values.get(values.len() / 2).copied().unwrap_or_default()
 }
 
 impl RunStats {
-    /// The median of each figure over several runs; errors are summed.
+    /// Returns the median of each metric over several runs. Errors are summed.
     pub fn median(runs: &[RunStats]) -> RunStats {
         let median_of = |metric: &dyn Fn(&RunStats) -> f64| median(runs.iter().map(metric).collect());
         let members = runs.first().map_or(0, |run| run.resident.len());
@@ -96,17 +89,17 @@ impl RunStats {
         }
     }
 
-    /// Processor seconds of all members per 1,000 requests.
+    /// Returns the CPU seconds of all members per 1,000 requests.
     pub fn members_cpu(&self) -> f64 {
         self.member_cpu_per_1000.iter().sum()
     }
 
-    /// The largest member, bytes.
+    /// Returns the resident bytes of the largest member.
     pub fn largest_resident(&self) -> u64 {
         self.resident.iter().copied().max().unwrap_or_default()
     }
 
-    /// Answers that were none.
+    /// Returns the number of failed requests.
     pub fn failed(&self) -> u64 {
         self.errors.values().sum()
     }
@@ -143,10 +136,7 @@ impl fmt::Display for RunStats {
     }
 }
 
-/// Writes every key once, and tells how many a second.
-///
-/// # Errors
-/// When any write fails.
+/// Writes every key once and returns the writes per second. Fails if any write fails.
 pub fn fill(cluster: &mut Cluster, keys: usize) -> Result<f64> {
     cluster.refresh_leader()?;
     let load = Load {
@@ -169,14 +159,16 @@ fn ensure_supported(cluster: &Cluster, operation: Operation) -> Result<()> {
         System::Etcd => operation.supported_by_etcd(),
         System::Bare => !operation.is_write(),
     };
-    ensure!(supported, "{} has no call like this: {}", cluster.system.name(), operation.title());
+    ensure!(
+        supported,
+        "{} does not support this operation: {}",
+        cluster.system.name(),
+        operation.title()
+    );
     Ok(())
 }
 
-/// Writes what an operation is measured on, if it is not there. Once for a cluster: lists would grow.
-///
-/// # Errors
-/// When any write fails.
+/// Writes the records that `operation` needs. Call it once per cluster and operation, or the lists would grow.
 pub fn prepare(cluster: &mut Cluster, operation: Operation, keys: usize) -> Result<()> {
     ensure_supported(cluster, operation)?;
     if cluster.system == System::Bare {
@@ -201,17 +193,14 @@ pub fn prepare(cluster: &mut Cluster, operation: Operation, keys: usize) -> Resu
         };
         for _ in 0..elements.div_ceil(PUSH_BATCH) {
             let (totals, ..) = load::run(&load, || Ok(()))?;
-            ensure!(totals.errors.is_empty(), "making lists: {:?}", totals.errors);
+            ensure!(totals.errors.is_empty(), "creating lists: {:?}", totals.errors);
         }
     }
     cluster.wait_idle()?;
     Ok(())
 }
 
-/// Loads the system and measures.
-///
-/// # Errors
-/// When it cannot be reached, or a member ends.
+/// Runs the workload against the leader and returns its metrics.
 pub fn measure(cluster: &mut Cluster, workload: &Workload) -> Result<RunStats> {
     let operation = workload.operation;
     ensure_supported(cluster, operation)?;
@@ -225,7 +214,7 @@ pub fn measure(cluster: &mut Cluster, workload: &Workload) -> Result<RunStats> {
         address: cluster.address,
         template: cluster.template(operation, operation.record_count(workload.keys)),
         connections: workload.connections,
-        // One connection has nothing to share among threads.
+        // A thread without a connection would be idle.
         threads: workload.threads.min(workload.connections),
         mode: if deletes {
             LoadMode::EachKey
@@ -239,7 +228,7 @@ pub fn measure(cluster: &mut Cluster, workload: &Workload) -> Result<RunStats> {
     let disk_before = disk::bytes_written(cluster.directory.path())?;
     let (totals, before, after) = load::run(&load, || Ok((cluster.usage()?, process::own_usage()?, Instant::now())))?;
     let duration = if deletes { after.2 - before.2 } else { workload.duration };
-    // What it has put off is its work too, and must not fall into the next measurement.
+    // Deferred background work belongs to this measurement, not to the next.
     cluster.wait_idle()?;
     let disk_after = disk::bytes_written(cluster.directory.path())?;
     let requests = totals.measured.max(1) as f64;

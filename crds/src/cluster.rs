@@ -1,11 +1,8 @@
-//! `KvCluster`: a replicated, durable key-value store.
-//!
-//! In: nothing. Out: the typed resource and its schema, a file per part of the spec.
-//! Absent: what a field does, which is the operator's and the node's.
+//! The `KvCluster` resource: a replicated, durable key-value store. Each section of the spec has its own submodule.
 
 #![allow(
     clippy::duplicated_attributes,
-    reason = "the lint takes the parts of two columns for one attribute given twice"
+    reason = "the lint mistakes the arguments of two printer columns for a duplicated attribute"
 )]
 
 mod image;
@@ -68,13 +65,13 @@ use crate::rules::{self, Rules};
     printcolumn(
         name = "Ready",
         type_ = "string",
-        description = "Whether the cluster serves and nothing is left to do",
+        description = "Whether the cluster is available and converged",
         json_path = ".status.conditions[?(@.type==\"Ready\")].status"
     ),
     printcolumn(
         name = "Replicas",
         type_ = "string",
-        description = "Members that are ready, of those that the spec asks for",
+        description = "Ready members out of the desired number",
         json_path = ".status.readyMembers"
     ),
     printcolumn(
@@ -113,7 +110,7 @@ use crate::rules::{self, Rules};
     printcolumn(
         name = "Storage used",
         type_ = "string",
-        description = "What the first member's volume holds",
+        description = "Space used on the first member's volume",
         json_path = ".status.shards[0].members[0].storageUsed",
         priority = 1
     ),
@@ -127,51 +124,50 @@ use crate::rules::{self, Rules};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct KvClusterSpec {
-    /// How many shards the tenants are spread over: 1 to 16. It may grow, and never shrink. Default 1.
+    /// The number of shards that tenants are spread over, from 1 to 16. It can grow but not shrink. Default 1.
     ///
-    /// Each shard is a StatefulSet and a Raft group. A tenant lives on one shard and stays there; every pod answers
-    /// for every tenant.
+    /// Each shard is a StatefulSet and a Raft group. A tenant stays on one shard, but every pod accepts requests for every tenant.
     #[serde(default = "default_shards")]
     #[schemars(extend("x-kubernetes-validations" = shards_rules()))]
     pub shards: i32,
 
-    /// How many members each shard has: 1, 3, 5 or 7. Default 3.
+    /// The number of members per shard: 1, 3, 5 or 7. Default 3.
     ///
-    /// Writes need a majority of them, so 3 members survive the loss of one, and 5 the loss of two. Members are
-    /// added and removed one at a time. The volumes of removed members stay, unless `storage.retention.whenScaled` is Delete.
+    /// Writes need a majority, so 3 members tolerate one failure and 5 tolerate two. Members are added and removed one at a time. The
+    /// volumes of removed members are kept unless `storage.retention.whenScaled` is Delete.
     #[serde(default = "default_replicas")]
     #[schemars(extend("x-kubernetes-validations" = replicas_rules()))]
     pub replicas: i32,
 
-    /// The image of the members. Default: the operator's node image when the cluster is made.
+    /// The member image. Default: the operator's node image when the cluster is created.
     ///
-    /// A running cluster keeps its image (`status.shards[].image`) when the operator is upgraded. A change
-    /// restarts the members, one at a time.
+    /// A running cluster keeps its image (`status.shards[].image`) when the operator is upgraded. A change restarts the members, one at a
+    /// time.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     #[schemars(extend("x-kubernetes-validations" = image::repository_rules()))]
     pub image: Image,
 
-    /// Where members keep their data.
+    /// The members' data storage.
     pub storage: Storage,
 
-    /// Processor and memory that each member asks for. Default: requests of 20m and 64Mi, and no limit.
+    /// CPU and memory of each member. Default: requests of 20m and 64Mi, and no limit.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     #[schemars(extend("x-kubernetes-validations" = pods::resource_rules()))]
     pub resources: Resources,
 
     /// Whether the members of a shard run on different nodes where possible (Preferred) or always (Required). Default Preferred.
     ///
-    /// With Required, a member for which no node is left stays Pending. Either way members are spread over zones where
-    /// possible; `topologySpreadConstraints` can require that too.
+    /// With Required, a member stays Pending if no node is left for it. Either way, members are spread over zones where possible;
+    /// `topologySpreadConstraints` can require that too.
     #[serde(default)]
     pub spread: Spread,
 
-    /// Where members may run, as in a Pod. A `podAntiAffinity` replaces that of `spread: Preferred`. Default: none.
+    /// Affinity rules, as in a Pod. A `podAntiAffinity` replaces the one from `spread: Preferred`. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Affinity")]
     pub affinity: Option<Affinity>,
 
-    /// Labels that a node must have for a member to run on it, beside `kubernetes.io/os: linux`. Default: none.
+    /// Labels that a node must have to run a member, in addition to `kubernetes.io/os: linux`. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
 
@@ -179,7 +175,7 @@ pub struct KvClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tolerations: Vec<Toleration>,
 
-    /// How members are spread over zones and nodes, as in a Pod. Default: evenly over zones where possible.
+    /// Spread constraints of the members, as in a Pod. Default: evenly over zones where possible.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
 
@@ -204,47 +200,45 @@ pub struct KvClusterSpec {
     )))]
     pub pod_annotations: BTreeMap<String, String>,
 
-    /// The ServiceAccount of the members' pods, which must exist. Default: one named like the cluster, made by
-    /// the operator.
+    /// An existing ServiceAccount for the members' pods. Default: the operator creates one named after the cluster.
     ///
-    /// Members never talk to the API server.
+    /// Members never call the API server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: Option<String>,
 
     /// The security context of the members' pods, as in a Pod. Default: user, group and fsGroup 65532.
     ///
-    /// When it is set, a pod has only the ids that it names: `{}` leaves them to the platform, as OpenShift demands.
-    /// `runAsNonRoot` stays true, and the seccomp profile is RuntimeDefault unless another is named.
+    /// If set, only the ids that it specifies are used: `{}` leaves them to the platform, as OpenShift requires. `runAsNonRoot` stays true,
+    /// and the seccomp profile defaults to RuntimeDefault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PodSecurityContext", extend("x-kubernetes-validations" = pods::non_root_rules("podSecurityContext")))]
     pub pod_security_context: Option<PodSecurityContext>,
 
-    /// The security context of the members' container, as in a Pod. Default, also for fields that it leaves out: a
-    /// read-only root file system, no capabilities, no privilege escalation.
+    /// The security context of the members' container, as in a Pod. Default, also for omitted fields: a read-only root file system, no
+    /// capabilities, no privilege escalation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "SecurityContext", extend("x-kubernetes-validations" = pods::container_rules()))]
     pub container_security_context: Option<SecurityContext>,
 
-    /// How long a member has to hand over leadership and finish its requests before it is killed, from 10 to 3600. Default 45.
+    /// Seconds that a member has to transfer leadership and finish its requests before it is killed, from 10 to 3600. Default 45.
     #[serde(default = "pods::default_grace_seconds")]
     #[schemars(range(min = 10, max = 3600))]
     pub termination_grace_period_seconds: i64,
 
-    /// Labels and annotations of every object that is made for the cluster: pods, volume claims and Secrets too. A change
-    /// restarts no member.
+    /// Labels and annotations for every object of the cluster, including pods, PVCs and Secrets. A change restarts no member.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub inherited_metadata: InheritedMetadata,
 
-    /// The Service that clients use. It carries the cluster's name.
+    /// The client Service. It has the cluster's name.
     #[serde(default)]
     pub service: Service,
 
-    /// Who may connect to the members, where the network enforces NetworkPolicies.
+    /// Network access to the members, if the network enforces NetworkPolicies.
     #[serde(default)]
     pub network_policy: NetworkPolicy,
 
-    /// How the members' metrics are collected.
+    /// Collection of the members' metrics.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub monitoring: Monitoring,
 
@@ -254,7 +248,7 @@ pub struct KvClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub otlp: Option<Otlp>,
 
-    /// Which namespaces may hold Tenants of this cluster, and their defaults and upper limits.
+    /// The namespaces that may hold Tenants of this cluster, and tenant defaults and ceilings.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub tenancy: Tenancy,
 
@@ -264,27 +258,27 @@ pub struct KvClusterSpec {
     #[serde(default)]
     pub replication: Replication,
 
-    /// Limits of single requests. A change is in force without a restart.
+    /// Per-request limits. A change takes effect without a restart.
     #[serde(default)]
     pub limits: Limits,
 
-    /// How soon expired records free their space, and how long changes are kept. A change is in force without a restart.
+    /// Cleanup of expired records and retention of changes. A change takes effect without a restart.
     #[serde(default)]
     pub expiry: Expiry,
 
-    /// What members write to their standard output.
+    /// The members' logs on standard output.
     #[serde(default)]
     pub logging: Logging,
 
-    /// Switches for a person who works on the cluster.
+    /// Controls for cluster maintenance.
     #[serde(default)]
     pub maintenance: Maintenance,
 
-    /// Rebuilds a shard whose quorum is permanently lost from its most advanced survivor. Acknowledged writes
-    /// that the survivor lacks are lost. Default: none.
+    /// Rebuilds a shard whose quorum is permanently lost from its most advanced survivor. Acknowledged writes that the survivor lacks are
+    /// lost. Default: none.
     ///
-    /// It is obeyed once, and only if it is set while `Available` is false. Left in the manifest it does
-    /// nothing. `status.shards[].rebuild` shows the result.
+    /// It runs once, and only if it is set while `Available` is false. Leaving it in the manifest has no effect. `status.shards[].rebuild`
+    /// shows the result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<Rebuild>,
 
@@ -296,7 +290,7 @@ pub struct KvClusterSpec {
 fn shards_rules() -> Rules {
     let bounded = rules::rule(
         "self >= 1 && self <= 16",
-        "shards must be between 1 and 16: for more, make another KvCluster",
+        "shards must be between 1 and 16: for more, create another KvCluster",
     );
     let message =
         "shards cannot shrink, because tenants stay on their shard: keep the number, or export the tenants into a smaller KvCluster";
@@ -313,7 +307,7 @@ fn replicas_rules() -> Rules {
         rule("self <= 7", "for more capacity, raise shards"),
         rule(
             "self < 1 || self > 7 || self % 2 == 1",
-            "an even number needs a larger majority and survives no more failures",
+            "an even number needs a larger majority and tolerates no more failures",
         ),
     ]
     .concat()
@@ -327,10 +321,10 @@ fn default_replicas() -> i32 {
     3
 }
 
-/// How much memory a member needs beside its data, where that is in memory too.
+/// Memory that a member needs in addition to its data with the memory engine, in MiB.
 pub const PROCESS_MEMORY_MIB: u64 = 512;
 
-/// Data in memory counts to the pod's, so what the pod is given must hold both.
+/// With the memory engine, data counts toward the pod's memory, so the pod must have enough for both the data and the process.
 fn memory_rule(part: &str) -> Rules {
     let (size, memory) = ("self.spec.storage.size", format!("self.spec.resources.{part}['memory']"));
     let rule = format!(
@@ -340,13 +334,13 @@ fn memory_rule(part: &str) -> Rules {
         rules::is_quantity(size)
     );
     let message = format!(
-        "resources.{part}.memory must be at least storage.size and {PROCESS_MEMORY_MIB}Mi with storage.engine memory, because the data counts to \
-         the pod's memory: raise it, or leave it out"
+        "resources.{part}.memory must be at least storage.size plus {PROCESS_MEMORY_MIB}Mi with storage.engine memory, because the data \
+         counts toward the pod's memory: raise it, or omit it"
     );
     rules::at_field("spec.resources", rules::rule(&rule, &message))
 }
 
-/// The rules on the object as a whole, which see its name.
+/// Returns the rules on the root of the object, which can read its name.
 pub(crate) fn object_rules() -> Rules {
     [
         memory_rule("requests"),
@@ -362,21 +356,21 @@ pub(crate) fn object_rules() -> Rules {
             "spec.maintenance.hibernated",
             rules::rule(
                 "self.spec.storage.engine != 'memory' || !self.spec.maintenance.hibernated",
-                "maintenance.hibernated cannot be true with storage.engine memory, because the data would go with the pods: leave it out",
+                "maintenance.hibernated cannot be true with storage.engine memory, because stopping the pods would lose the data: omit it",
             ),
         ),
         rules::at_field(
             "spec.rebuild.shard",
             rules::rule(
                 "!has(self.spec.rebuild) || self.spec.rebuild.shard < self.spec.shards",
-                "rebuild.shard must be below shards: name the index of the shard that has lost its quorum",
+                "rebuild.shard must be below shards: use the index of the shard that has lost its quorum",
             ),
         ),
         storage::no_shrink_rule(),
         rules::rule(
             "self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')",
             "metadata.name must be at most 40 characters: lower-case letters, digits and `-`, beginning with a letter and ending \
-             with a letter or digit, because the names of pods and Services are made from it",
+             with a letter or digit, because the names of pods and Services derive from it",
         ),
         rules::rule(
             "!self.metadata.name.matches('-(peers|primary|s[0-9]+)$')",

@@ -1,7 +1,5 @@
-//! Conditions of both resources: their types, their reasons, and the one way to set them.
-//!
-//! In: what is true now. Out: a list of conditions that follows the Kubernetes conventions, where
-//! `lastTransitionTime` moves only with the status. Absent: the decision what is true.
+//! Condition types and reasons of both resources, and the function that updates a condition list. Following the Kubernetes conventions,
+//! `lastTransitionTime` changes only with the status.
 
 use std::fmt;
 
@@ -18,19 +16,19 @@ impl ConditionType {
     pub const PROGRESSING: Self = Self("Progressing");
     /// KvCluster: something is missing, stuck, or cannot work.
     pub const DEGRADED: Self = Self("Degraded");
-    /// KvCluster: Available, and neither Progressing nor Degraded. Tenant: Accepted, CredentialsReady, and this generation is
-    /// in force on every member.
+    /// KvCluster: Available, and neither Progressing nor Degraded. Tenant: Accepted, CredentialsReady, and every member enforces this
+    /// generation.
     pub const READY: Self = Self("Ready");
-    /// Tenant: the cluster exists, consents, and the values are within its ceilings.
+    /// Tenant: the cluster exists and allows the namespace, and the values are within its ceilings.
     pub const ACCEPTED: Self = Self("Accepted");
-    /// Tenant: the Secret is as it should be.
+    /// Tenant: the credentials Secret is up to date.
     pub const CREDENTIALS_READY: Self = Self("CredentialsReady");
-    /// Both: not Ready, and time or the operator will change that. Present only while true, as kstatus reads it.
+    /// Both: not Ready, but expected to recover without user action. Present only while true, as kstatus expects.
     pub const RECONCILING: Self = Self("Reconciling");
-    /// Both: not Ready until a person acts. Present only while true, as kstatus reads it.
+    /// Both: not Ready until the user acts. Present only while true, as kstatus expects.
     pub const STALLED: Self = Self("Stalled");
 
-    /// The name in status.
+    /// Returns the value as written in status.
     pub fn as_str(self) -> &'static str {
         self.0
     }
@@ -42,7 +40,7 @@ impl fmt::Display for ConditionType {
     }
 }
 
-/// Why a condition has its status, for programs. The values are the constants here.
+/// The machine-readable reason of a condition. The values are the constants here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Reason(&'static str);
 
@@ -52,8 +50,8 @@ impl Reason {
     pub const QUORUM_AVAILABLE: Self = Self("QuorumAvailable");
     /// Not Available: a shard has no quorum.
     pub const QUORUM_LOST: Self = Self("QuorumLost");
-    /// Available, Degraded and Ready are unknown: the operator has no way to the members, which says nothing about them. Degraded: Kubernetes
-    /// calls a member ready that does not answer the operator.
+    /// Available, Degraded and Ready are unknown: the operator cannot reach the members, which may still be healthy. Degraded: a member is
+    /// ready according to Kubernetes but does not respond to the operator.
     pub const MEMBERS_UNREACHABLE: Self = Self("MembersUnreachable");
     /// Not Available: a shard has never been formed.
     pub const NOT_FORMED: Self = Self("NotFormed");
@@ -61,42 +59,42 @@ impl Reason {
     pub const HIBERNATED: Self = Self("Hibernated");
     /// Progressing: the members are being stopped for `maintenance.hibernated`.
     pub const HIBERNATING: Self = Self("Hibernating");
-    /// Progressing, and not Available yet: the members start after a hibernation.
+    /// Progressing, and not Available yet: the members are starting after hibernation.
     pub const WAKING: Self = Self("Waking");
     /// Progressing: the certificate authority is being replaced.
     pub const ROTATING_TRUST: Self = Self("RotatingTrust");
-    /// Progressing: `spec.rebuild` is being carried out.
+    /// Progressing: `spec.rebuild` is being executed.
     pub const REBUILDING: Self = Self("Rebuilding");
-    /// Degraded: `spec.rebuild` is not carried out, and the message says why.
+    /// Degraded: `spec.rebuild` was rejected. The message gives the reason.
     pub const REBUILD_REFUSED: Self = Self("RebuildRefused");
-    /// Progressing: the Raft group is being made.
+    /// Progressing: the Raft group is being formed.
     pub const FORMING: Self = Self("Forming");
     /// Progressing: members are being added or removed.
     pub const SCALING: Self = Self("Scaling");
-    /// Progressing: a member that lost its data comes back as a new one.
+    /// Progressing: a member that lost its data is rejoining as a new member.
     pub const REPLACING_MEMBER: Self = Self("ReplacingMember");
-    /// Progressing: pods are being brought to another template.
+    /// Progressing: pods are being updated to a new template.
     pub const ROLLING_OUT: Self = Self("RollingOut");
-    /// Progressing: not everything that the spec says is applied, and the message says what stopped it. Not Ready, of a Tenant: a member does
-    /// not enforce this generation yet.
+    /// Progressing: part of the spec is not applied yet, and the message gives the reason. Not Ready, for a Tenant: a member does not
+    /// enforce this generation yet.
     pub const APPLYING: Self = Self("Applying");
-    /// Progressing is false: everything is as the spec says.
+    /// Progressing is false: the cluster matches the spec.
     pub const CONVERGED: Self = Self("Converged");
-    /// Progressing is false: `maintenance.paused` holds the operator back.
+    /// Progressing is false: `maintenance.paused` is set.
     pub const PAUSED: Self = Self("Paused");
     /// Degraded: a voter is missing or not ready.
     pub const MEMBER_MISSING: Self = Self("MemberMissing");
-    /// Degraded: a member has found its data damaged, and takes no part until it is replaced.
+    /// Degraded: a member has detected data corruption, and is out of service until it is replaced.
     pub const QUARANTINED: Self = Self("Quarantined");
     /// Degraded: a voter's clock has been more than a second from the others' for ten seconds.
     pub const CLOCK_SKEW: Self = Self("ClockSkew");
     /// Degraded: `maintenance.fencedMembers` keeps a member out of service, or names one that cannot be fenced.
     pub const MEMBER_FENCED: Self = Self("MemberFenced");
-    /// Degraded: a member did not come up on a new pod template, or the new image cannot read the data. No other member is restarted.
+    /// Degraded: a member failed to start with a new pod template, or the new image cannot read the data. No other member is restarted.
     pub const ROLLOUT_STUCK: Self = Self("RolloutStuck");
     /// Degraded: the members run 0.1.0, and the spec has an image or a field that needs all of them to be stopped and upgraded first.
     pub const STOP_REQUIRED: Self = Self("StopRequired");
-    /// Degraded: a pod that there shall be cannot be made, scheduled or started, and the message says why.
+    /// Degraded: a required pod cannot be created, scheduled or started. The message gives the reason.
     pub const POD_BLOCKED: Self = Self("PodBlocked");
     /// Progressing: volumes are being expanded.
     pub const RESIZING: Self = Self("Resizing");
@@ -106,32 +104,32 @@ impl Reason {
     pub const RESIZE_FAILED: Self = Self("ResizeFailed");
     /// Degraded: a member's volume is nearly full.
     pub const STORAGE_LOW: Self = Self("StorageLow");
-    /// Degraded: a member's volume claim is being deleted, has lost its volume, or is bound to a node that is gone.
+    /// Degraded: a member's PVC is being deleted, has lost its volume, or is bound to a deleted node.
     pub const VOLUME_LOST: Self = Self("VolumeLost");
-    /// Degraded: volumes of this name belong to other clusters or to several, or a member's claim has lost its labels.
+    /// Degraded: volumes of this name belong to another cluster or to several, or a member's PVC has lost its labels.
     pub const FOREIGN_VOLUMES: Self = Self("ForeignVolumes");
     /// Degraded: members and status do not agree on whether the group was formed.
     pub const FORMATION_LOST: Self = Self("FormationLost");
-    /// Degraded: the group's leader refuses a change of its members, and time alone will not alter that.
+    /// Degraded: the leader rejects a membership change, and retrying will not help.
     pub const CHANGE_REFUSED: Self = Self("ChangeRefused");
-    /// Degraded: an object of a wanted name belongs to someone else.
+    /// Degraded: an object with a required name has another owner.
     pub const OBJECT_NOT_OWNED: Self = Self("ObjectNotOwned");
-    /// Degraded: a Secret that members run with, or that belongs to their data, is lost, spoilt or another cluster's.
+    /// Degraded: a Secret that the members or their data depend on is missing, corrupt or from another cluster.
     pub const SECRET_LOST: Self = Self("SecretLost");
-    /// Degraded: the spec holds a value that cannot work.
+    /// Degraded: the spec contains an unusable value.
     pub const INVALID_SPEC: Self = Self("InvalidSpec");
-    /// Degraded: the Kubernetes API or a member refused something, at once for what only a person can mend, after 30 s for the rest. Not
-    /// Ready, of a Tenant: its configuration or its Secret could not be written.
+    /// Degraded: the Kubernetes API or a member rejected a request. Reported immediately if it needs user action, otherwise after 30 s. Not
+    /// Ready, for a Tenant: its configuration or its Secret could not be written.
     pub const APPLY_FAILED: Self = Self("ApplyFailed");
     /// Degraded is false: nothing is wrong.
     pub const HEALTHY: Self = Self("Healthy");
-    /// Ready: everything is as it should be. For both resources.
+    /// Ready: the object matches its spec. Used by both resources.
     pub const READY: Self = Self("Ready");
 }
 
 /// Reasons of a Tenant's conditions.
 impl Reason {
-    /// Accepted: the cluster takes the tenant.
+    /// Accepted: the cluster accepts the tenant.
     pub const ACCEPTED: Self = Self("Accepted");
     /// Not Accepted: the KvCluster does not exist.
     pub const CLUSTER_NOT_FOUND: Self = Self("ClusterNotFound");
@@ -151,24 +149,24 @@ impl Reason {
     pub const CLUSTER_PAUSED: Self = Self("ClusterPaused");
     /// Not Ready: `maintenance.hibernated` of the KvCluster has stopped its members.
     pub const CLUSTER_HIBERNATED: Self = Self("ClusterHibernated");
-    /// CredentialsReady: the Secret is there.
+    /// CredentialsReady: the Secret is written.
     pub const CREDENTIALS_WRITTEN: Self = Self("CredentialsWritten");
-    /// Not CredentialsReady: the Secret is not there yet.
+    /// Not CredentialsReady: the Secret is not written yet.
     pub const CREDENTIALS_PENDING: Self = Self("CredentialsPending");
-    /// Not CredentialsReady: the Secret's name is taken by someone else's.
+    /// Not CredentialsReady: a Secret with that name has another owner.
     pub const SECRET_NOT_OWNED: Self = Self("SecretNotOwned");
     /// Not Ready: the Tenant is being deleted, with its data.
     pub const DELETING: Self = Self("Deleting");
 }
 
 impl Reason {
-    /// The name in status.
+    /// Returns the value as written in status.
     pub fn as_str(self) -> &'static str {
         self.0
     }
 }
 
-/// The reasons of Ready that only a person can take away.
+/// Reasons of Ready that only user action can resolve.
 const STALLING: &[Reason] = &[
     Reason::APPLY_FAILED,
     Reason::CHANGE_REFUSED,
@@ -188,14 +186,15 @@ const STALLING: &[Reason] = &[
     Reason::STOP_REQUIRED,
     Reason::TENANT_NAME_TAKEN,
 ];
-/// The reasons of Ready that a person asked for: neither is work going on, nor has anything failed.
+/// Reasons of Ready that the user requested. No work is in progress, and nothing has failed.
 const SUSPENDED: &[Reason] = &[
     Reason::HIBERNATED,
     Reason::PAUSED,
     Reason::CLUSTER_HIBERNATED,
     Reason::CLUSTER_PAUSED,
 ];
-/// The reasons of Ready that time may take away: an autoscaler, a registry, a node that returns. They stall after the progress deadline.
+/// Reasons of Ready that may resolve by themselves, for example through an autoscaler, a registry or a node that recovers. They count as
+/// stalled after the progress deadline.
 const STALLING_AFTER_DEADLINE: &[Reason] = &[
     Reason::CLOCK_SKEW,
     Reason::POD_BLOCKED,
@@ -203,22 +202,22 @@ const STALLING_AFTER_DEADLINE: &[Reason] = &[
     Reason::QUORUM_LOST,
     Reason::STORAGE_LOW,
 ];
-/// As a Deployment's by default.
+/// Equal to a Deployment's default.
 const PROGRESS_DEADLINE_SECONDS: i64 = 600;
 
-/// Whether a condition holds.
+/// The status of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ConditionStatus {
-    /// It holds.
+    /// The condition holds.
     True,
-    /// It does not.
+    /// The condition does not hold.
     False,
-    /// It cannot be told.
+    /// The status cannot be determined.
     Unknown,
 }
 
 impl ConditionStatus {
-    /// The name in status.
+    /// Returns the value as written in status.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::True => "True",
@@ -234,21 +233,21 @@ impl From<bool> for ConditionStatus {
     }
 }
 
-/// What is true now, before it is compared with what was.
+/// The current value of a condition, before it is merged with the previous one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Observation {
-    /// Which condition.
+    /// The condition type.
     pub type_: ConditionType,
-    /// Whether it holds.
+    /// The current status.
     pub status: ConditionStatus,
-    /// Why, for programs.
+    /// The machine-readable reason.
     pub reason: Reason,
-    /// Why, for people: what is so, and what to do about it.
+    /// A human-readable description of the state and its remedy.
     pub message: String,
 }
 
 impl Observation {
-    /// What is so of one condition.
+    /// Creates an observation.
     pub fn new(type_: ConditionType, status: impl Into<ConditionStatus>, reason: Reason, message: impl Into<String>) -> Self {
         Observation {
             type_,
@@ -259,11 +258,10 @@ impl Observation {
     }
 }
 
-/// The conditions that `observations` make of the `previous` ones, in the order of the observations, and after them Reconciling or Stalled
-/// where Ready is not true.
+/// Builds the new condition list in the order of `observations`, followed by Reconciling or Stalled if Ready is not true.
 ///
-/// `lastTransitionTime` is `now` where the status changed or is new, otherwise as before: so the same observations give the
-/// same list, and a converged object causes no write.
+/// `lastTransitionTime` is `now` if the status changed or is new, and is otherwise taken from `previous`. So the same observations yield
+/// the same list, and a converged object causes no write.
 pub fn transition(previous: &[Condition], observations: Vec<Observation>, observed_generation: Option<i64>, now: &Time) -> Vec<Condition> {
     let kstatus = kstatus(previous, &observations, observed_generation, now);
     observations
@@ -271,7 +269,7 @@ pub fn transition(previous: &[Condition], observations: Vec<Observation>, observ
         .chain(kstatus)
         .map(|observation| {
             let unchanged = find(previous, observation.type_).filter(|condition| condition.status == observation.status.as_str());
-            // The progress deadline counts from here.
+            // The progress deadline counts from the transition time of Reconciling, so a new reason or generation resets it.
             let unchanged = unchanged.filter(|old| {
                 observation.type_ != ConditionType::RECONCILING
                     || (old.reason == observation.reason.as_str() && old.observed_generation == observed_generation)
@@ -288,13 +286,13 @@ pub fn transition(previous: &[Condition], observations: Vec<Observation>, observ
         .collect()
 }
 
-/// What tools that follow kstatus (Flux, Helm, kpt) need beside Ready: whether it is worth waiting.
+/// Derives the Reconciling or Stalled condition, from which kstatus tools (Flux, Helm, kpt) decide whether to keep waiting.
 fn kstatus(previous: &[Condition], observations: &[Observation], generation: Option<i64>, now: &Time) -> Option<Observation> {
     let ready = observations.iter().find(|observation| observation.type_ == ConditionType::READY)?;
     if ready.status == ConditionStatus::True || SUSPENDED.contains(&ready.reason) {
         return None;
     }
-    // An edit may be the remedy, so it gets a deadline of its own.
+    // An edit may fix the problem, so each generation gets its own deadline.
     let previous_of =
         |type_| find(previous, type_).filter(|old| old.reason == ready.reason.as_str() && old.observed_generation == generation);
     let is_overdue = |old: &Condition| now.0.as_second() - old.last_transition_time.0.as_second() >= PROGRESS_DEADLINE_SECONDS;
@@ -306,12 +304,12 @@ fn kstatus(previous: &[Condition], observations: &[Observation], generation: Opt
     Some(Observation::new(type_, true, ready.reason, ready.message.clone()))
 }
 
-/// The condition of a type, if the list has it.
+/// Returns the condition of this type, if present.
 pub fn find(conditions: &[Condition], type_: ConditionType) -> Option<&Condition> {
     conditions.iter().find(|condition| condition.type_ == type_.as_str())
 }
 
-/// Whether a condition holds for exactly this generation of the spec.
+/// Whether a condition is true for exactly this generation of the spec.
 pub fn is_true(conditions: &[Condition], type_: ConditionType, generation: Option<i64>) -> bool {
     find(conditions, type_)
         .is_some_and(|condition| condition.status == ConditionStatus::True.as_str() && condition.observed_generation == generation)

@@ -1,4 +1,4 @@
-//! A duration in a manifest: the text as written, judged when it is used. Absent: what a duration looks like (`kvfleet-units`).
+//! A duration in a manifest, stored as text and parsed on use. `kvfleet-units` defines the syntax.
 
 use std::{borrow::Cow, time};
 
@@ -6,29 +6,29 @@ use kvfleet_units::UnitError;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-/// A duration as a person wrote it.
+/// A duration as written in the manifest.
 ///
-/// Deserialising accepts any text: an object that was stored under older rules must not break the
-/// listing of all others. [`Duration::get`] is where a value is judged.
+/// Deserializing accepts any string, so that an object stored under older rules cannot break the listing of all others. [`Duration::get`]
+/// validates the value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Duration(String);
 
 impl Duration {
-    /// The duration as written.
+    /// Returns the duration as written.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The length of time.
+    /// Parses the duration.
     ///
     /// # Errors
-    /// When the text is no duration.
+    /// Fails if the text is not a valid duration.
     pub fn get(&self) -> Result<time::Duration, UnitError> {
         kvfleet_units::duration::parse(&self.0)
     }
 
-    /// The same duration in the syntax that members of every release read. A text that is in that syntax already is kept as it is.
+    /// Converts to the syntax that members of every release accept. Text that is already in that syntax is unchanged.
     #[must_use]
     pub fn portable(&self) -> Self {
         match kvfleet_units::duration::milliseconds(&self.0) {
@@ -50,7 +50,7 @@ impl JsonSchema for Duration {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        // The length bounds what the API server must assume a CEL rule on this field costs.
+        // The length limit bounds the API server's cost estimate for CEL rules on this field.
         json_schema!({ "type": "string", "maxLength": 32 })
     }
 }

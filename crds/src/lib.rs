@@ -1,12 +1,9 @@
-//! The Kubernetes contract of kvfleet: the custom resources `KvCluster` and `Tenant` of
-//! `kvfleet.dev/v1alpha1`.
+//! The Kubernetes API of kvfleet: the custom resources `KvCluster` and `Tenant` of `kvfleet.dev/v1alpha1`.
 //!
-//! In: nothing. Out: the typed resources, the conditions and reasons of their status, the names and
-//! labels of every object made for them, the parsers of quantities and durations, and (through the
-//! binary `crdgen`) the CustomResourceDefinitions themselves.
+//! The crate contains the typed resources, their conditions and reasons, the names and labels of the objects created for them, and the
+//! quantity and duration types. The `crdgen` binary generates the CRDs. The wire types of the data and admin ports are in `kvfleet-api`.
 //!
-//! Absent: a Kubernetes client, and the wire types of the data and admin ports (`kvfleet-api`).
-//! A field is in the schema only if this release obeys it: the API server refuses the rest.
+//! A field is in the schema only if this release implements it. The API server rejects all others.
 
 pub mod cluster;
 pub mod conditions;
@@ -29,13 +26,13 @@ pub const GROUP: &str = "kvfleet.dev";
 /// The API version of both resources.
 pub const VERSION: &str = "v1alpha1";
 
-/// How a manifest spells a value of a fixed set, such as `IfNotPresent`.
+/// Returns the name of an enum value as written in a manifest, such as `IfNotPresent`.
 pub fn variant_name(value: &impl Serialize) -> String {
     let name = serde_json::to_value(value).and_then(serde_json::from_value);
-    name.expect("a variant without fields is always a text")
+    name.expect("a unit variant serializes to a string")
 }
 
-/// Whether nothing is set: then a manifest leaves the field out.
+/// Whether a field has its default value, and is therefore omitted from a manifest.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -1,7 +1,5 @@
-//! The names and labels of everything that is made for a KvCluster or a Tenant.
-//!
-//! In: the resource's name. Out: names, labels, selectors and DNS names. No one else spells one out.
-//! Absent: namespaces of objects (always the resource's own) and owner references.
+//! The names, labels, selectors and DNS names of all objects created for a KvCluster or a Tenant. No other module spells them out. Each
+//! object is in the namespace of its resource.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +11,9 @@ pub const LABEL_INSTANCE: &str = "app.kubernetes.io/instance";
 pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 /// The label with the shard's index.
 pub const LABEL_SHARD: &str = "kvfleet.dev/shard";
-/// The label of a pod that leads its shard, whose value is [`ROLE_PRIMARY`]. A hint for people and for `<cluster>-primary`.
+/// The label of a shard's primary pod, with the value [`ROLE_PRIMARY`]. It is a hint for users and for the `<cluster>-primary` Service.
 pub const LABEL_ROLE: &str = "kvfleet.dev/role";
-/// The label of volume claims with the identity of the cluster that they belong to.
+/// The label of PVCs with the id of the cluster that they belong to.
 pub const LABEL_CLUSTER_ID: &str = "kvfleet.dev/cluster-id";
 /// The label of a credentials Secret with the name of its Tenant's KvCluster.
 pub const LABEL_CLUSTER: &str = "kvfleet.dev/cluster";
@@ -25,11 +23,11 @@ pub const LABEL_ADMITTED: &str = "kvfleet.dev/admitted";
 
 /// The annotation of a volume claim whose shard has been formed.
 pub const ANNOTATION_FORMED: &str = "kvfleet.dev/formed";
-/// The annotation of a pod with the hash of the spec fields that shape it.
+/// The annotation of a pod with the hash of the spec fields that affect it.
 pub const ANNOTATION_SPEC_HASH: &str = "kvfleet.dev/spec-hash";
 /// The annotation with the keys of the labels that an object has from `inheritedMetadata`, separated by commas.
 pub const ANNOTATION_INHERITED_LABELS: &str = "kvfleet.dev/inherited-labels";
-/// The same for its annotations.
+/// The annotation with the keys of the annotations that an object has from `inheritedMetadata`, separated by commas.
 pub const ANNOTATION_INHERITED_ANNOTATIONS: &str = "kvfleet.dev/inherited-annotations";
 
 /// The finalizer of a Tenant whose data is to be destroyed with it.
@@ -37,16 +35,16 @@ pub const FINALIZER_TENANT_DATA: &str = "kvfleet.dev/tenant-data";
 
 /// The application label of members.
 pub const NODE_APPLICATION: &str = "kvnode";
-/// The manager label of every object that the operator makes.
+/// The managed-by label of every object that the operator creates.
 pub const MANAGER: &str = "kvfleet-operator";
 /// The role label of a pod that leads its shard.
 pub const ROLE_PRIMARY: &str = "primary";
 
-/// The ClusterRole that the operator binds in a namespace to work with Secrets there. The chart makes it.
+/// The ClusterRole that the operator binds in a namespace to access its Secrets. The chart creates it.
 pub const NAMESPACE_ROLE: &str = "kvfleet-namespace";
 
-/// The RoleBinding of [`NAMESPACE_ROLE`] in a namespace that holds a KvCluster. The chart's admission policies let the operator write
-/// it, and no other than it and [`NAMESPACE_BINDING_TENANTS`], and only there.
+/// The RoleBinding of [`NAMESPACE_ROLE`] in a namespace that holds a KvCluster. The chart's admission policies let the operator write it
+/// only in such a namespace, and allow no other binding except [`NAMESPACE_BINDING_TENANTS`].
 pub const NAMESPACE_BINDING_CLUSTERS: &str = "kvfleet-clusters";
 /// The RoleBinding of [`NAMESPACE_ROLE`] in a namespace that holds a Tenant.
 pub const NAMESPACE_BINDING_TENANTS: &str = "kvfleet-tenants";
@@ -62,7 +60,7 @@ pub const PORT_ADMIN: u16 = 9443;
 /// The peer port, mTLS.
 pub const PORT_PEER: u16 = 7400;
 
-/// Labels in the order of their keys.
+/// Labels, sorted by key.
 pub type Labels = BTreeMap<String, String>;
 
 /// The names of everything that belongs to one KvCluster.
@@ -73,7 +71,7 @@ pub struct ClusterNames {
 }
 
 impl ClusterNames {
-    /// For the KvCluster of this name.
+    /// Creates the names for the KvCluster with this name.
     pub fn new(cluster: impl Into<String>) -> Self {
         Self {
             cluster: cluster.into(),
@@ -81,13 +79,13 @@ impl ClusterNames {
         }
     }
 
-    /// The same names, for code that works on one shard.
+    /// Sets the shard, for code that works on one shard.
     #[must_use]
     pub fn in_shard(self, shard: u32) -> Self {
         Self { shard, ..self }
     }
 
-    /// The shard that is worked on: the first, unless [`Self::in_shard`] named another.
+    /// The current shard: 0, unless [`Self::in_shard`] set another.
     pub fn shard(&self) -> u32 {
         self.shard
     }
@@ -107,7 +105,7 @@ impl ClusterNames {
         format!("{}-s{shard}-{ordinal}", self.cluster)
     }
 
-    /// The volume claim of a pod, made from the claim template [`Self::claim_template`].
+    /// The PVC of a pod, created from the claim template [`Self::claim_template`].
     pub fn claim(&self, shard: u32, ordinal: u32) -> String {
         Self::claim_of(&self.pod(shard, ordinal))
     }
@@ -142,12 +140,12 @@ impl ClusterNames {
         format!("{}-primary", self.cluster)
     }
 
-    /// The ServiceAccount of the members, unless the spec names one.
+    /// The ServiceAccount of the members, unless the spec sets one.
     pub fn service_account(&self) -> String {
         self.cluster.clone()
     }
 
-    /// The NetworkPolicy around the peer and admin ports.
+    /// The NetworkPolicy that protects the peer and admin ports.
     pub fn network_policy(&self) -> String {
         self.cluster.clone()
     }
@@ -157,7 +155,7 @@ impl ClusterNames {
         self.cluster.clone()
     }
 
-    /// The immutable ConfigMap with the members' file, named by the hash of its content.
+    /// The immutable ConfigMap with the members' configuration file, named after the hash of its content.
     pub fn config_map(&self, hash: &str) -> String {
         format!("{}-{hash}", self.cluster)
     }
@@ -193,7 +191,7 @@ impl ClusterNames {
         format!("{pod}.{}.{namespace}.svc", self.peers_service())
     }
 
-    /// The name that certificates of members carry: every pod behind the headless Service.
+    /// The wildcard DNS name in members' certificates. It matches every pod behind the headless Service.
     pub fn peer_wildcard(&self, namespace: &str) -> String {
         format!("*.{}.{namespace}.svc", self.peers_service())
     }
@@ -203,28 +201,28 @@ impl ClusterNames {
         format!("http://{}.{namespace}.svc:{PORT_DATA}", self.client_service())
     }
 
-    /// What selects the members of all shards. It never changes.
+    /// The selector for the members of all shards. It never changes.
     pub fn selector(&self) -> Labels {
         let application = with_label(Labels::new(), LABEL_APPLICATION, NODE_APPLICATION);
         with_label(application, LABEL_INSTANCE, &self.cluster)
     }
 
-    /// What selects the members of one shard. It never changes.
+    /// The selector for the members of one shard. It never changes.
     pub fn shard_selector(&self, shard: u32) -> Labels {
         with_label(self.selector(), LABEL_SHARD, &shard.to_string())
     }
 
-    /// What selects the pods that lead their shard.
+    /// The selector for the primary pods of all shards.
     pub fn primary_selector(&self) -> Labels {
         with_label(self.selector(), LABEL_ROLE, ROLE_PRIMARY)
     }
 
-    /// The labels of every object made for the cluster.
+    /// The labels of every object created for the cluster.
     pub fn labels(&self) -> Labels {
         with_label(self.selector(), LABEL_MANAGED_BY, MANAGER)
     }
 
-    /// The labels of every object made for one shard.
+    /// The labels of every object created for one shard.
     pub fn shard_labels(&self, shard: u32) -> Labels {
         with_label(self.shard_selector(shard), LABEL_MANAGED_BY, MANAGER)
     }
@@ -237,7 +235,7 @@ impl ClusterNames {
     }
 }
 
-/// The credentials Secret of a Tenant that names none.
+/// The default name of a Tenant's credentials Secret.
 pub fn credentials_secret(tenant_object: &str) -> String {
     format!("{tenant_object}-kv-credentials")
 }
@@ -247,7 +245,7 @@ pub fn tenant_endpoint(cluster_endpoint: &str, tenant_name: &str) -> String {
     format!("{cluster_endpoint}/api/v1/tenants/{tenant_name}")
 }
 
-/// The labels, and one more.
+/// Returns `labels` with one label added.
 pub fn with_label(mut labels: Labels, key: &str, value: &str) -> Labels {
     labels.insert(key.to_owned(), value.to_owned());
     labels
@@ -261,7 +259,7 @@ mod tests {
     #[test]
     fn names_fit_kubernetes_at_the_longest_cluster_name() {
         let names = ClusterNames::new("c".repeat(40));
-        // A pod's name is a label value of its own and a DNS label: at most 63 characters.
+        // A pod's name is used as a label value and as a DNS label, so it is limited to 63 characters.
         assert!(names.pod(99, 6).len() <= 63);
         // The controller adds `-` and a hash of ten characters to the StatefulSet's name, as a label of its pods.
         assert!(names.stateful_set(99).len() + 11 <= 63);

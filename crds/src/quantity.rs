@@ -1,5 +1,4 @@
-//! A quantity of bytes in a manifest: the text as written, string or integer, judged when it is used. Absent: what a quantity looks like
-//! (`kvfleet-units`).
+//! A byte quantity in a manifest, written as a string or an integer and parsed on use. `kvfleet-units` defines the syntax.
 
 use std::{borrow::Cow, fmt};
 
@@ -7,28 +6,28 @@ use kvfleet_units::{UnitError, quantity};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, de};
 
-/// A number of bytes as a person wrote it.
+/// A number of bytes as written in the manifest.
 ///
-/// Deserialising accepts any text: an object that was stored under older rules must not break the
-/// listing of all others. [`Quantity::bytes`] is where a value is judged.
+/// Deserializing accepts any string, so that an object stored under older rules cannot break the listing of all others. [`Quantity::bytes`]
+/// validates the value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct Quantity(String);
 
 impl Quantity {
-    /// The quantity as written.
+    /// Returns the quantity as written.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The number of bytes.
+    /// Parses the quantity as a number of bytes.
     ///
     /// # Errors
-    /// When the text is no non-negative quantity that fits 64 bits.
+    /// Fails unless the text is a non-negative quantity that fits in 64 bits.
     pub fn bytes(&self) -> Result<u64, UnitError> {
         quantity::parse(&self.0)
     }
 
-    /// The same quantity in the syntax that members of every release read. A text that is in that syntax already is kept as it is.
+    /// Converts to the syntax that members of every release accept. Text that is already in that syntax is unchanged.
     #[must_use]
     pub fn portable(&self) -> Self {
         match self.bytes() {
@@ -99,6 +98,6 @@ mod tests {
         assert_eq!(read("65536").bytes(), Ok(65_536));
         assert_eq!(read("\"64Ki\"").bytes(), Ok(65_536));
         assert_eq!(read("\"1e9\"").bytes(), Ok(1_000_000_000));
-        assert!(read("-1").bytes().is_err(), "kept as written, refused when used");
+        assert!(read("-1").bytes().is_err(), "kept as written, rejected on use");
     }
 }

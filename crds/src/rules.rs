@@ -1,35 +1,31 @@
-//! CEL validation rules, as values of `x-kubernetes-validations`.
-//!
-//! In: a rule and the message that a user reads when it fails. Out: [`Rules`], which the schema takes as they are.
-//! Absent: evaluation, which is the API server's.
+//! Builders for the CEL rules in `x-kubernetes-validations`. Each rule has a message that the user sees when it fails.
 
 use kube::core::{Reason, Rule};
 
-/// The rules on one place of the schema.
+/// The rules on one node of the schema.
 pub(crate) type Rules = Vec<Rule>;
 
-/// What a Kubernetes quantity of bytes looks like here: digits, then at most one unit, which a fraction needs.
-/// `isQuantity` says which units there are: the API server estimates a rule's cost by the length of its pattern, and refuses a CRD above a budget.
-/// `[A-k]` leaves out the units of fractions (m, n, u).
+/// The syntax of a byte quantity: digits, then at most one unit, which is required after a fraction. The pattern is kept short and leaves
+/// the exact units to `isQuantity`, because the API server estimates a rule's cost from the pattern length and rejects a CRD that exceeds
+/// its budget. `[A-k]` excludes the fractional units (m, n, u).
 const QUANTITY: &str = r"^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$";
 
 /// The syntax of `kvfleet_units::duration`. It also matches the empty string, which is below every minimum.
 const DURATION: &str = r"^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$";
 
-/// The nanoseconds of the well-formed duration that `expression` names. CEL's `duration` knows no unit above hours, so weeks and days are
-/// read as hours and multiplied.
+/// Returns a CEL expression for a well-formed duration in nanoseconds. CEL's `duration` has no unit above hours, so weeks and days are
+/// parsed as hours and multiplied.
 fn nanoseconds(expression: &str) -> String {
     let hours = |unit: char| format!("int(duration('0' + {expression}.find('[0-9.]+{unit}').replace('{unit}', '') + 'h'))");
     let rest = format!("int(duration('0s' + {expression}.find('([0-9.]+(ms|s|m|h))*$')))");
     format!("(168 * {} + 24 * {} + {rest})", hours('w'), hours('d'))
 }
 
-/// One rule with its message.
 pub(crate) fn rule(rule: &str, message: &str) -> Rules {
     vec![Rule::new(rule).message(message)]
 }
 
-/// A rule that compares with the stored object: the change itself is what is refused.
+/// A transition rule, which compares with the stored object and forbids the change itself.
 pub(crate) fn transition(rule: &str, message: &str) -> Rules {
     vec![Rule::new(rule).message(message).reason(Reason::FieldValueForbidden)]
 }
@@ -40,7 +36,7 @@ pub(crate) fn ratcheted(rule: &str, message: &str) -> Rules {
     unless_unchanged(rule, "oldSelf.value() == self", message)
 }
 
-/// As [`ratcheted`], for one entry of a map. It passes if the entry is absent.
+/// Like [`ratcheted`], for one entry of a map. It passes if the entry is absent.
 pub(crate) fn ratcheted_entry(key: &str, rule: &str, message: &str) -> Rules {
     let unchanged = format!("'{key}' in oldSelf.value() && oldSelf.value()['{key}'] == self['{key}']");
     unless_unchanged(&format!("!('{key}' in self) || {rule}"), &unchanged, message)
@@ -57,12 +53,12 @@ pub(crate) fn immutable(field: &str, message: &str) -> Rules {
     at_field(field, transition(&rule, message))
 }
 
-/// Whether what this expression names is well formed: the rules between fields leave others to the field's own rule.
+/// Returns a CEL test for a well-formed quantity. Cross-field rules use it to leave malformed values to the field's own rule.
 pub(crate) fn is_quantity(expression: &str) -> String {
     format!("isQuantity(string({expression}))")
 }
 
-/// The quantity `field` is well formed, and lies between `least` and `most`.
+/// Requires the quantity `field` to be well formed and between `min` and `max`.
 pub(crate) fn quantity(field: &str, min: &str, max: &str) -> Rules {
     // Each conversion to a string and each parse counts against the API server's cost budget.
     let parsed = format!("[quantity(self)].all(q, q.compareTo(quantity('{min}')) >= 0 && q.compareTo(quantity('{max}')) <= 0)");
@@ -73,7 +69,7 @@ pub(crate) fn quantity(field: &str, min: &str, max: &str) -> Rules {
     )
 }
 
-/// The duration `field` is well formed, and lies between `least` and `most`.
+/// Requires the duration `field` to be well formed and between `min` and `max`.
 pub(crate) fn duration(field: &str, min: &str, max: &str) -> Rules {
     rule(
         &format!(
@@ -84,7 +80,7 @@ pub(crate) fn duration(field: &str, min: &str, max: &str) -> Rules {
     )
 }
 
-/// `larger` is at least `times` the duration `smaller`, both always set. As in [`duration_order`], malformed ones are
+/// Requires `larger` to be at least `times` the duration `smaller`. Both must always be set. As in [`duration_order`], malformed values are
 /// left to their own rules.
 pub(crate) fn duration_ratio(larger: &str, times: usize, smaller: &str, message: &str) -> Rules {
     let ratio = format!(
@@ -95,8 +91,8 @@ pub(crate) fn duration_ratio(larger: &str, times: usize, smaller: &str, message:
     at_field(larger, rule(&ratio, message))
 }
 
-/// `smaller` is at most `larger`, both optional durations of one object. A malformed one is left
-/// to the rule of its own field, so that a typing error gives one message and not two.
+/// Requires `smaller` to be at most `larger`. Both are optional durations of one object. A malformed value is left to its field's own rule,
+/// so that a typo produces only one message.
 pub(crate) fn duration_order(smaller: &str, larger: &str, message: &str) -> Rules {
     let order = format!(
         "!has(self.{smaller}) || !has(self.{larger}) || !self.{smaller}.matches(r'{DURATION}') \
@@ -107,7 +103,7 @@ pub(crate) fn duration_order(smaller: &str, larger: &str, message: &str) -> Rule
     at_field(smaller, rule(&order, message))
 }
 
-/// The same rules, whose violation names a field of the object that they stand on.
+/// Reports violations of `rules` at `field`, relative to the object that they are attached to.
 pub(crate) fn at_field(field: &str, rules: Rules) -> Rules {
     rules.into_iter().map(|rule| rule.field_path(format!(".{field}"))).collect()
 }

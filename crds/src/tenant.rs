@@ -1,11 +1,9 @@
-//! `Tenant`: a namespace of keys in a `KvCluster`, with its quota, limits and credentials.
-//!
-//! In: nothing. Out: the typed resource and its schema.
-//! Absent: resolution of what a Tenant leaves out, which is the operator's.
+//! The `Tenant` resource: a namespace of keys in a `KvCluster`, with its quota, limits and credentials. The operator resolves the defaults
+//! of omitted fields.
 
 #![allow(
     clippy::duplicated_attributes,
-    reason = "the lint takes the parts of two columns for one attribute given twice"
+    reason = "the lint mistakes the arguments of two printer columns for a duplicated attribute"
 )]
 
 mod policy;
@@ -42,7 +40,7 @@ const DNS_LABEL: &str = "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$";
     printcolumn(
         name = "Ready",
         type_ = "string",
-        description = "Whether this configuration is in force on every member",
+        description = "Whether every member enforces this configuration",
         json_path = ".status.conditions[?(@.type==\"Ready\")].status"
     ),
     printcolumn(
@@ -60,7 +58,7 @@ const DNS_LABEL: &str = "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$";
     printcolumn(
         name = "Quota",
         type_ = "string",
-        description = "The storage quota in force",
+        description = "The effective storage quota",
         json_path = ".status.quota.storage"
     ),
     printcolumn(
@@ -108,32 +106,32 @@ pub struct TenantSpec {
     )))]
     pub tenant_name: Option<String>,
 
-    /// How much the tenant may store.
+    /// The tenant's storage quota.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub quota: TenantQuota,
 
-    /// Limits of single records and batches.
+    /// Per-record and per-batch limits.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub limits: TenantLimits,
 
-    /// When records expire.
+    /// Record expiry.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub ttl: TenantTtl,
 
-    /// How much the tenant may send.
+    /// The tenant's rate limits.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub rate_limit: TenantRateLimit,
 
-    /// Which requests are accepted. Default ReadWrite.
+    /// The accepted requests. Default ReadWrite.
     ///
-    /// ReadOnly refuses every write, while records still expire. Suspended refuses everything.
+    /// ReadOnly rejects every write, but records still expire. Suspended rejects everything.
     #[serde(default)]
     pub access: Access,
 
-    /// What a write does that the quota has no room for. Default Reject.
+    /// The policy for a write that exceeds the quota. Default Reject.
     ///
-    /// Reject answers it with 403. LeastRecentlyUsed makes the tenant a cache: the write removes the records that were used least
-    /// recently, as many as it needs.
+    /// Reject fails it with 403. LeastRecentlyUsed makes the tenant a cache: the write evicts as many of the least recently used records as
+    /// it needs.
     #[serde(default)]
     pub eviction: Eviction,
 
@@ -141,10 +139,9 @@ pub struct TenantSpec {
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub credentials: Credentials,
 
-    /// What happens to the data when the Tenant is deleted. Default Retain.
+    /// The policy for the data when the Tenant is deleted. Default Retain.
     ///
-    /// Retain keeps it without access, for a new Tenant of the same namespace and name. Delete destroys it
-    /// before the Tenant is gone.
+    /// Retain keeps it, inaccessible, for a new Tenant of the same namespace and name. Delete destroys it before the Tenant is removed.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
 }
@@ -161,7 +158,7 @@ pub struct ClusterRef {
 
     /// The KvCluster's namespace. Default: the Tenant's own.
     ///
-    /// A KvCluster of another namespace must allow the Tenant's in its `tenancy.allowedNamespaces`.
+    /// A KvCluster in another namespace must allow this one in its `tenancy.allowedNamespaces`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), extend("x-kubernetes-validations" = rules::rule(
         &format!("self.matches('{DNS_LABEL}')"),
@@ -170,25 +167,25 @@ pub struct ClusterRef {
     pub namespace: Option<String>,
 }
 
-/// What requests of a tenant are let in.
+/// The requests that a tenant accepts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Access {
     /// Reads and writes.
     #[default]
     ReadWrite,
-    /// Reads. Expiry goes on.
+    /// Reads only. Records still expire.
     ReadOnly,
-    /// Nothing.
+    /// No requests.
     Suspended,
 }
 
-/// What a write does that a tenant's quota has no room for.
+/// The policy for a write that exceeds the tenant's quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Eviction {
-    /// It is refused.
+    /// Reject the write.
     #[default]
     Reject,
-    /// It removes the records that were used least recently.
+    /// Evict the least recently used records.
     LeastRecentlyUsed,
 }
 
@@ -196,8 +193,8 @@ pub enum Eviction {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Credentials {
-    /// The Secret that receives the tenant's name, endpoint and token. A Secret of another owner is left alone. Default: the Tenant's name
-    /// followed by `-kv-credentials`.
+    /// The Secret that receives the tenant's name, endpoint and token. A Secret with another owner is not changed. Default: the Tenant's
+    /// name plus `-kv-credentials`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), extend("x-kubernetes-validations" = rules::rule(
         "self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')",
@@ -205,41 +202,41 @@ pub struct Credentials {
     )))]
     pub secret_name: Option<String>,
 
-    /// How often the Secret gets a new token, from 10s to 87600h. Default: never.
+    /// The token rotation interval, from 10s to 87600h. Default: never.
     ///
-    /// The previous token stays valid for half of this time, at most 24h. Programs must read the Secret again within that overlap.
+    /// The previous token stays valid for half of this time, at most 24h. Clients must read the Secret again within that overlap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Duration", extend("x-kubernetes-validations" = rules::duration("credentials.rotateEvery", "10s", "87600h")))]
     pub rotate_every: Option<Duration>,
 
     /// Tokens of a lower generation are revoked at once, without overlap. Default 1.
     ///
-    /// After a leak, set it above `status.credentials.generation`: the Secret gets a new token. Lowering it brings no token back.
+    /// After a leak, set it above `status.credentials.generation`: the Secret gets a new token. Lowering it restores no token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000_000_u64))]
     pub min_generation: Option<u64>,
 }
 
-/// What happens to a tenant's data when the Tenant is deleted.
+/// The policy for a tenant's data when the Tenant is deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DeletionPolicy {
-    /// The data stays, without access.
+    /// Keep the data, inaccessible.
     #[default]
     Retain,
-    /// The data goes before the Tenant does.
+    /// Delete the data before the Tenant is removed.
     Delete,
 }
 
-/// The rules on the object as a whole, which see its name.
+/// Returns the rules on the root of the object, which can read its name.
 pub(crate) fn object_rules() -> Rules {
     [
         rules::rule(
             "self.metadata.name.size() <= 200",
-            "metadata.name must be at most 200 characters: the name of the credentials Secret is made from it",
+            "metadata.name must be at most 200 characters: the name of the credentials Secret derives from it",
         ),
         rules::rule(
             &format!("has(self.spec.tenantName) || self.metadata.name.matches('{DNS_LABEL}')"),
-            "tenantName is required, because metadata.name is no DNS label and cannot be used in URLs: set spec.tenantName, or \
+            "tenantName is required, because metadata.name is not a DNS label and cannot be used in URLs: set spec.tenantName, or \
              rename the Tenant to at most 63 lower-case letters, digits and `-`",
         ),
     ]

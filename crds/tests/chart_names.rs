@@ -1,4 +1,5 @@
-//! The chart and the crate speak of the same names: the chart grants rights by name, so a name that differs is a right that is missing.
+//! Checks that the chart and this crate use the same names. The chart grants RBAC permissions by name, so a mismatch means a missing
+//! permission.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 

@@ -1,4 +1,4 @@
-//! The definitions as files: complete, small enough, up to date, and in agreement with the types.
+//! Checks that the CRDs are complete, small enough, up to date and consistent with the Rust types.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
@@ -63,7 +63,7 @@ fn every_rule_has_a_message() {
                 {
                     *rules += 1;
                     let message = rule.get("message").and_then(Value::as_str).unwrap_or_default();
-                    assert!(message.len() > 30, "a rule without a message that helps: {rule}");
+                    assert!(message.len() > 30, "a rule has no helpful message: {rule}");
                 }
                 members.values().for_each(|inner| walk(inner, rules));
             }
@@ -103,12 +103,12 @@ fn generated_files_are_up_to_date() {
         assert_eq!(
             braces,
             if path.starts_with("charts/") { 3 } else { 0 },
-            "{path}: braces that Helm would take for its own"
+            "{path}: braces that Helm would parse as a template"
         );
     }
 }
 
-/// The defaults of the schema and of the types are one: what the API server fills in is what the operator would.
+/// The API server must fill in the same defaults as the operator.
 #[test]
 fn schema_defaults_match_serde_defaults() {
     fn with_defaults(schema: &Value, input: &Value) -> Value {
@@ -139,7 +139,7 @@ fn schema_defaults_match_serde_defaults() {
     assert_eq!(serde_json::to_value(typed).unwrap(), with_defaults(spec, &input));
 }
 
-/// An object that was stored under other rules is read all the same: one bad object must not hide the others.
+/// An object that was stored under other rules must still deserialize, so that one bad object does not hide the others.
 #[test]
 fn deserialization_accepts_invalid_values() {
     let cluster: KvCluster = serde_json::from_value(json!({
@@ -152,13 +152,13 @@ fn deserialization_accepts_invalid_values() {
     assert_eq!(cluster.spec.replication.election_timeout.as_str(), "900ms");
 }
 
-/// Each example holds only fields that exist, spelt as they are: what it says survives a round through the types.
+/// Each example uses only existing, correctly spelled fields, so its values survive a round trip through the types.
 #[test]
 fn examples_round_trip() {
     fn contains(whole: &Value, part: &Value, path: &str) {
         match part {
             Value::Object(members) => members.iter().for_each(|(name, inner)| {
-                let found = whole.get(name).unwrap_or_else(|| panic!("{path}.{name} is no field"));
+                let found = whole.get(name).unwrap_or_else(|| panic!("{path}.{name} is not a field"));
                 contains(found, inner, &format!("{path}.{name}"));
             }),
             Value::Array(items) => items.iter().enumerate().for_each(|(index, inner)| {
@@ -189,7 +189,7 @@ fn examples_round_trip() {
     assert!(documents >= 6, "the examples hold only {documents} documents");
 }
 
-/// The API server quotes a pattern in its refusal, while a rule has a message.
+/// A failed pattern makes the API server quote the regular expression, whereas a rule has a readable message.
 #[test]
 fn no_field_is_validated_by_a_bare_pattern() {
     for definition in definition::all() {

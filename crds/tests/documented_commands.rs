@@ -1,4 +1,4 @@
-//! Commands in docs, chart notes, scripts and status messages select only kvfleet's objects.
+//! Checks that commands in docs, chart notes, scripts and status messages select only kvfleet's objects.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 

@@ -1,4 +1,4 @@
-//! The release `kvfleet` of the test cluster, for the programs that change it.
+//! Installs and upgrades the Helm release `kvfleet` on the test cluster.
 
 use std::process::Command;
 
@@ -7,51 +7,38 @@ use serde_json::Value;
 
 use crate::{kubectl, namespace::TIMEOUT, wait};
 
-/// The namespace of the release.
 pub const NAMESPACE: &str = "kvfleet-system";
 
-/// Installs this checkout's chart as `make install` does when it is dropped, also when the test fails.
+/// Reinstalls this checkout's chart on drop, as `make install` does, even if the test fails.
 #[derive(Debug)]
 pub struct RestoreGuard;
 
 impl Drop for RestoreGuard {
     fn drop(&mut self) {
         if let Err(error) = script("dev/cluster/install", &["--force-conflicts"]) {
-            eprintln!("the release is not as it was: {error:#}");
+            eprintln!("cannot restore the release: {error:#}");
         }
     }
 }
 
-/// Installs or upgrades to this checkout's chart and images, with more arguments of `helm`, and waits until no earlier operator runs.
-///
-/// # Errors
-/// When it does not become available.
+/// Installs or upgrades to this checkout's chart and images, with extra `helm` arguments. Waits until the previous operator has exited.
 pub fn install(arguments: &[&str]) -> Result<()> {
     // Other tests scale the Deployment, which makes kubectl a manager of its fields.
     script("dev/cluster/install", &[&["--force-conflicts"], arguments].concat())?;
     await_rollout()
 }
 
-/// Runs `helm` in the release's namespace and gives its standard output.
-///
-/// # Errors
-/// When it fails, with all that it printed.
+/// Runs `helm` in the release's namespace and returns its standard output.
 pub fn helm(arguments: &[&str]) -> Result<String> {
     run("helm", &[&["--namespace", NAMESPACE], arguments].concat())
 }
 
-/// Runs a script of the checkout.
-///
-/// # Errors
-/// When it fails, with all that it printed.
+/// Runs a script, given by its path in the checkout.
 pub fn script(path: &str, arguments: &[&str]) -> Result<String> {
     run(&format!("{}/../{path}", env!("CARGO_MANIFEST_DIR")), arguments)
 }
 
-/// Waits until the pods of the revision before are gone: `helm --wait` returns while one of them may still be the active operator.
-///
-/// # Errors
-/// When the rollout does not end.
+/// Waits until the pods of the previous revision are deleted. `helm --wait` returns while one of them may still be the active operator.
 pub fn await_rollout() -> Result<()> {
     kubectl::run(&[
         "--namespace",
@@ -61,7 +48,7 @@ pub fn await_rollout() -> Result<()> {
         "deployment/kvfleet",
         "--timeout=120s",
     ])?;
-    wait::until_true("the earlier operator is gone", TIMEOUT, || {
+    wait::until_true("the previous operator has exited", TIMEOUT, || {
         let pods = kubectl::json(&[
             "--namespace",
             NAMESPACE,

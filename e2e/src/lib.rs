@@ -1,8 +1,8 @@
 //! Black-box tests of kvfleet on a real cluster.
 //!
-//! A test gets a namespace of its own ([`namespace::Namespace`]), applies manifests with `kubectl` as a user would, and speaks to the
-//! cluster from a pod ([`probe::Probe`]) or through a port-forward. What it waits for it awaits; nothing sleeps. When a test fails, the namespace's
-//! objects, events and logs are printed. Absent by design: the operator's and the node's code.
+//! Each test creates its own namespace ([`namespace::Namespace`]), applies manifests with `kubectl` as a user would, and sends requests
+//! from a pod ([`probe::Probe`]) or through a port-forward. Tests wait for conditions instead of sleeping. A failing test prints the
+//! namespace's objects, events and logs. This crate must not depend on the operator or the node.
 
 #![allow(missing_docs, reason = "not a public library")]
 

@@ -1,7 +1,7 @@
-//! Writes from inside the cluster, as an application makes them, and what became of each.
+//! In-cluster write load generator that records the result of every write.
 //!
-//! Afterwards every acknowledged key is read back, and the whole history is judged as that of a fault run is. The largest gap is the longest
-//! time in which no write was acknowledged: what a user sees of a failover.
+//! After the run, every acknowledged key is read back and the history goes through the checker of the fault tests. The largest gap is the
+//! longest period without an acknowledged write, which is how a user experiences a failover.
 
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
@@ -14,33 +14,28 @@ use kvfleet_proof::{
 };
 use serde::{Deserialize, Serialize};
 
-/// How long a key may refuse to be read back.
+/// Timeout of a write, and of reading a key back.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Acknowledged writes without which a run shows nothing.
+/// Minimum number of acknowledged writes for a meaningful run.
 const MIN_WRITES: u16 = 100;
 
-/// What a load run saw.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct LoadReport {
-    /// Writes that were acknowledged.
     pub acknowledged: u64,
-    /// Writes that were not.
+    /// Writes that were not acknowledged.
     pub failed: u64,
-    /// The longest time without an acknowledged write, milliseconds.
+    /// The longest period without an acknowledged write.
     pub largest_gap_ms: f64,
-    /// When it began, in seconds since 1970: where to look in the members' logs.
+    /// Start of that period as Unix time in seconds, for searching the members' logs.
     pub largest_gap_at: f64,
     /// Acknowledged keys that were absent or had another value afterwards.
     pub lost: Vec<String>,
-    /// Why no order of the operations explains all answers, if none does.
+    /// The checker's explanation, if the history is not linearizable.
     pub contradiction: Option<String>,
 }
 
 impl LoadReport {
-    /// That nothing was lost, and that enough was written to say so.
-    ///
-    /// # Panics
-    /// When it was not so.
+    /// Asserts that no write was lost, that the history is linearizable, and that enough writes were acknowledged.
     pub fn assert_consistent(&self) {
         assert!(
             self.lost.is_empty() && self.contradiction.is_none() && self.acknowledged >= u64::from(MIN_WRITES),
@@ -49,11 +44,11 @@ impl LoadReport {
     }
 }
 
-/// Writes keys that begin with `prefix` from `workers` connections until `until`, then reads back every one that was acknowledged. `started`
-/// runs when there is enough to lose.
+/// Writes keys under `prefix` from `workers` connections until `until` resolves, then reads back every acknowledged key. Calls `on_start`
+/// after the first `MIN_WRITES` acknowledgements.
 ///
 /// # Errors
-/// When the endpoint is no endpoint, or a key cannot be read back within a minute.
+/// Fails if the endpoint is invalid, or a key cannot be read back within a minute.
 pub async fn run(
     endpoint: &str,
     token: &str,
@@ -71,7 +66,7 @@ pub async fn run(
         timeout: TIMEOUT,
         prefix,
     };
-    // A client of its own for each, so a connection of its own: they do not all hang on one member.
+    // Each worker has its own client and connection, so that the load is spread over the members.
     let connect = |_| Ok(Client::new(endpoint, token)?);
     let mut load = Load::start_with(connect, &plan, &SeededRng::new(rng::seed()), &recorder)?;
     load.wait_for(MIN_WRITES.into()).await?;
@@ -99,7 +94,7 @@ pub async fn run(
     Ok(report)
 }
 
-/// Between two of these moments: its length and its start. A run that ends in silence counts that silence too.
+/// Returns the length and start of the largest gap between acknowledgements, including the gap before `end`.
 fn largest_gap(mut ack_times: Vec<u64>, end: u64) -> (u64, u64) {
     ack_times.push(end);
     ack_times.sort_unstable();

@@ -1,30 +1,29 @@
-//! The manifests that tests apply.
+//! YAML manifests for the tests. An `extra` parameter holds additional lines of `spec`, indented by two spaces.
 
 /// A cluster of `replicas` members.
 pub fn cluster(name: &str, replicas: u32) -> String {
     cluster_with(name, replicas, "")
 }
 
-/// The same with more lines of `spec`, indented by two spaces.
 pub fn cluster_with(name: &str, replicas: u32, extra: &str) -> String {
     format!(
         "apiVersion: kvfleet.dev/v1alpha1\nkind: KvCluster\nmetadata: {{name: {name}}}\nspec:\n  replicas: {replicas}\n  storage: {{size: 256Mi}}\n{extra}\n"
     )
 }
 
-/// A tenant that may send as fast as a test can, with these lines of `spec`, indented by two spaces.
+/// A Tenant with a rate limit that tests do not reach.
 pub fn tenant(name: &str, cluster: &str, extra: &str) -> String {
     format!(
         "apiVersion: kvfleet.dev/v1alpha1\nkind: Tenant\nmetadata: {{name: {name}}}\nspec:\n  clusterRef: {{name: {cluster}}}\n  rateLimit: {{requestsPerSecond: 1000000}}\n{extra}\n"
     )
 }
 
-/// A cluster of `replicas` members and its tenant `acme`, with these lines of the tenant's `spec`.
+/// A cluster of `replicas` members and its Tenant `acme`. `extra` applies to the Tenant.
 pub fn store(name: &str, replicas: u32, extra: &str) -> String {
     format!("{}---\n{}", cluster(name, replicas), tenant("acme", name, extra))
 }
 
-/// A tenant of a cluster in another namespace, with these lines of `spec`.
+/// A Tenant of a cluster in another namespace.
 pub fn remote_tenant(name: &str, namespace: &str, cluster: &str, extra: &str) -> String {
     tenant(name, &format!("{cluster}, namespace: {namespace}"), extra)
 }

@@ -1,4 +1,4 @@
-//! A namespace per test: made at the start, deleted at the end, printed when the test fails.
+//! A temporary namespace per test, with accessors for its objects. Its contents are printed if the test fails.
 
 use std::{
     collections::BTreeMap,
@@ -12,25 +12,22 @@ use serde_json::Value;
 
 use crate::{kubectl, process::PodProcess, wait};
 
-/// Long enough for pods to be scheduled, started and formed on a busy two-core machine; the tests that promise a time check it themselves.
+/// Default wait timeout: enough to schedule, start and form a cluster on a busy two-core machine. Tests check tighter limits themselves.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A namespace that lives as long as this value.
+/// A namespace that is deleted on drop.
 #[derive(Debug)]
 pub struct Namespace {
-    /// Its name.
     pub name: String,
 }
 
-/// What an object's status says under a condition; nothing where it does not have it.
+/// A status condition. All fields are empty if the object does not have it.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Condition {
     /// `True`, `False` or `Unknown`.
     pub status: String,
-    /// In a word.
     pub reason: String,
-    /// In a sentence.
     pub message: String,
     observed_generation: u64,
 }
@@ -44,10 +41,7 @@ impl Condition {
 }
 
 impl Namespace {
-    /// Makes a namespace whose name begins with `purpose` and occurs nowhere else. It enforces Pod Security "restricted".
-    ///
-    /// # Errors
-    /// When the cluster refuses it.
+    /// Creates a namespace with a unique name that contains `prefix`. It enforces the Pod Security level "restricted".
     pub fn new(prefix: &str) -> Result<Self> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
@@ -59,34 +53,21 @@ impl Namespace {
         Ok(namespace)
     }
 
-    /// `kubectl -n <this namespace> …`
-    ///
-    /// # Errors
-    /// When it fails.
+    /// Runs `kubectl` in this namespace.
     pub fn kubectl(&self, arguments: &[&str]) -> Result<String> {
         kubectl::run(&self.arguments(arguments))
     }
 
-    /// `kubectl -n <this namespace> … -o json`
-    ///
-    /// # Errors
-    /// When it fails.
+    /// Runs `kubectl … -o json` in this namespace.
     pub fn json(&self, arguments: &[&str]) -> Result<Value> {
         kubectl::json(&self.arguments(arguments))
     }
 
-    /// Applies a manifest.
-    ///
-    /// # Errors
-    /// When the API server refuses it: with its message.
     pub fn apply(&self, manifest: &str) -> Result<()> {
         kubectl::run_with_input(&self.arguments(&["apply", "-f", "-"]), manifest).map(drop)
     }
 
-    /// Whether the condition of an object has the status, for the object's present generation.
-    ///
-    /// # Errors
-    /// When the object cannot be read.
+    /// Returns whether the condition has `status` for the object's current generation.
     pub fn condition(&self, object: &str, condition: &str, status: &str) -> Result<bool> {
         let object = self.json(&["get", object])?;
         let found = Condition::of(&object, condition);
@@ -94,27 +75,19 @@ impl Namespace {
         Ok(found.status == status && Some(found.observed_generation) == generation)
     }
 
-    /// Awaits `Ready=True` for the present generation; says how long it took.
-    ///
-    /// # Errors
-    /// When it takes longer than [`TIMEOUT`].
+    /// Waits for `Ready=True` for the current generation, and returns the elapsed time.
     pub fn ready(&self, object: &str) -> Result<Duration> {
         self.await_condition(object, "Ready", "True")
     }
 
-    /// Awaits a condition for the present generation; says how long it took.
-    ///
-    /// # Errors
-    /// When it takes longer than [`TIMEOUT`].
+    /// Waits up to [`TIMEOUT`] for a condition for the current generation, and returns the elapsed time.
     pub fn await_condition(&self, object: &str, condition: &str, status: &str) -> Result<Duration> {
         let description = format!("{object} {condition}={status}");
         wait::until_true(&description, TIMEOUT, || self.condition(object, condition, status))
     }
 
-    /// Awaits what follows Ready by a look of the operator: the count of tenants, and the feature level, which rises in a new group.
-    ///
-    /// # Errors
-    /// When it takes longer than [`TIMEOUT`].
+    /// Waits for the status fields that change one reconcile after Ready: the tenant count, and the feature level, which a new group
+    /// raises.
     pub fn await_settled(&self, cluster: &str, tenants: u32) -> Result<Duration> {
         wait::until_true("the level and the tenants in status", TIMEOUT, || {
             let object = self.json(&["get", "kvcluster", cluster])?;
@@ -122,10 +95,7 @@ impl Namespace {
         })
     }
 
-    /// Sets a Tenant's requests a second, and waits until that is in force.
-    ///
-    /// # Errors
-    /// When it is refused, or takes longer than [`TIMEOUT`].
+    /// Sets a Tenant's requests per second, and waits until the limit is enforced.
     pub fn set_rate(&self, tenant: &str, requests: u32) -> Result<()> {
         let tenant = format!("tenant/{tenant}");
         let change = serde_json::json!({ "spec": { "rateLimit": { "requestsPerSecond": requests } } });
@@ -133,10 +103,7 @@ impl Namespace {
         self.ready(&tenant).map(drop)
     }
 
-    /// The members of a KvCluster's first shard that vote: the id of each, by pod.
-    ///
-    /// # Errors
-    /// When the object cannot be read, or names no members.
+    /// Returns the member ids of the first shard's voters, by pod name.
     pub fn voters(&self, cluster: &str) -> Result<BTreeMap<String, String>> {
         let object = self.json(&["get", "kvcluster", cluster])?;
         let members = object
@@ -150,18 +117,12 @@ impl Namespace {
         Ok(voters.map(|member| (text(member, "pod"), text(member, "id"))).collect())
     }
 
-    /// The reason of an object's condition, empty where it has none.
-    ///
-    /// # Errors
-    /// When the object cannot be read.
+    /// Returns the reason of a condition, or an empty string if the object does not have it.
     pub fn reason(&self, object: &str, condition: &str) -> Result<String> {
         Ok(Condition::of(&self.json(&["get", object])?, condition).reason)
     }
 
-    /// Awaits a reason of a condition, of whichever generation, and gives the condition. `limit` is a benchmark limit.
-    ///
-    /// # Errors
-    /// As [`wait::measured`].
+    /// Waits until a condition has `reason`, for any generation, and returns the condition. `limit` is passed to [`wait::measured`].
     pub fn await_reason(&self, object: &str, condition: &str, reason: &str, limit: Duration) -> Result<Condition> {
         let description = format!("{object} {condition} {reason}");
         let matched = wait::measured(&description, limit, || {
@@ -172,34 +133,22 @@ impl Namespace {
         Ok(matched)
     }
 
-    /// Merges a change into an object.
-    ///
-    /// # Errors
-    /// When the API server refuses it: with its message.
+    /// Applies a JSON merge patch.
     pub fn patch(&self, object: &str, change: &str) -> Result<()> {
         self.kubectl(&["patch", object, "--type=merge", "-p", change]).map(drop)
     }
 
-    /// A field of an object: `.metadata.uid`.
-    ///
-    /// # Errors
-    /// When the object is not there.
+    /// Returns a field of an object by its JSONPath, such as `.metadata.uid`.
     pub fn field(&self, object: &str, field: &str) -> Result<String> {
         self.kubectl(&["get", object, "-o", &format!("jsonpath={{{field}}}")])
     }
 
-    /// A field of all pods with a label, with a space between them.
-    ///
-    /// # Errors
-    /// When they cannot be listed.
+    /// Returns a field of all pods that match `label`, separated by spaces.
     pub fn field_of_pods(&self, label: &str, field: &str) -> Result<String> {
         self.kubectl(&["get", "pods", "-l", label, "-o", &format!("jsonpath={{.items[*]{field}}}")])
     }
 
-    /// The data of a Secret, decoded.
-    ///
-    /// # Errors
-    /// When it is not there or a value is no text.
+    /// Returns the decoded data of a Secret.
     pub fn secret(&self, name: &str) -> Result<BTreeMap<String, String>> {
         let template = "go-template={{range $name, $value := .data}}{{$name}}{{\"\\t\"}}{{base64decode $value}}{{\"\\x00\"}}{{end}}";
         let text = self.kubectl(&["get", "secret", name, "-o", template])?;
@@ -212,28 +161,18 @@ impl Namespace {
             .collect()
     }
 
-    /// The pod that status names as the first shard's primary.
-    ///
-    /// # Errors
-    /// When there is none.
+    /// Returns the pod name of the first shard's primary, according to status.
     pub fn primary(&self, cluster: &str) -> Result<String> {
         let primary = self.field(&format!("kvcluster/{cluster}"), ".status.shards[0].primary")?;
         anyhow::ensure!(!primary.is_empty(), "status of {cluster} names no primary");
         Ok(primary)
     }
 
-    /// A field of a pod.
-    ///
-    /// # Errors
-    /// When the pod is not there.
     pub fn pod_field(&self, pod: &str, field: &str) -> Result<String> {
         self.field(&format!("pod/{pod}"), field)
     }
 
-    /// SIGKILL for the process of a pod.
-    ///
-    /// # Errors
-    /// When there is not exactly one such process, or `KVFLEET_E2E_ENGINE` does not say what runs the nodes.
+    /// Sends SIGKILL to the `kvnode` process of a pod. Requires `KVFLEET_E2E_ENGINE`.
     pub fn kill(&self, pod: &str) -> Result<()> {
         PodProcess::find(&self.name, pod, "kvnode")?.signal("KILL")
     }
@@ -244,7 +183,7 @@ impl Namespace {
         all
     }
 
-    /// Prints what a person needs to see why a test failed.
+    /// Prints objects, events and logs for diagnosing a failed test.
     fn dump(&self) {
         eprintln!("\n===== namespace {} =====", self.name);
         let kinds = "kvclusters,tenants,statefulsets,pods,services,persistentvolumeclaims,configmaps,poddisruptionbudgets";
@@ -254,7 +193,7 @@ impl Namespace {
             &["get", "kvclusters,tenants", "-o", "yaml"],
             &["get", "events", "--sort-by=.lastTimestamp"],
             &["logs", members, "--tail=60", "--prefix", "--all-containers"],
-            // The last namespace that is named counts.
+            // The last `--namespace` flag wins.
             &[
                 "--namespace",
                 "kvfleet-system",
@@ -277,11 +216,12 @@ impl Drop for Namespace {
         if std::thread::panicking() {
             self.dump();
         }
-        // A namespace deletes its pods first, and for a minute their controllers would try to make them again. It takes what is refused here.
+        // Namespace deletion removes the pods first, and their controllers would try to recreate them for a minute. An error is harmless,
+        // because the namespace deletion removes the clusters too.
         let _ = self.kubectl(&["delete", "kvclusters", "--all", "--wait=false"]);
-        // The test is over: the namespace may take its time.
+        // The test is over, so there is no need to wait.
         if let Err(error) = kubectl::run(&["delete", "namespace", &self.name, "--wait=false", "--ignore-not-found"]) {
-            eprintln!("namespace {} is left over: {error:#}", self.name);
+            eprintln!("cannot delete namespace {}: {error:#}", self.name);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The operator as the chart installs it: which replica is active, and what it has written.
+//! Access to the installed operator: its active replica, and its writes to the API server.
 
 use std::process::Command;
 
@@ -7,18 +7,12 @@ use serde_json::Value;
 
 use crate::{chart::NAMESPACE, process::PodProcess};
 
-/// `kubectl` in the operator's namespace.
-///
-/// # Errors
-/// When it fails.
+/// Runs `kubectl` in the operator's namespace.
 pub fn kubectl(arguments: &[&str]) -> Result<String> {
     crate::kubectl::run(&[&["--namespace", NAMESPACE], arguments].concat())
 }
 
-/// The pod that holds the Lease.
-///
-/// # Errors
-/// When none does.
+/// Returns the name of the pod that holds the Lease.
 pub fn active() -> Result<String> {
     let holder = kubectl(&["get", "lease", "kvfleet", "-o", "jsonpath={.spec.holderIdentity}"])?;
     anyhow::ensure!(!holder.is_empty(), "no replica holds the lease");
@@ -26,17 +20,11 @@ pub fn active() -> Result<String> {
 }
 
 /// Sends a signal to a replica.
-///
-/// # Errors
-/// As [`PodProcess::signal`].
 pub fn signal(pod: &str, signal: &str) -> Result<()> {
     PodProcess::find(NAMESPACE, pod, "kvfleet-operator")?.signal(signal)
 }
 
-/// What one replica, or any, has written in a namespace, by the API server's audit log.
-///
-/// # Errors
-/// When the log cannot be read.
+/// Returns the writes of one replica, or of all, in a namespace, according to the API server's audit log.
 pub fn writes(namespace: &str, replica: Option<&str>) -> Result<Vec<String>> {
     let program = std::env::var("KVFLEET_E2E_AUDIT")
         .context("KVFLEET_E2E_AUDIT is not set: it names the command that prints the API server's audit log")?;

@@ -1,4 +1,4 @@
-//! A Service on a port of this machine, for a client that runs in the test itself.
+//! Port forwarding for clients that run in the test process.
 
 use std::{
     io::{BufRead, BufReader},
@@ -9,29 +9,23 @@ use anyhow::{Context, Result};
 
 use crate::{kubectl, namespace::Namespace};
 
-/// `kubectl port-forward`, for as long as this value lives.
+/// A `kubectl port-forward` process, killed on drop.
 #[derive(Debug)]
 pub struct PortForward {
-    /// Where the port is, `127.0.0.1:port`.
+    /// The local address, `127.0.0.1:port`.
     pub address: String,
     child: Child,
-    /// Kept open: kubectl writes a line for each connection and ends when it cannot.
+    /// Kept open because kubectl writes a line per connection and exits if the write fails.
     _output: BufReader<ChildStdout>,
 }
 
 impl PortForward {
-    /// Forwards to a Service.
-    ///
-    /// # Errors
-    /// When kubectl does not say where.
+    /// Forwards to the data port of a Service.
     pub fn service(namespace: &Namespace, name: &str) -> Result<Self> {
         Self::port(namespace, &format!("service/{name}"), 8080)
     }
 
     /// Forwards to a port of `pod/name` or `service/name`.
-    ///
-    /// # Errors
-    /// When kubectl does not say where.
     pub fn port(namespace: &Namespace, object: &str, port: u16) -> Result<Self> {
         let mut child = kubectl::command(&["--namespace", &namespace.name, "port-forward", object, &format!(":{port}")])?
             .stdout(Stdio::piped())
@@ -50,7 +44,7 @@ impl PortForward {
 
 impl Drop for PortForward {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

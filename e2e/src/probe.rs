@@ -1,4 +1,4 @@
-//! A pod from which a test speaks to the cluster, as an application would.
+//! A client pod from which tests send requests to the cluster, as an application would.
 
 use std::{
     collections::BTreeMap,
@@ -17,16 +17,14 @@ use crate::{
     wait,
 };
 
-/// The pod, ready to be used. It goes with its namespace.
+/// A running `kvprobe` pod. It is deleted with its namespace.
 #[derive(Debug)]
 pub struct Probe<'a> {
     namespace: &'a Namespace,
 }
 
-/// A KvCluster and its tenant `acme` ([`manifest::store`]), as soon as both are Ready: a pod that speaks to them, and the tenant's credentials.
-///
-/// # Errors
-/// When one of them does not come up.
+/// Deploys a KvCluster and its Tenant `acme` ([`manifest::store`]) and waits until both are Ready. Returns a probe and the tenant's
+/// credentials.
 pub fn deploy<'a>(namespace: &'a Namespace, name: &str, replicas: u32, extra: &str) -> Result<(Probe<'a>, Credentials)> {
     let probe = Probe::start(namespace)?;
     namespace.apply(&manifest::store(name, replicas, extra))?;
@@ -35,14 +33,11 @@ pub fn deploy<'a>(namespace: &'a Namespace, name: &str, replicas: u32, extra: &s
     Ok((probe, Credentials::of(namespace, "acme")?))
 }
 
-/// An HTTP answer.
 #[derive(Clone, Debug, Deserialize)]
 pub struct HttpResponse {
-    /// The status.
     pub status: u16,
-    /// Headers, names in lower case.
+    /// Header names are in lower case.
     pub headers: BTreeMap<String, String>,
-    /// The body, as text.
     pub body: String,
 }
 
@@ -53,38 +48,27 @@ impl HttpResponse {
         Some(problem.get("code")?.as_str()?.to_owned())
     }
 
-    /// That the server refused with this status and this code.
-    ///
-    /// # Panics
-    /// When it did not.
+    /// Asserts that the response has this status and error code.
     #[track_caller]
     pub fn assert_rejected(&self, status: u16, code: &str) {
         assert_eq!((self.status, self.code().as_deref()), (status, Some(code)), "{self:?}");
     }
 
-    /// The body as JSON.
-    ///
-    /// # Errors
-    /// When it is none.
     pub fn json(&self) -> Result<Value> {
         serde_json::from_str(&self.body).with_context(|| format!("not JSON: {}", self.body))
     }
 }
 
-/// A tenant as an application knows it: from its credentials Secret.
+/// The contents of a tenant's credentials Secret.
 #[derive(Clone, Debug)]
 pub struct Credentials {
     /// The tenant's URL.
     pub endpoint: String,
-    /// The token.
     pub token: String,
 }
 
 impl Credentials {
     /// Reads the Secret `<tenant>-kv-credentials`.
-    ///
-    /// # Errors
-    /// When it is not there or lacks a member.
     pub fn of(namespace: &Namespace, tenant: &str) -> Result<Self> {
         let secret = namespace.secret(&format!("{tenant}-kv-credentials"))?;
         let entry = |name: &str| {
@@ -99,7 +83,7 @@ impl Credentials {
         })
     }
 
-    /// The same tenant at another host: a pod's address, a forwarded port.
+    /// Points the endpoint at another host, such as a pod's address or a forwarded port.
     pub fn with_host(&self, host_and_port: &str) -> Self {
         let path = self
             .endpoint
@@ -111,19 +95,16 @@ impl Credentials {
         }
     }
 
-    /// The same tenant at the data port of one pod.
-    ///
-    /// # Errors
-    /// When the pod is not there.
+    /// Points the endpoint at the data port of one pod.
     pub fn at_pod(&self, namespace: &Namespace, pod: &str) -> Result<Self> {
         Ok(self.with_host(&format!("{}:8080", namespace.pod_field(pod, ".status.podIP")?)))
     }
 }
 
-/// In place of seconds: the load goes on until [`RunningLoad::end`].
+/// Value of `seconds` that keeps the load running until [`RunningLoad::end`].
 pub const UNTIL_ENDED: u64 = 0;
 
-/// A load run that goes on in the pod.
+/// A load run in progress in the probe pod.
 #[derive(Debug)]
 pub struct RunningLoad {
     child: Child,
@@ -131,15 +112,12 @@ pub struct RunningLoad {
 }
 
 impl RunningLoad {
-    /// Ends a run of [`UNTIL_ENDED`].
+    /// Ends a run that was started with [`UNTIL_ENDED`].
     pub fn end(&mut self) {
         self.child.stdin = None;
     }
 
-    /// Waits until the run is over and everything is read back.
-    ///
-    /// # Errors
-    /// When it failed.
+    /// Waits until the run has ended and all keys are read back.
     pub fn report(mut self) -> Result<load::LoadReport> {
         let mut text = String::new();
         self.output.read_to_string(&mut text)?;
@@ -149,17 +127,14 @@ impl RunningLoad {
     }
 }
 
-/// A load run in a pod of its own: unlike a [`RunningLoad`] it goes on without the API server.
+/// A load run in its own pod. Unlike a [`RunningLoad`], it continues while the API server is down.
 #[derive(Debug)]
 pub struct DetachedLoad<'a> {
     namespace: &'a Namespace,
 }
 
 impl<'a> DetachedLoad<'a> {
-    /// Returns once writes are acknowledged.
-    ///
-    /// # Errors
-    /// When it does not start.
+    /// Starts the run and returns once writes are being acknowledged.
     pub fn start(namespace: &'a Namespace, Credentials { endpoint, token }: &Credentials, duration: Duration) -> Result<Self> {
         let seconds = format!("--seconds={}", duration.as_secs());
         start_pod(
@@ -173,10 +148,7 @@ impl<'a> DetachedLoad<'a> {
         Ok(DetachedLoad { namespace })
     }
 
-    /// Waits until the run is over and everything is read back.
-    ///
-    /// # Errors
-    /// When it failed.
+    /// Waits until the run has ended and all keys are read back.
     pub fn report(self) -> Result<load::LoadReport> {
         let text = self.namespace.kubectl(&["logs", "--follow", "load"])?;
         serde_json::from_str(text.lines().last().unwrap_or_default()).with_context(|| format!("the load run printed no report: {text}"))
@@ -199,37 +171,25 @@ fn start_pod(namespace: &Namespace, name: &str, arguments: &[&str]) -> Result<()
 }
 
 impl<'a> Probe<'a> {
-    /// Starts the pod and waits until it runs.
-    ///
-    /// # Errors
-    /// When it does not start.
+    /// Starts the pod and waits until it is ready.
     pub fn start(namespace: &'a Namespace) -> Result<Self> {
         start_pod(namespace, "probe", &["idle"])?;
         Ok(Probe { namespace })
     }
 
-    /// Makes a request with more arguments of `kvprobe http`.
-    ///
-    /// # Errors
-    /// When no answer comes.
+    /// Sends a request. `extra` holds additional arguments of `kvprobe http`.
     pub fn http(&self, method: &str, url: &str, extra: &[&str]) -> Result<HttpResponse> {
         let mut arguments = vec!["exec", "probe", "--", "/usr/local/bin/kvprobe", "http", method, url];
         arguments.extend(extra);
-        serde_json::from_str(&self.namespace.kubectl(&arguments)?).context("kvprobe printed no answer")
+        serde_json::from_str(&self.namespace.kubectl(&arguments)?).context("kvprobe printed no response")
     }
 
-    /// A request for a key with the tenant's token.
-    ///
-    /// # Errors
-    /// When no answer comes.
+    /// Sends an authenticated request for a key.
     pub fn key(&self, credentials: &Credentials, method: &str, key: &str, extra: &[&str]) -> Result<HttpResponse> {
         self.tenant(credentials, method, &format!("keys/{key}"), extra)
     }
 
-    /// A request below the tenant's URL with its token.
-    ///
-    /// # Errors
-    /// When no answer comes.
+    /// Sends an authenticated request for a path under the tenant's URL.
     pub fn tenant(&self, credentials: &Credentials, method: &str, path: &str, extra: &[&str]) -> Result<HttpResponse> {
         let authorization = format!("Authorization: Bearer {}", credentials.token);
         let mut all = vec!["-H", authorization.as_str()];
@@ -237,10 +197,7 @@ impl<'a> Probe<'a> {
         self.http(method, &format!("{}/{path}", credentials.endpoint), &all)
     }
 
-    /// Starts a load run and returns once a first write is acknowledged.
-    ///
-    /// # Errors
-    /// When it does not start.
+    /// Starts a load run and returns once writes are being acknowledged.
     pub fn load(&self, credentials: &Credentials, prefix: &str, workers: u32, seconds: u64) -> Result<RunningLoad> {
         let input = format!("--stdin={}", seconds == UNTIL_ENDED);
         let (workers, seconds) = (workers.to_string(), seconds.to_string());

@@ -1,4 +1,4 @@
-//! Signals for the process of a pod. Its image holds no shell, so the node sends them: there the process is found by its control group.
+//! Sends signals to a process in a pod. The images have no shell, so a script on the node finds the process by its cgroup.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 
 use crate::kubectl;
 
-/// A program in a pod. Once found, it can be reached without the API server.
+/// A process in a pod. After the lookup, it can be signalled without the API server.
 #[derive(Debug)]
 pub struct PodProcess {
     node: String,
@@ -15,10 +15,7 @@ pub struct PodProcess {
 }
 
 impl PodProcess {
-    /// Looks up where the pod runs.
-    ///
-    /// # Errors
-    /// When the pod cannot be read.
+    /// Looks up the pod's node and uid.
     pub fn find(namespace: &str, pod: &str, program: &str) -> Result<Self> {
         let field = |path: &str| kubectl::run(&["--namespace", namespace, "get", "pod", pod, "-o", &format!("jsonpath={{{path}}}")]);
         Ok(PodProcess {
@@ -28,13 +25,10 @@ impl PodProcess {
         })
     }
 
-    /// Sends `KILL`, `STOP` or another signal.
-    ///
-    /// # Errors
-    /// When there is not exactly one such process.
+    /// Sends a signal such as `KILL` or `STOP`. Fails unless exactly one process matches.
     pub fn signal(&self, signal: &str) -> Result<()> {
         let PodProcess { node, pod_uid, program } = self;
-        // Linux keeps 15 bytes of a program's name.
+        // Linux truncates a process name to 15 bytes.
         let script = format!(
             "for p in /proc/[0-9]*; do \
                if [ \"$(cat $p/comm 2> /dev/null)\" = {program:.15} ] && grep -q '{pod_uid}\\|{}' $p/cgroup 2> /dev/null; then kill -s {signal} ${{p#/proc/}} && echo sent; fi; \
@@ -47,10 +41,7 @@ impl PodProcess {
     }
 }
 
-/// Runs a shell script on a kind node and gives its output.
-///
-/// # Errors
-/// When it fails, or `KVFLEET_E2E_ENGINE` does not say what runs the nodes.
+/// Runs a shell script on a kind node and returns its output. `KVFLEET_E2E_ENGINE` names the container engine.
 pub fn on_node(node: &str, script: &str) -> Result<String> {
     let engine =
         std::env::var("KVFLEET_E2E_ENGINE").context("KVFLEET_E2E_ENGINE is not set: docker or podman, whichever runs the kind nodes")?;

@@ -1,4 +1,4 @@
-//! Members behind a caching resolver. Alone in its file, because it reconfigures CoreDNS for every namespace.
+//! Members behind a caching DNS resolver. This is a separate test binary because it reconfigures CoreDNS for all namespaces.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 use anyhow::Result;
@@ -9,7 +9,7 @@ use kvfleet_e2e::{
 };
 use serde_json::json;
 
-/// Keeps every address for an hour, so that a member that waited for its peer's name to change would never reach it in this test.
+/// Caches addresses for an hour, so that a member that relied on DNS for its peer's new address would fail the test.
 const CACHING_COREFILE: &str = ".:53 {
     errors
     health
@@ -56,7 +56,7 @@ fn replace_a_follower() -> Result<()> {
 fn a_replaced_pod_rejoins_while_its_old_address_is_cached() -> Result<()> {
     let corefile = kube_system(&["get", "configmap", "coredns", "--output=jsonpath={.data.Corefile}"])?;
     let replicas = kube_system(&["get", "deployment", "coredns", "--output=jsonpath={.spec.replicas}"])?;
-    // One pod, so that there is one cache.
+    // A single pod, so that all lookups share one cache.
     let outcome = std::panic::catch_unwind(|| configure_dns(CACHING_COREFILE, "1").and_then(|()| replace_a_follower()));
     configure_dns(&corefile, &replicas)?;
     outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic))

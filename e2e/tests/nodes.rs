@@ -1,7 +1,7 @@
-//! Members on a Kubernetes cluster of several nodes: spread, a drain, and the loss of a node with its disk.
+//! Members on a multi-node Kubernetes cluster: spread, a drain, and the loss of a node with its disk.
 //!
-//! A program of its own, for `make test-nodes`: it needs three workers, and destroys one. What must outlive that (the operator, DNS, the
-//! provisioner of volumes, the pod that makes the load) is kept on the control plane.
+//! This is a separate test binary, for `make test-nodes`, because it needs three workers and destroys one. The pods that must survive
+//! (operator, DNS, volume provisioner and load generator) run on the control plane.
 
 use std::{
     collections::BTreeSet,
@@ -34,7 +34,7 @@ fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
     namespace.ready("tenant/acme")?;
     let acme = Credentials::of(&namespace, "acme")?;
     let nodes = namespace.field_of_pods("app.kubernetes.io/name=kvnode", ".spec.nodeName")?;
-    assert_eq!(nodes.split(' ').collect::<BTreeSet<_>>().len(), 3, "a host each: {nodes}");
+    assert_eq!(nodes.split(' ').collect::<BTreeSet<_>>().len(), 3, "one node per member: {nodes}");
 
     let mut load = probe.load(&acme, "drain", 2, UNTIL_ENDED)?;
     drain(&namespace)?;
@@ -43,7 +43,7 @@ fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
     println!("a node drained under load: {report:?}");
     report.assert_consistent();
 
-    // What is written at full speed during a replacement takes minutes to read back.
+    // Writes at full speed during a replacement would take minutes to read back.
     namespace.set_rate("acme", 200)?;
     let mut load = probe.load(&acme, "loss", 4, UNTIL_ENDED)?;
     lose_node(&namespace)?;
@@ -55,7 +55,7 @@ fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
     Ok(())
 }
 
-/// Leaves the workers empty, and the control plane closed to members.
+/// Moves all pods off the workers, then taints the control plane so that members cannot be scheduled there.
 fn move_pods_to_control_plane(namespace: &Namespace) -> Result<Probe<'_>> {
     kubectl::run(&["taint", "nodes", CONTROL_PLANE, &format!("{TAINT}-")])?;
     let flags = ["--force", "--ignore-daemonsets", "--delete-emptydir-data", "--disable-eviction"];
@@ -69,7 +69,8 @@ fn move_pods_to_control_plane(namespace: &Namespace) -> Result<Probe<'_>> {
     Ok(probe)
 }
 
-/// Two nodes are cordoned, so leadership has one place to go. Only one can be drained, and its member waits for it with its volume.
+/// Cordons two nodes, which leaves one candidate for leadership. Only one node can be drained, and its member keeps its volume until the
+/// node is uncordoned.
 fn drain(namespace: &Namespace) -> Result<()> {
     let (before, primary) = (namespace.voters("spread")?, namespace.primary("spread")?);
     let mut followers = before.keys().filter(|pod| **pod != primary);
@@ -78,7 +79,7 @@ fn drain(namespace: &Namespace) -> Result<()> {
     let second_node = namespace.pod_field(second, ".spec.nodeName")?;
     kubectl::run(&["cordon", &second_node])?;
     kubectl::run(&["cordon", &node])?;
-    let took = wait::until_true("the member on the open node leads", Duration::from_secs(45), || {
+    let took = wait::until_true("the member on the schedulable node leads", Duration::from_secs(45), || {
         Ok(namespace.primary("spread")? == *successor)
     })?;
     println!("leadership left the cordoned nodes after {took:.1?}");
@@ -94,11 +95,11 @@ fn drain(namespace: &Namespace) -> Result<()> {
 
     kubectl::run(&["uncordon", WORKERS])?;
     namespace.ready(CLUSTER)?;
-    assert_eq!(namespace.voters("spread")?, before, "a drain costs no volume");
+    assert_eq!(namespace.voters("spread")?, before, "a drain must not replace a volume");
     Ok(())
 }
 
-/// The primary's machine dies, and its Node is deleted, as a cloud's controller would do it.
+/// Stops the primary's machine and deletes its Node, as a cloud controller would.
 fn lose_node(namespace: &Namespace) -> Result<()> {
     let (before, primary) = (namespace.voters("spread")?, namespace.primary("spread")?);
     let node = namespace.pod_field(&primary, ".spec.nodeName")?;
@@ -127,12 +128,9 @@ fn lose_node(namespace: &Namespace) -> Result<()> {
         start.elapsed()
     );
     let events = namespace.kubectl(&["get", "events", "--field-selector=reason=NodeGone"])?;
-    assert!(
-        events.contains(&primary),
-        "the operator has waited for Kubernetes to remove the pod: {events}"
-    );
+    assert!(events.contains(&primary), "the operator did not remove the pod itself: {events}");
     for (pod, id) in before.iter().filter(|(pod, _)| **pod != primary) {
-        assert_eq!(after.get(pod), Some(id), "{pod} is who it was");
+        assert_eq!(after.get(pod), Some(id), "{pod} keeps its id");
     }
     Ok(())
 }

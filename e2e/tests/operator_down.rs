@@ -1,4 +1,5 @@
-//! (i) The operator is gone: reads, writes and failover go on. Alone in its file, because it takes the operator from every namespace.
+//! Reads, writes and failover continue without the operator. This is a separate test binary because it stops the operator for all
+//! namespaces.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 use std::time::Duration;
@@ -8,7 +9,7 @@ use kvfleet_e2e::{kubectl, namespace::Namespace, probe, wait};
 
 const OPERATOR: &str = "deployment/kvfleet";
 
-/// Puts the operator back, also when the test fails.
+/// Scales the operator back up on drop, even if the test fails.
 struct RestoreOperator;
 
 impl Drop for RestoreOperator {
@@ -16,7 +17,7 @@ impl Drop for RestoreOperator {
         let scaled = kubectl::run(&["--namespace", "kvfleet-system", "scale", OPERATOR, "--replicas=2"]);
         let ready = kubectl::run(&["--namespace", "kvfleet-system", "rollout", "status", OPERATOR, "--timeout=60s"]);
         if let Err(error) = scaled.and(ready) {
-            eprintln!("the operator is not back: {error:#}");
+            eprintln!("cannot restore the operator: {error:#}");
         }
     }
 }
@@ -43,7 +44,7 @@ fn the_fleet_serves_and_fails_over_without_its_operator() -> Result<()> {
         assert_eq!(probe.key(&acme, "PUT", "k", &["--body", "x"])?.status, 201);
         assert_eq!(probe.key(&acme, "GET", "k", &[])?.body, "x");
     }
-    // It comes back and sees who leads now: status and the role label agree, whoever it is.
+    // The restarted operator observes the current leader, so status and the role label agree.
     wait::until_true("status and the role label name one primary", Duration::from_secs(30), || {
         Ok(namespace.field_of_pods("kvfleet.dev/role=primary", ".metadata.name")? == namespace.primary("alone")?)
     })?;

@@ -1,4 +1,5 @@
-//! Two operators: the active one is frozen, killed and deleted. Alone in its file, because it takes the operator from every namespace.
+//! Leader handover between two operator replicas when the active one is frozen, killed or deleted. This is a separate test binary because
+//! it interrupts the operator for all namespaces.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 use std::{
@@ -23,7 +24,7 @@ use kvfleet_e2e::{
 /// Benchmark limit for a standby to take over from a frozen replica.
 const HANDOVER_LIMIT: Duration = Duration::from_secs(15);
 
-/// Thaws the pod, also when the test fails.
+/// Resumes the frozen process on drop, even if the test fails.
 struct FreezeGuard<'a>(&'a str);
 
 impl Drop for FreezeGuard<'_> {
@@ -34,7 +35,7 @@ impl Drop for FreezeGuard<'_> {
     }
 }
 
-/// An operator that has not noticed the end of its term.
+/// The fence of an operator that has not noticed the end of its term.
 #[derive(Debug)]
 struct StaleFence {
     epoch: u64,
@@ -72,26 +73,29 @@ fn standby_takes_over_and_the_old_leader_stops_writing() -> Result<()> {
     let took = await_new_holder(&first)?;
     time_limit::check("handover from a frozen operator", took, HANDOVER_LIMIT);
     let written = operator::writes(&namespace.name, Some(&first))?;
-    assert!(!written.is_empty(), "the audit log does not tell the replicas apart");
-    // Work for the frozen one, which finds these events in its watches when it wakes.
+    assert!(!written.is_empty(), "the audit log does not distinguish the replicas");
+    // Create work for the frozen replica, which receives these watch events when it resumes.
     namespace.kubectl(&["delete", "service", "kv-primary"])?;
     edit(&namespace, 1_001)?;
     for pod in ["kv-s0-0", "kv-s0-1", "kv-s0-2"] {
-        assert!(write_with_epoch(&namespace, pod, first_epoch)?.0, "{pod} obeys the frozen operator");
+        assert!(
+            write_with_epoch(&namespace, pod, first_epoch)?.0,
+            "{pod} accepts writes from the frozen operator"
+        );
     }
     drop(frozen);
-    // A process that had been restarted would have begun another log.
+    // A restarted process would have a new log, so a higher count shows that the same process stands by.
     wait::until_true("the thawed operator stands by", TIMEOUT, || Ok(standby_count()? > count_before))?;
     assert!(operator::kubectl(&["logs", &first])?.contains("no longer active"));
     assert_eq!(operator::writes(&namespace.name, Some(&first))?, written);
 
-    // What an operator leaves behind whose clock was an hour ahead.
+    // Simulate a previous operator whose clock was an hour ahead.
     for pod in ["kv-s0-0", "kv-s0-1", "kv-s0-2"] {
         assert!(!write_with_epoch(&namespace, pod, first_epoch + 3_600_000)?.0);
     }
-    println!("an edit past members with a later epoch: {:?}", edit(&namespace, 1_002)?);
+    println!("an edit while members hold a later epoch: {:?}", edit(&namespace, 1_002)?);
 
-    // Whichever is sooner goes on: the restarted container, or the standby.
+    // Either the restarted container or the standby takes over, whichever is first.
     operator::signal(&operator::active()?, "KILL")?;
     let took = edit(&namespace, 1_003)?;
     time_limit::check("an edit after the operator was killed", took, HANDOVER_LIMIT * 2);
@@ -123,13 +127,14 @@ fn await_new_holder(before: &str) -> Result<Duration> {
     wait::until_true("another replica holds the lease", TIMEOUT, || Ok(operator::active()? != before))
 }
 
-/// How long an edit takes to be in force on every member.
+/// Edits the Tenant and returns the time until every member enforces the edit.
 fn edit(namespace: &Namespace, keys: u32) -> Result<Duration> {
     namespace.patch("tenant/acme", &format!(r#"{{"spec":{{"quota":{{"keys":{keys}}}}}}}"#))?;
     namespace.ready("tenant/acme")
 }
 
-/// Whether the member fences a write off, and its epoch. The write is harmless: a healthy member refuses to be released.
+/// Sends a write with `epoch`. Returns whether the member fenced it, and the member's epoch. The write is harmless, because a healthy
+/// member refuses to be released.
 fn write_with_epoch(namespace: &Namespace, pod: &str, epoch: u64) -> Result<(bool, u64)> {
     let secret = namespace.secret("kv-operator-tls")?;
     let [ca_pem, cert_pem, key_pem] = ["ca.crt", "tls.crt", "tls.key"].map(|key| secret[key].clone().into_bytes());
@@ -144,7 +149,7 @@ fn write_with_epoch(namespace: &Namespace, pod: &str, epoch: u64) -> Result<(boo
     });
     let forward = PortForward::port(namespace, &format!("pod/{pod}"), 9443)?;
     let (address, runtime) = (forward.address.parse()?, tokio::runtime::Runtime::new()?);
-    let (is_fenced, _) = wait::until("the member answers", TIMEOUT, || {
+    let (is_fenced, _) = wait::until("the member responds", TIMEOUT, || {
         match runtime.block_on(client.release(address)).unwrap_err() {
             Error::Fenced => Ok(Some(true)),
             Error::Refused(_) => Ok(Some(false)),

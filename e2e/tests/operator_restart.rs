@@ -1,5 +1,5 @@
-//! The operator's pods go, and come back to several clusters: each is looked at again. Alone in its file, because it takes the operator
-//! from every namespace for a moment.
+//! A restarted operator reconciles every existing cluster and Tenant. This is a separate test binary because it interrupts the operator for
+//! all namespaces.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 use std::time::Duration;
@@ -28,7 +28,7 @@ fn every_cluster_and_tenant_is_reconciled_after_a_restart() -> Result<()> {
             namespace.patch(tenant, &format!(r#"{{"spec":{{"quota":{{"keys":{keys}}}}}}}"#))?;
         }
         for object in objects.as_flattened() {
-            wait::until_true(&format!("{object} is looked at"), Duration::from_secs(60), || {
+            wait::until_true(&format!("{object} is reconciled"), Duration::from_secs(60), || {
                 let object = namespace.json(&["get", object])?;
                 Ok(object["metadata"]["generation"] == object["status"]["observedGeneration"])
             })?;

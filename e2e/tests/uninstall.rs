@@ -1,4 +1,4 @@
-//! (l) `helm uninstall` leaves data alone. Alone in its file, because it takes the operator from every namespace; it installs it again.
+//! `helm uninstall` does not delete data. This is a separate test binary because it uninstalls and reinstalls the operator.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 use std::{path::Path, process::Command};
@@ -32,11 +32,11 @@ fn uninstalling_the_operator_leaves_data_alone() -> Result<()> {
     make("uninstall")?;
     let objects = namespace.kubectl(&["get", "kvclusters,tenants,statefulsets,persistentvolumeclaims", "-o", "name"])?;
     let count = objects.lines().count();
-    assert_eq!(count, 4, "the custom resources and what they made stay: {objects}");
+    assert_eq!(count, 4, "the custom resources and their objects are retained: {objects}");
     let kept = probe.key(&acme, "GET", "kept", &[])?;
-    assert_eq!(kept.body, "x", "the fleet goes on without its operator");
+    assert_eq!(kept.body, "x", "the cluster keeps serving without the operator");
     assert_eq!(probe.key(&acme, "PUT", "new", &["--body", "y"])?.status, 201);
-    // With no one left to lift it, a finalizer would block the namespace for ever.
+    // With no operator to remove it, a finalizer would block namespace deletion forever.
     assert_eq!(namespace.field("tenant/acme", ".metadata.finalizers")?, "");
 
     make("install")?;

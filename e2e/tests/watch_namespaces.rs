@@ -1,4 +1,4 @@
-//! An operator with Roles only does its work. Alone in its file, because it takes the operator from all other namespaces.
+//! The operator works with namespaced Roles only. This is a separate test binary because it restricts the operator to one namespace.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 use anyhow::Result;

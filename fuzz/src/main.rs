@@ -1,5 +1,5 @@
-//! Gives one parser of `kvfleet_node::fuzzing` bytes, and more like those that have reached new code. In: its name in `KVFLEET_PARSER`; files and
-//! options of libFuzzer. Out: the bytes at which it panics, takes too long, or takes too much memory for what it was given.
+//! libFuzzer entry point for the parser of `kvfleet_node::fuzzing` that `KVFLEET_PARSER` names. An input fails if the parser panics, times
+//! out, or allocates too much memory for the size of the input.
 #![no_main]
 
 use std::sync::OnceLock;
@@ -11,11 +11,11 @@ use peak_alloc::PeakAlloc;
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
-/// Memory that a parser may take whatever it is given, and for each byte of that. LZ4 makes 255 bytes of one, an operation in JSON some 400 of
-/// ten.
+/// A parser may allocate a fixed amount plus an amount per input byte. LZ4 expands one byte to 255, and 10 bytes of a JSON operation decode
+/// to about 400.
 const BASE_MEMORY_LIMIT: usize = 2 << 20;
 const MEMORY_PER_INPUT_BYTE: usize = 512;
-/// A frame says how long it is, and has a place made for it: it comes from a member of the cluster.
+/// A frame's buffer is allocated from its declared length, which is trusted because the sender is a cluster member.
 const MAX_FRAME_BYTES: usize = 32 << 20;
 
 type Parser = fn(&[u8]);
@@ -46,7 +46,7 @@ fuzz_target!(|bytes: &[u8]| {
     let used = ALLOCATOR.peak_usage().saturating_sub(before);
     assert!(
         used <= limit + MEMORY_PER_INPUT_BYTE * bytes.len(),
-        "{} bytes took {used} of memory",
+        "an input of {} bytes allocated {used} bytes",
         bytes.len()
     );
 });

@@ -1,7 +1,5 @@
-//! A cluster's certificate authority, and what it signs.
-//!
-//! In: the cluster's id, a role, host names, how long it is good. Out: PEM texts. Absent: where
-//! they are kept, and when that is looked at.
+//! A cluster's certificate authority. Creates or loads the CA and issues certificates in PEM form. Storage and renewal are up to the
+//! caller.
 
 use std::{
     fmt,
@@ -17,13 +15,13 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::issuer::{Issuer, IssuerKey, LoadError};
 
-/// Clocks of members may be behind ours.
+/// Certificates are valid from this long before they are issued, because members' clocks may be behind.
 pub(crate) const BACKDATE: Duration = Duration::from_secs(3_600);
 
-/// Why a certificate could not be made.
+/// Error in loading a CA or issuing a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum IssueError {
-    /// A name is not acceptable in a certificate.
+    /// A name is not valid in a certificate.
     #[error("`{name}` cannot be a name in a certificate: use a DNS name or an IP address")]
     Name {
         /// The name.
@@ -34,15 +32,15 @@ pub enum IssueError {
     /// The authority's certificate or key cannot be read.
     #[error("{}", cause(.0))]
     Authority(rcgen::Error),
-    /// The authority's key is another's.
+    /// The authority's key does not match its certificate.
     #[error("tls.key does not belong to the first certificate in tls.crt")]
     Mismatch,
-    /// Signing or making a key failed.
-    #[error("the certificate cannot be made")]
+    /// Signing or key generation failed.
+    #[error("the certificate cannot be issued")]
     Sign(#[source] rcgen::Error),
 }
 
-/// [`IssueError`] gets no more variants, so the cause travels as text.
+/// [`IssueError`] gets no more variants, so the cause is passed as text.
 fn unreadable(error: LoadError) -> IssueError {
     IssueError::Authority(rcgen::Error::PemError(error.to_string()))
 }
@@ -54,17 +52,17 @@ fn cause(error: &rcgen::Error) -> String {
     }
 }
 
-/// A certificate and its key, both as PEM.
+/// A certificate and its key, both in PEM form.
 #[derive(Clone)]
 pub struct Pair {
     /// The certificate.
     pub certificate: String,
-    /// Its private key: a secret.
+    /// The private key. Keep it secret.
     pub key: String,
 }
 
 impl Pair {
-    /// Whether both can be read, and the key is the certificate's.
+    /// Whether both can be parsed and the key matches the certificate.
     #[must_use]
     pub fn belongs_together(&self) -> bool {
         let Ok(key) = IssuerKey::from_pem(&self.key) else { return false };
@@ -75,17 +73,17 @@ impl Pair {
     }
 }
 
-/// A cluster's authority: any holder of its key can be any member.
+/// A cluster's certificate authority. Anyone who holds its key can impersonate any member.
 pub struct Authority {
     pair: Pair,
     issuer: Issuer,
 }
 
 impl Authority {
-    /// A new one; without `life` it is good as long as its cluster.
+    /// Creates a self-signed CA. Without `validity`, it practically never expires.
     ///
     /// # Errors
-    /// When the system gives no randomness.
+    /// Fails if the system's random source is unavailable.
     pub fn create(cluster: impl fmt::Display, validity: Option<Duration>) -> Result<Self, IssueError> {
         let key = KeyPair::generate().map_err(IssueError::Sign)?;
         let mut parameters = parameters(&format!("kvfleet {cluster} CA"), validity);
@@ -98,10 +96,10 @@ impl Authority {
         Authority::load(pair)
     }
 
-    /// Loads a CA. The key may be in PKCS#8, PKCS#1 or SEC1 form. Of a chain, the first certificate signs.
+    /// Loads a CA. The key may be in PKCS#8, PKCS#1 or SEC1 form. In a chain, the first certificate is the issuer.
     ///
     /// # Errors
-    /// When the texts are no certificate and key, or do not belong together.
+    /// Fails if the certificate or the key cannot be parsed, or if they do not match.
     pub fn load(pair: Pair) -> Result<Self, IssueError> {
         let key = IssuerKey::from_pem(&pair.key).map_err(unreadable)?;
         let issuer = with_certificate(&pair.certificate, |certificate| Issuer::new(certificate, key))
@@ -112,17 +110,17 @@ impl Authority {
         Ok(Authority { pair, issuer })
     }
 
-    /// The authority's own certificate and key.
+    /// Returns the authority's own certificate and key.
     #[must_use]
     pub fn pair(&self) -> &Pair {
         &self.pair
     }
 
-    /// A new certificate with a new key for an identity. It also names `hosts` (DNS names or addresses), for tools that look at them. Without
-    /// `life` it is good as long as the cluster: where no program renews it.
+    /// Issues a certificate with a new key for `identity`. It also lists `hosts` (DNS names or IP addresses), for tools that verify host
+    /// names. Without `validity` it practically never expires, for setups in which nothing renews it.
     ///
     /// # Errors
-    /// [`IssueError::Name`] for a host that cannot be named.
+    /// [`IssueError::Name`] for an invalid host name.
     pub fn issue(&self, identity: impl fmt::Display, hosts: &[String], validity: Option<Duration>) -> Result<Pair, IssueError> {
         let identity = identity.to_string();
         let mut parameters = parameters(&identity, validity);
@@ -189,7 +187,7 @@ mod tests {
         let other = authority();
         let read = |pair: &Pair| Certificate::all_in(&pair.certificate).next().unwrap();
         assert!(read(&leaf).is_signed_by(&read(created.pair())));
-        assert!(!read(&leaf).is_signed_by(&read(other.pair())), "the same name, another key");
+        assert!(!read(&leaf).is_signed_by(&read(other.pair())), "same name, different key");
         let mixed = Pair {
             certificate: created.pair().certificate.clone(),
             key: other.pair().key.clone(),

@@ -1,4 +1,4 @@
-//! What a rotation needs to know of certificates: which ones a bundle holds, who signed one, and how long it is valid.
+//! Certificate inspection for rotation: the certificates in a bundle, their issuers and their validity.
 
 use std::time::Duration;
 
@@ -19,21 +19,21 @@ use crate::{
 const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const END: &str = "-----END CERTIFICATE-----";
 
-/// One readable certificate. Times are Unix seconds.
+/// A parsed certificate. Times are Unix seconds.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Certificate {
-    /// When it was made.
+    /// The issue time.
     pub issued: i64,
-    /// The end of its validity.
+    /// The expiry time.
     pub expires: i64,
-    /// Its URI name; an authority has none.
+    /// The `kvfleet://` URI name. A CA has none.
     pub identity: Option<String>,
-    /// Its text, ending in a newline.
+    /// The PEM text, ending in a newline.
     pub pem: String,
 }
 
 impl Certificate {
-    /// The certificates of a PEM text, in order. What cannot be read is left out.
+    /// Returns the certificates in a PEM text, in order. Blocks that cannot be parsed are skipped.
     pub fn all_in(text: &str) -> impl Iterator<Item = Certificate> {
         text.split_inclusive(END).filter_map(|block| {
             let pem = format!("{}\n", block.get(block.rfind(BEGIN)?..)?);
@@ -50,7 +50,7 @@ impl Certificate {
         })
     }
 
-    /// Whether this authority's key signed it, under this authority's name.
+    /// Whether the certificate names `authority` as its issuer and is signed with that key.
     #[must_use]
     pub fn is_signed_by(&self, authority: &Certificate) -> bool {
         let signed = with_certificate(&self.pem, |leaf| {
@@ -76,7 +76,7 @@ impl Certificate {
         verify().is_some()
     }
 
-    /// Whether its extensions allow it to sign certificates. rustls does not check that of a trust anchor, but other TLS clients do.
+    /// Whether the extensions allow signing certificates. rustls does not check this for a trust anchor, but other TLS clients do.
     #[must_use]
     pub fn may_sign(&self) -> bool {
         let allowed = with_certificate(&self.pem, |parsed| {

@@ -1,30 +1,29 @@
-//! The identity of a cluster: a UUID that its data directories, certificates and peer frames carry.
-//!
-//! In: the text of `clusterId`. Out: sixteen bytes that can be compared. Absent: making one (the operator and `kvnode certs` do).
+//! The cluster id: a UUID that a cluster's data directories, certificates and peer frames carry. The operator or `kvnode certs` generates
+//! it.
 
 use std::{fmt, str::FromStr};
 
-/// The id of a cluster. Two clusters never share one, so a frame, a directory or a certificate of another cluster is told apart.
+/// The unique id of a cluster. It is used to detect frames, data directories and certificates of other clusters.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId([u8; 16]);
 
-/// The text is no UUID.
+/// The text is not a UUID.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{found}` is no cluster id: use a UUID such as 7b0c3f0e-52a5-4d6e-9b1c-0d9a4c2e8f11")]
+#[error("`{found}` is not a cluster id: use a UUID such as 7b0c3f0e-52a5-4d6e-9b1c-0d9a4c2e8f11")]
 pub struct ClusterIdError {
     found: String,
 }
 
-/// Where the hyphens of a UUID stand.
+/// Positions of the hyphens in a UUID.
 const HYPHENS: [usize; 4] = [8, 13, 18, 23];
 
 impl ClusterId {
-    /// The id with these bytes.
+    /// Creates an id from its bytes.
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         ClusterId(bytes)
     }
 
-    /// The bytes, in the order of the text.
+    /// Returns the bytes, in the order in which they appear in the text.
     pub const fn as_bytes(&self) -> &[u8; 16] {
         &self.0
     }
@@ -37,7 +36,7 @@ impl FromStr for ClusterId {
         let hyphenated = text.len() == 36 && HYPHENS.iter().all(|index| text.as_bytes().get(*index) == Some(&b'-'));
         let digits = text.replace('-', "");
         match u128::from_str_radix(&digits, 16) {
-            // A sign would be taken for a digit.
+            // `from_str_radix` would accept a leading `+` in place of a digit.
             Ok(number) if hyphenated && digits.len() == 32 && !digits.starts_with('+') => Ok(ClusterId(number.to_be_bytes())),
             _ => Err(ClusterIdError { found: text.to_owned() }),
         }

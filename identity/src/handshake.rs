@@ -1,4 +1,4 @@
-//! TLS handshakes in memory, which test a CA before any member depends on it.
+//! In-memory TLS handshakes that test a CA before any member depends on it.
 
 use std::{fmt, net::Ipv4Addr, sync::Arc};
 
@@ -13,13 +13,13 @@ use crate::{
 /// TLS 1.3 needs two round trips, and a third after a HelloRetryRequest.
 const MAX_ROUND_TRIPS: usize = 4;
 
-/// Why the certificates of a CA do not work.
+/// Error in testing the certificates that a CA issues.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
-    /// The CA cannot issue them.
+    /// The CA cannot issue the certificates.
     #[error(transparent)]
     Issue(#[from] IssueError),
-    /// rustls cannot load them.
+    /// rustls cannot load the certificates.
     #[error(transparent)]
     Material(#[from] MaterialError),
     /// One side rejects the other.

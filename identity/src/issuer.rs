@@ -16,7 +16,7 @@ use x509_parser::prelude::{FromDer, ParsedExtension, SubjectPublicKeyInfo, X509C
 /// The index of `issuer` in a version 3 TBSCertificate (RFC 5280, 4.1).
 const ISSUER_FIELD: usize = 3;
 
-/// Why a CA's certificate or private key cannot be used. No variant quotes the key.
+/// Error in loading a CA's certificate or private key. No variant quotes the key.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LoadError {
     /// The certificate cannot be parsed.

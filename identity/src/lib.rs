@@ -1,11 +1,12 @@
-//! Who is who in a cluster, by certificate and by token: the one place where either is made or believed.
+//! Issues and verifies the certificates and tokens of a cluster.
 //!
-//! In: PEM texts, a cluster's id, claims. Out: an [`Authority`] and the certificates that it signs; [`TlsMaterial`], rustls configurations that
-//! accept a certificate only if it chains to the cluster's authority *and* its URI name is `kvfleet://<cluster id>/<role>` with a role that is
-//! taken there; a [`Signer`] of tokens, and the [`KeySet`] that verifies them.
+//! - [`Authority`] is the cluster's CA and issues certificates.
+//! - [`TlsMaterial`] builds rustls configurations. They accept a certificate only if it chains to the cluster's CA *and* its URI name is
+//!   `kvfleet://<cluster id>/<role>` with an allowed role.
+//! - [`Signer`] signs tokens, and [`KeySet`] verifies them.
 //!
-//! Absent: files, Secrets and renewal in time, which are the node's and the operator's; what a token's claims open; and host names. A pod
-//! moves and an address lies, so no peer is believed because of where it answers.
+//! Host names are never verified, because pods move and an address proves nothing. Files, Secrets, renewal and authorization by claims are
+//! up to the node and the operator.
 
 mod authority;
 mod certificate;

@@ -1,7 +1,5 @@
-//! The name in a certificate: `kvfleet://<cluster id>/<role>`, among its URI names.
-//!
-//! In: a DER certificate. Out: the cluster and the role that it states, or why it states none. Absent: whether the certificate is to be
-//! believed (`verifier`).
+//! Parses the identity in a certificate, which is its URI name `kvfleet://<cluster id>/<role>`. The `verifier` module decides whether the
+//! certificate is trusted.
 
 use std::{fmt, str::FromStr};
 
@@ -12,17 +10,17 @@ use crate::cluster_id::ClusterId;
 
 const SCHEME: &str = "kvfleet://";
 
-/// What the holder of a certificate is.
+/// The role of a certificate's holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// A member of the cluster: peer port, and reads on the admin port.
+    /// A member of the cluster. May use the peer port, and read on the admin port.
     Member,
-    /// The cluster's operator: admin port only.
+    /// The cluster's operator. May use only the admin port.
     Operator,
 }
 
 impl Role {
-    /// The name that a certificate of this role states. The operator knows a cluster's id as text only.
+    /// Returns the URI name of this role in a cluster. `cluster` is generic because the operator has the id only as text.
     #[must_use]
     pub fn identity(self, cluster: impl fmt::Display) -> String {
         let role = match self {
@@ -33,31 +31,31 @@ impl Role {
     }
 }
 
-/// Who a certificate was issued to.
+/// The identity that a certificate was issued to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The cluster.
     pub cluster: ClusterId,
-    /// The role in it.
+    /// The role in the cluster.
     pub role: Role,
 }
 
-/// Why a certificate gives no identity.
+/// Error in reading the identity of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
-    /// It is no X.509 certificate.
+    /// The input is not an X.509 certificate.
     #[error("the certificate cannot be read: {reason}")]
     Unreadable {
         /// The parser's reason.
         reason: String,
     },
-    /// It has no `kvfleet://` URI among its names, or more than one.
+    /// The certificate has no `kvfleet://` URI name, or more than one.
     #[error("the certificate has {count} names of the form kvfleet://<cluster id>/<role>: it must have exactly one")]
     NotOneName {
-        /// How many it has.
+        /// The number of such names.
         count: usize,
     },
-    /// The URI is of another form.
+    /// The URI is malformed.
     #[error("the name `{name}` is not of the form kvfleet://<cluster id>/member or kvfleet://<cluster id>/operator")]
     BadName {
         /// The name.
@@ -66,10 +64,10 @@ pub enum IdentityError {
 }
 
 impl Identity {
-    /// The identity that a certificate states.
+    /// Returns the identity in a certificate.
     ///
     /// # Errors
-    /// [`IdentityError`] when it states none, or more than one.
+    /// [`IdentityError`] unless the certificate has exactly one valid identity.
     pub fn of(certificate: &CertificateDer<'_>) -> Result<Self, IdentityError> {
         name_from_der(certificate)?.parse()
     }
@@ -79,13 +77,13 @@ fn unreadable(error: impl fmt::Display) -> IdentityError {
     IdentityError::Unreadable { reason: error.to_string() }
 }
 
-/// As [`identity_name`].
+/// Like [`identity_name`], for a certificate in DER form.
 pub(crate) fn name_from_der(certificate: &CertificateDer<'_>) -> Result<String, IdentityError> {
     let (_, certificate) = X509Certificate::from_der(certificate).map_err(unreadable)?;
     identity_name(&certificate)
 }
 
-/// The one name of ours in a certificate, as it is written there.
+/// Returns the certificate's only `kvfleet://` URI name, verbatim.
 pub(crate) fn identity_name(certificate: &X509Certificate<'_>) -> Result<String, IdentityError> {
     let names = certificate.subject_alternative_name().map_err(unreadable)?;
     let uris: Vec<&str> = names

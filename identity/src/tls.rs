@@ -1,6 +1,4 @@
-//! What one party shows and believes in TLS, as rustls configurations: TLS 1.3 only.
-//!
-//! In: the PEM texts of `ca.crt`, `tls.crt` and `tls.key`. Out: configurations for connections to members, and for ports. Absent: the files.
+//! Builds rustls client and server configurations for mutual TLS 1.3 from the contents of `ca.crt`, `tls.crt` and `tls.key`.
 
 use std::{fmt, sync::Arc};
 
@@ -18,26 +16,26 @@ use crate::{
     verifier::{CallerVerifier, MemberVerifier},
 };
 
-/// Why certificates and keys cannot be used. No error carries what a parser says: that may quote the key.
+/// Error in loading certificates and keys. Parser messages are never included, because they may quote the key.
 #[derive(Debug, thiserror::Error)]
 pub enum MaterialError {
-    /// A text holds no PEM of the kind that it should.
+    /// A file has no PEM block of the expected type.
     #[error("{file} holds no usable {wanted} in PEM form")]
     Pem {
         /// `ca.crt`, `tls.crt` or `tls.key`.
         file: &'static str,
-        /// What it should hold.
+        /// The expected content.
         wanted: &'static str,
     },
-    /// The certificates and the key do not fit together.
+    /// The key does not match the certificate.
     #[error("the certificates cannot be used: tls.key must be the key of tls.crt")]
     Mismatch(#[from] rustls::Error),
-    /// `ca.crt` gives no trust anchor.
+    /// `ca.crt` provides no trust anchor.
     #[error("the authority in ca.crt cannot be used")]
     Authority(#[from] VerifierBuilderError),
 }
 
-/// A party's own certificate and key, and the authority that it believes.
+/// A party's own certificate and key, and the CAs that it trusts.
 pub struct TlsMaterial {
     provider: Arc<CryptoProvider>,
     roots: Arc<RootCertStore>,
@@ -46,10 +44,10 @@ pub struct TlsMaterial {
 }
 
 impl TlsMaterial {
-    /// Reads the three texts.
+    /// Parses the contents of `ca.crt`, `tls.crt` and `tls.key`.
     ///
     /// # Errors
-    /// [`MaterialError`] names the file and what it should hold.
+    /// [`MaterialError`] names the invalid file and its expected content.
     pub fn from_pem(authority: &[u8], certificate: &[u8], key: &[u8]) -> Result<Self, MaterialError> {
         let mut roots = RootCertStore::empty();
         for authority in certificates("ca.crt", authority)? {
@@ -63,10 +61,10 @@ impl TlsMaterial {
         })
     }
 
-    /// For connections to members of `cluster`.
+    /// Returns the configuration for connections to members of `cluster`.
     ///
     /// # Errors
-    /// [`MaterialError::Mismatch`]
+    /// [`MaterialError::Mismatch`] if the key does not match the certificate.
     pub fn client(&self, cluster: impl fmt::Display) -> Result<ClientConfig, MaterialError> {
         let verifier = MemberVerifier {
             roots: Arc::clone(&self.roots),
@@ -78,16 +76,13 @@ impl TlsMaterial {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_auth_cert(self.chain.clone(), self.key.clone_key())?;
-        // A resumed session would skip the look at the certificates.
+        // A resumed session would skip certificate verification.
         client.resumption = Resumption::disabled();
         Ok(client)
     }
 
-    /// For a port that takes callers of `cluster` with one of these roles; [`Identity::of`](crate::Identity::of) on the first certificate of a
-    /// connection tells which.
-    ///
-    /// # Errors
-    /// [`MaterialError`]
+    /// Returns the configuration for a port that accepts clients of `cluster` with one of these roles. To get a client's role, call
+    /// [`Identity::of`](crate::Identity::of) on the first certificate of its connection.
     pub fn server(&self, cluster: impl fmt::Display, callers: &[Role]) -> Result<ServerConfig, MaterialError> {
         let accepted = callers.iter().map(|role| role.identity(&cluster)).collect();
         let verifier = CallerVerifier::new(Arc::clone(&self.roots), Arc::clone(&self.provider), accepted)?;
@@ -127,7 +122,7 @@ mod tests {
         TlsMaterial::from_pem(trusted, own.certificate.as_bytes(), own.key.as_bytes()).unwrap()
     }
 
-    /// Whether a caller and a port that takes members of cluster `one` accept each other.
+    /// Runs a handshake between `caller` and a server that accepts members of cluster `one`.
     fn connect(caller: &TlsMaterial, server: &TlsMaterial) -> Result<(), rustls::Error> {
         handshake(caller.client("one").unwrap(), server.server("one", &[Role::Member]).unwrap())
     }
@@ -141,7 +136,7 @@ mod tests {
             let other = material(&authority, name);
             for result in [connect(&other, &member), connect(&member, &other)] {
                 let error = result.unwrap_err().to_string();
-                let expected = format!("the certificate is {name}, and this connection takes {MEMBER}");
+                let expected = format!("the certificate is for {name}, but this connection accepts only {MEMBER}");
                 assert!(error.contains(&expected), "{error}");
             }
         }

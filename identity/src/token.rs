@@ -1,8 +1,7 @@
-//! Tokens: JWTs (RFC 7519) under Ed25519 (RFC 8037), the key that signs them and the keys that verify them.
+//! Signs and verifies tokens, which are JWTs (RFC 7519) with Ed25519 signatures (RFC 8037).
 //!
-//! In: a private key as PEM, claims; a JWK set, a token. Out: a token, and equal inputs give equal bytes, so that a Secret changes only when
-//! something did; or the claims of a token, once its signature is good. Absent: what the claims mean; other algorithms than EdDSA, which is
-//! what makes `alg` confusion impossible; and encryption.
+//! Signing is deterministic, so a Secret changes only if the claims or the key change. EdDSA is the only supported algorithm, which rules
+//! out `alg` confusion. Tokens are not encrypted, and the caller interprets the claims.
 
 use base64::{
     Engine,
@@ -22,17 +21,17 @@ use serde::{
 const BEGIN: &str = "-----BEGIN PRIVATE KEY-----";
 const END: &str = "-----END PRIVATE KEY-----";
 
-/// Why there is no key to sign with. No error carries any of the text: it is a secret, and errors are shown.
+/// Error in loading or generating a signing key. No variant quotes the input, because it is secret and errors are displayed.
 #[derive(Debug, thiserror::Error)]
 pub enum SignerError {
-    /// The text is no PEM of a private key.
-    #[error("it is no PEM text with a `-----BEGIN PRIVATE KEY-----` block")]
+    /// The text is not a private key in PEM form.
+    #[error("it is not PEM text with a `-----BEGIN PRIVATE KEY-----` block")]
     NotPem,
-    /// The key is none that we sign with.
+    /// The key is not an Ed25519 key.
     #[error("it holds no Ed25519 key (PKCS #8): {0}")]
     NotEd25519(ring::error::KeyRejected),
-    /// The system gave no random number.
-    #[error("the operating system gave no randomness for a key")]
+    /// The system's random source is unavailable.
+    #[error("the operating system provided no randomness for a key")]
     Generate(#[source] rcgen::Error),
 }
 
@@ -50,29 +49,29 @@ impl std::fmt::Debug for Signer {
 }
 
 impl Signer {
-    /// A new key, as PKCS #8 in PEM.
+    /// Generates a key, and returns it as PKCS #8 in PEM form.
     ///
     /// # Errors
-    /// When the operating system gives no randomness.
+    /// Fails if the system's random source is unavailable.
     pub fn generate() -> Result<String, SignerError> {
         let key = rcgen::KeyPair::generate_for(&PKCS_ED25519).map_err(SignerError::Generate)?;
         Ok(key.serialize_pem())
     }
 
-    /// The key that a PEM text holds, also when its lines were lost on the way through a template.
+    /// Loads a key from PEM text, even if a template has removed its line breaks.
     ///
     /// # Errors
-    /// When it holds no Ed25519 key as PKCS #8.
+    /// Fails unless the text contains an Ed25519 key in PKCS #8 form.
     pub fn from_pem(text: &str) -> Result<Self, SignerError> {
         let body = text.split_once(BEGIN).and_then(|(_, after)| after.split_once(END));
         let (body, _) = body.ok_or(SignerError::NotPem)?;
         let document = STANDARD
             .decode(body.split_whitespace().collect::<String>())
             .map_err(|_| SignerError::NotPem)?;
-        // Other tools leave the public key out of PKCS #8; both forms are good.
+        // Other tools omit the public key from PKCS #8. Accept both forms.
         let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(&document).map_err(SignerError::NotEd25519)?;
         let x = URL_SAFE_NO_PAD.encode(pair.public_key().as_ref());
-        // The key's name is its thumbprint. RFC 7638: the required members only, in the order of their names, without white space.
+        // The key id is the RFC 7638 thumbprint: only the required fields, sorted by name, without whitespace.
         let canonical = format!(r#"{{"crv":"Ed25519","kty":"OKP","x":"{x}"}}"#);
         let jwk = Jwk {
             kty: "OKP".to_owned(),
@@ -83,7 +82,7 @@ impl Signer {
         Ok(Signer { pair, jwk })
     }
 
-    /// The public key alone in a set, as members find it in `jwks.json`.
+    /// Returns a JWK set with only this public key, as members read it from `jwks.json`.
     #[must_use]
     pub fn published(&self) -> JwkSet {
         JwkSet {
@@ -91,7 +90,7 @@ impl Signer {
         }
     }
 
-    /// The token that makes these claims.
+    /// Returns a signed token with these claims.
     #[must_use]
     pub fn sign(&self, claims: &impl Serialize) -> String {
         let header = Header {
@@ -99,36 +98,36 @@ impl Signer {
             typ: "JWT".to_owned(),
             kid: self.jwk.kid.clone(),
         };
-        let header = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&header).expect("three texts serialise"));
-        let claims = URL_SAFE_NO_PAD.encode(serde_json::to_vec(claims).expect("texts and numbers serialise"));
+        let header = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&header).expect("strings always serialize"));
+        let claims = URL_SAFE_NO_PAD.encode(serde_json::to_vec(claims).expect("strings and numbers always serialize"));
         let signed = format!("{header}.{claims}");
         let signature = URL_SAFE_NO_PAD.encode(self.pair.sign(signed.as_bytes()));
         format!("{signed}.{signature}")
     }
 }
 
-/// Why a JWK set cannot be used.
+/// Error in loading a JWK set.
 #[derive(Debug, thiserror::Error)]
 pub enum KeySetError {
-    /// The text is no JWK set.
-    #[error("it is no JWK set (RFC 7517)")]
+    /// The text is not a JWK set.
+    #[error("it is not a JWK set (RFC 7517)")]
     Parse(#[source] serde_json::Error),
-    /// A key of the set is none that we can use.
+    /// A key in the set is not a valid Ed25519 key.
     #[error("key `{kid}` must have kty OKP, crv Ed25519 and 32 bytes of x in base64url")]
     Key {
-        /// The key.
+        /// The key id.
         kid: String,
     },
-    /// The set is empty: no token could be accepted.
+    /// The set is empty, so no token could be accepted.
     #[error("it holds no key")]
     Empty,
 }
 
-/// The public keys that tokens are verified with, by name.
+/// The public keys that verify tokens, by key id.
 pub struct KeySet(Vec<(String, UnparsedPublicKey<Vec<u8>>)>);
 
-/// The members of the header that decide. Others (`typ`) say nothing that matters; `crit` names extensions that must be understood
-/// (RFC 7515, 4.1.11), and we know none.
+/// The header fields that verification needs. `typ` is irrelevant. `crit` lists extensions that must be understood (RFC 7515, 4.1.11), and
+/// none is supported.
 #[derive(Deserialize)]
 struct TokenHeader {
     alg: String,
@@ -137,10 +136,10 @@ struct TokenHeader {
 }
 
 impl KeySet {
-    /// The keys of a JWK set.
+    /// Parses a JWK set.
     ///
     /// # Errors
-    /// [`KeySetError`] when there is none, or one that cannot be used.
+    /// [`KeySetError`] if the set is malformed or empty, or has an unusable key.
     pub fn from_json(text: &[u8]) -> Result<Self, KeySetError> {
         let set: JwkSet = serde_json::from_slice(text).map_err(KeySetError::Parse)?;
         let usable = |key: Jwk| match URL_SAFE_NO_PAD.decode(&key.x) {
@@ -154,13 +153,12 @@ impl KeySet {
         Ok(KeySet(keys))
     }
 
-    /// The claims of a token that one of these keys has signed. The signature first: nothing of what a stranger wrote into the claims is
-    /// looked at.
+    /// Verifies a token and returns its claims. The claims are untrusted input, so they are parsed only after the signature is verified.
     ///
     /// # Errors
-    /// What is wrong with the token, as a sentence about it.
+    /// A phrase that describes what is wrong with the token.
     pub fn verify<T: DeserializeOwned>(&self, token: &str) -> Result<T, &'static str> {
-        const MALFORMED: &str = "it is no signed JWT";
+        const MALFORMED: &str = "it is not a signed JWT";
         let (signed, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
         let (header, claims) = signed.split_once('.').ok_or(MALFORMED)?;
         let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).map_err(|_| MALFORMED);
@@ -170,7 +168,7 @@ impl KeySet {
             return Err("it must be signed with EdDSA");
         }
         if header.crit.is_some() {
-            return Err("it demands extensions that are not known here");
+            return Err("it requires unsupported extensions");
         }
         let key = self
             .get(&header.kid)
@@ -178,14 +176,14 @@ impl KeySet {
         key.verify(signed.as_bytes(), &decode(signature)?)
             .map_err(|_| "its signature is wrong")?;
 
-        serde_json::from_slice(&decode(claims)?).map_err(|_| "it lacks claims that every token of ours has")
+        serde_json::from_slice(&decode(claims)?).map_err(|_| "it lacks required claims")
     }
 
     fn get(&self, kid: &str) -> Option<&UnparsedPublicKey<Vec<u8>>> {
         self.0.iter().find(|(name, _)| name == kid).map(|(_, key)| key)
     }
 
-    /// How many keys there are, never 0.
+    /// Returns the number of keys, which is never 0.
     #[must_use]
     pub fn count(&self) -> usize {
         self.0.len()
@@ -199,7 +197,7 @@ mod tests {
 
     use super::*;
 
-    /// The key of RFC 8037, appendix A, as `openssl` writes it: without the public half.
+    /// The key of RFC 8037, appendix A, as `openssl` writes it: without the public key.
     const KEY: &str =
         "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEIJ1hsZ3v/VpguoRK9JLsLMREScVpezJpGXA7rAMcrn9g\n-----END PRIVATE KEY-----\n";
 
@@ -220,7 +218,7 @@ mod tests {
         KeySet::from_json(&serde_json::to_vec(&signer.published()).unwrap()).unwrap()
     }
 
-    /// Conditions and log lines are read by people who may not have the key.
+    /// Errors appear in conditions and logs, whose readers may not be allowed to see the key.
     #[test]
     fn single_line_key_is_parsed_and_errors_never_quote_it() {
         let flat = KEY.replace('\n', " ");
@@ -244,7 +242,7 @@ mod tests {
         assert_eq!(signer.jwk.kid, "kPrK_qmxVWaYVA9wwBF6Iuo3vVzz7TxHCTwXBygrS4k");
     }
 
-    /// RFC 8037, A.4: its signature, with our own checks of the header around it.
+    /// Verifies the signature of RFC 8037, A.4.
     #[test]
     fn rfc_example_signature_verifies() {
         let keys = key_set(&Signer::from_pem(KEY).unwrap());
@@ -252,11 +250,11 @@ mod tests {
         let signature = "hgyY0il_MGCjP0JzlnLWG1PPOt7-09PGcvMg3AIbQR6dWbhijcNR4ki4iylGjg5BhVsPt9g7sVvpAr_MuM0KAg";
         let key = keys.get("kPrK_qmxVWaYVA9wwBF6Iuo3vVzz7TxHCTwXBygrS4k").unwrap();
         key.verify(signed.as_bytes(), &URL_SAFE_NO_PAD.decode(signature).unwrap()).unwrap();
-        // It names no key, so as a token it is refused.
+        // The header has no `kid`, so it is rejected as a token.
         assert!(keys.verify::<Claims>(&format!("{signed}.{signature}")).is_err());
     }
 
-    /// A credentials Secret must not change by itself, in no release: these bytes are permanent.
+    /// An upgrade must never change a credentials Secret, so these bytes are permanent.
     #[test]
     fn equal_inputs_give_equal_bytes() {
         let golden = concat!(
@@ -286,9 +284,9 @@ mod tests {
     #[test]
     fn invalid_key_is_rejected_with_reason() {
         for (text, reason) in [
-            ("", "is no PEM"),
-            ("hello", "is no PEM"),
-            ("-----BEGIN PRIVATE KEY-----\n!\n-----END PRIVATE KEY-----\n", "is no PEM"),
+            ("", "is not PEM"),
+            ("hello", "is not PEM"),
+            ("-----BEGIN PRIVATE KEY-----\n!\n-----END PRIVATE KEY-----\n", "is not PEM"),
             (
                 "-----BEGIN PRIVATE KEY-----\nMAA=\n-----END PRIVATE KEY-----\n",
                 "holds no Ed25519 key",

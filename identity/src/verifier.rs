@@ -1,5 +1,5 @@
-//! What rustls asks when the other end shows its certificate. In: a chain. Out: yes only if it ends at the cluster's CA and states an
-//! identity that is accepted here; a refusal says which it is and which are taken. Absent: names of hosts.
+//! rustls certificate verifiers. They accept a chain only if it ends at the cluster's CA and has an allowed identity. Host names are
+//! ignored.
 
 use std::{fmt, sync::Arc};
 
@@ -19,23 +19,23 @@ use rustls::{
 
 use crate::name::{Identity, IdentityError, name_from_der};
 
-/// Why a well-signed certificate is refused.
+/// The reason for rejecting a correctly signed certificate.
 #[derive(thiserror::Error)]
 enum Rejection {
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    #[error("the certificate is {found}, and this connection takes {}", accepted.join(" or "))]
+    #[error("the certificate is for {found}, but this connection accepts only {}", accepted.join(" or "))]
     WrongIdentity { found: String, accepted: Vec<String> },
 }
 
-/// rustls shows the reason in this form when it says why a handshake failed.
+/// rustls uses `Debug` to report why a handshake failed.
 impl fmt::Debug for Rejection {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, formatter)
     }
 }
 
-/// Checks the identity of a certificate whose chain is known to be good.
+/// Checks the identity of a certificate whose chain is already verified.
 fn check_identity(certificate: &CertificateDer<'_>, accepted: &[String]) -> Result<(), Error> {
     let rejection = match name_from_der(certificate) {
         Ok(found) if accepted.iter().any(|name| canonical(name) == canonical(&found)) => return Ok(()),
@@ -48,13 +48,13 @@ fn check_identity(certificate: &CertificateDer<'_>, accepted: &[String]) -> Resu
     Err(Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(rejection)))))
 }
 
-/// The digits of a UUID may be written in either case.
+/// Normalizes a name, because the hex digits of a UUID may be in either case.
 fn canonical(name: &str) -> String {
     name.parse()
         .map_or_else(|_| name.to_owned(), |identity: Identity| identity.to_string())
 }
 
-/// A client's view of a member: chain and identity, no host name.
+/// Verifies a member's server certificate: chain and identity, but not the host name.
 #[derive(Debug)]
 pub(crate) struct MemberVerifier {
     pub(crate) roots: Arc<RootCertStore>,
@@ -107,7 +107,7 @@ impl ServerCertVerifier for MemberVerifier {
     }
 }
 
-/// A port's view of its callers: chain, identity and role.
+/// Verifies a client certificate: chain, cluster and role.
 #[derive(Debug)]
 pub(crate) struct CallerVerifier {
     chain: Arc<dyn ClientCertVerifier>,

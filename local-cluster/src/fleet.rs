@@ -1,9 +1,8 @@
-//! A fleet of real `kvnode` processes on this machine, without Kubernetes, to do harm to.
+//! A fleet of real `kvnode` processes on this machine, for fault injection without Kubernetes. Members can be killed, stopped and
+//! partitioned, and can lose power.
 //!
-//! In: how many members, and what kind of disks. Out: members that can be killed, stopped, cut off and deprived of power, and clients for each.
-//! Every member runs in a network namespace of its own; with [`Disks::Volumes`] each has a file system of its own. All of it needs root, `ip`,
-//! `nft` and loop devices, and fails where they are missing. Whatever is made is taken away on drop; the logs stay unless the test says that
-//! it has passed ([`Fleet::finish`]).
+//! Every member runs in its own network namespace, and with [`Disks::Volumes`] on its own file system. This requires root, `ip`, `nft` and
+//! loop devices, and fails without them. All resources are removed on drop. The logs are kept unless the test calls [`Fleet::finish`].
 
 mod binary;
 mod cgroup;
@@ -36,50 +35,47 @@ pub use volume::Volume;
 
 use crate::{group::GroupConfig, process::Process, wait};
 
-/// How long a group may take to form, and a member to catch up, on a busy machine.
+/// Timeout for a group to form or a member to catch up, with a margin for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The tenant that every fleet has.
 pub const TENANT: &str = "acme";
-/// For tenants of the file of `--tenants` that are written as fast as it goes.
+/// Rate limit in the `--tenants` file for tenants that are written to at full speed.
 pub const HIGH_RATE_LIMIT: &str = "rateLimit: {requestsPerSecond: 1000000}";
 
-/// Where members keep their data.
+/// Storage of the members' data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disks {
-    /// In directories of the fleet's own directory.
+    /// Subdirectories of the fleet's directory.
     Shared,
-    /// Each on an ext4 file system of its own, whose power can be cut.
+    /// One ext4 file system per member, which supports simulated power cuts.
     Volumes,
 }
 
-/// How a fleet is to be.
 #[derive(Clone, Debug)]
 pub struct FleetSpec {
-    /// How many members.
     pub members: usize,
-    /// Their disks.
     pub disks: Disks,
-    /// Size of each volume with [`Disks::Volumes`], bytes.
+    /// Size of each volume with [`Disks::Volumes`].
     pub volume_bytes: u64,
-    /// What they run at first; none: the program under test.
+    /// Initial binary of the members. `None` selects the binary under test.
     pub binary: Option<Binary>,
-    /// More arguments for every member.
+    /// Extra arguments for every member.
     pub arguments: Vec<String>,
-    /// How many files each may open; none: as many as the test itself.
+    /// Limit per member. `None` inherits the limit of the test process.
     pub max_open_files: Option<u32>,
-    /// How much memory each member may have, bytes; none = all of the machine's.
+    /// Limit per member in bytes. `None` is unlimited.
     pub memory_limit: Option<u64>,
-    /// The fields of [`TENANT`] in the file of `--tenants`, other than its name.
+    /// YAML fields of [`TENANT`] in the `--tenants` file, except its name.
     pub tenant: &'static str,
-    /// More tenants than [`TENANT`]: items of the file of `--tenants`.
+    /// Additional tenants, as YAML items of the `--tenants` file.
     pub tenants: String,
-    /// Whether the members' clocks can be set ([`Fleet::set_clock`]).
+    /// Enables [`Fleet::set_clock`].
     pub fake_clocks: bool,
 }
 
 impl FleetSpec {
-    /// Three members.
+    /// Returns the default spec, with three members.
     pub fn three(disks: Disks) -> Self {
         FleetSpec {
             members: 3,
@@ -96,30 +92,27 @@ impl FleetSpec {
     }
 }
 
-/// One member: its place, and its process while it runs.
+/// A member's resources, and its process while it runs.
 #[derive(Debug)]
 pub struct Member {
     /// `a`, `b`, `c`, …
     pub name: String,
-    /// Its data directory.
     pub data: PathBuf,
-    /// Its process; dropped before the file system under it.
+    /// Declared before `volume`, so that the process is killed before its file system is unmounted.
     process: Option<Process>,
-    /// Its own file system.
     volume: Option<Volume>,
-    /// The limit of its memory.
+    /// Enforces the memory limit, if there is one.
     pub cgroup: Option<MemoryCgroup>,
-    /// What it runs from its next start on.
+    /// Binary for the next start.
     pub binary: Binary,
     log: PathBuf,
 }
 
-/// A fleet; its processes, namespaces and mounts are gone when it is dropped.
+/// A running fleet. Dropping it removes its processes, namespaces and mounts.
 #[derive(Debug)]
 pub struct Fleet {
-    /// The members. Dropped first: processes before what they run on.
+    /// Declared first, so that the processes are killed before their network is removed.
     pub members: Vec<Member>,
-    /// What is between them.
     pub network: Network,
     /// The token of [`TENANT`].
     pub token: String,
@@ -132,9 +125,6 @@ pub struct Fleet {
 
 impl Fleet {
     /// Starts a fleet and waits until every member is ready.
-    ///
-    /// # Errors
-    /// When something that it needs is missing, or the group does not form.
     pub async fn start(spec: FleetSpec) -> Result<Self> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         static SWEPT: Once = Once::new();
@@ -167,7 +157,7 @@ impl Fleet {
             let cgroup_name = format!("{fleet_name}-{name}");
             let own_disk = fleet.spec.disks == Disks::Volumes;
             fleet.members.push(Member {
-                // A volume is mounted there.
+                // The volume, if any, is mounted at the parent of this directory.
                 data: fleet.directory.join(&name).join("data"),
                 log: fleet.directory.join(format!("{name}.log")),
                 volume: own_disk
@@ -196,50 +186,43 @@ impl Fleet {
         token.with_context(|| format!("see {}", self.log_dir()))
     }
 
-    /// The test has passed: everything goes, the logs too.
+    /// Marks the test as passed and removes the fleet, including its logs.
     pub fn finish(mut self) {
         self.finished = true;
     }
 
-    /// How many members it has, running or not.
+    /// Returns the number of members, running or not.
     pub fn size(&self) -> usize {
         self.members.len()
     }
 
-    /// Where its logs are.
     pub fn log_dir(&self) -> String {
         self.directory.display().to_string()
     }
 
-    /// A member.
+    /// Returns the member with this index.
     ///
     /// # Panics
-    /// When there is none of that number.
+    /// If the index is out of range.
     pub fn member(&mut self, index: usize) -> &mut Member {
         self.members.get_mut(index).expect("a member of the fleet")
     }
 
-    /// That no member has ended by itself.
-    ///
-    /// # Errors
-    /// When one has, or was taken down.
+    /// Fails if any member has exited or was stopped.
     pub fn ensure_all_running(&mut self) -> Result<()> {
         self.members.iter_mut().try_for_each(Member::ensure_running)
     }
 
-    /// Starts a member that does not run.
-    ///
-    /// # Errors
-    /// When the program cannot be started.
+    /// Starts a member that is not running.
     pub fn start_member(&mut self, index: usize) -> Result<()> {
         let members = (0..self.size()).map(|other| format!("{}={}:7400", member_name(other), self.network.address(other)));
         let members = members.collect::<Vec<_>>().join(",");
-        let member = self.members.get(index).context("a member of the fleet")?;
-        ensure!(member.process.is_none(), "member {} runs already", member.name);
+        let member = self.members.get(index).context("no such member")?;
+        ensure!(member.process.is_none(), "member {} is already running", member.name);
         let mut command = self.command(index, member);
         command.args(self.group.arguments(&member.name, &member.data, &members));
         if member.volume.is_none() {
-            // How full this machine's disk is has no part in it.
+            // A small reserve keeps the test independent of the free space on this machine.
             command.arg("--disk-reserve=16Mi");
         }
         command.args(&self.spec.arguments).args(&member.binary.arguments);
@@ -248,23 +231,16 @@ impl Fleet {
         Ok(())
     }
 
-    /// The address of a member's data port.
     pub fn data_port(&self, index: usize) -> SocketAddr {
         (self.network.address(index), 8080).into()
     }
 
-    /// A client with one connection to a member, which gives up after `timeout`.
-    ///
-    /// # Errors
-    /// When it cannot be made.
+    /// Returns a client of [`TENANT`] with one connection to the member, and this request timeout.
     pub fn client(&self, index: usize, timeout: Duration) -> Result<Client> {
         self.client_with(TENANT, &self.token, index, timeout)
     }
 
-    /// The same for another tenant of the shape.
-    ///
-    /// # Errors
-    /// When it cannot be made, or the group has not taken the tenant.
+    /// Like `client`, for any tenant of the spec. Waits until the tenant's token exists.
     pub async fn tenant_client(&self, tenant: &str, index: usize, timeout: Duration) -> Result<Client> {
         self.client_with(tenant, &self.wait_for_token(tenant).await?, index, timeout)
     }
@@ -277,62 +253,45 @@ impl Fleet {
 }
 
 impl Member {
-    /// That its process has not ended by itself.
-    ///
-    /// # Errors
-    /// When it has, or was taken down.
+    /// Fails if the process has exited or was stopped.
     pub fn ensure_running(&mut self) -> Result<()> {
         match self.process()?.try_wait()? {
-            Some(status) => bail!("member {} ended with {status}", self.name),
+            Some(status) => bail!("member {} exited with {status}", self.name),
             None => Ok(()),
         }
     }
 
-    /// Its own file system.
-    ///
-    /// # Errors
-    /// When it has none.
     pub fn disk(&self) -> Result<&Volume> {
         self.volume.as_ref().with_context(|| format!("member {} has no volume", self.name))
     }
 
-    /// Its process.
-    ///
-    /// # Errors
-    /// When it does not run.
+    /// Returns the process. Fails if the member is not running.
     pub fn process(&mut self) -> Result<&mut Process> {
-        self.process.as_mut().with_context(|| format!("member {} does not run", self.name))
+        self.process
+            .as_mut()
+            .with_context(|| format!("member {} is not running", self.name))
     }
 
-    /// SIGKILL.
-    ///
-    /// # Errors
-    /// When it does not run.
+    /// Sends SIGKILL and waits for the exit.
     pub fn kill(&mut self) -> Result<()> {
         self.take_process()?.kill()
     }
 
-    /// SIGTERM, and waits for its end.
-    ///
-    /// # Errors
-    /// When it does not end, or not with status 0.
+    /// Sends SIGTERM and waits for the exit. Fails unless the exit status is 0.
     pub fn terminate(&mut self) -> Result<()> {
         let process = self.take_process()?;
         process.signal("TERM")?;
         let status = process.wait()?;
-        ensure!(status.success(), "after SIGTERM member {} ended with {status}", self.name);
+        ensure!(status.success(), "member {} exited with {status} after SIGTERM", self.name);
         Ok(())
     }
 
-    /// Takes the process out, to end it elsewhere.
-    ///
-    /// # Errors
-    /// When it does not run.
+    /// Takes ownership of the process, so that the caller can stop it or wait for it.
     pub fn take_process(&mut self) -> Result<Process> {
-        self.process.take().with_context(|| format!("member {} does not run", self.name))
+        self.process.take().with_context(|| format!("member {} is not running", self.name))
     }
 
-    /// What it has said since it was first started.
+    /// Returns the member's output since its first start.
     pub fn read_log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
@@ -344,13 +303,13 @@ impl Drop for Fleet {
             for member in &self.members {
                 let log = member.read_log();
                 let from = log.lines().count().saturating_sub(15);
-                eprintln!("--- the end of {}", member.log.display());
+                eprintln!("--- tail of {}", member.log.display());
                 log.lines().skip(from).for_each(|line| eprintln!("{line}"));
             }
             eprintln!("--- the logs are in {}", self.log_dir());
         }
         for member in &mut self.members {
-            // A process that waits for a frozen file system cannot be killed. This fails when it is not frozen.
+            // A process that is blocked on a frozen file system cannot be killed. Thawing fails harmlessly if it is not frozen.
             let _ = member.volume.as_ref().map(Volume::thaw);
             member.process = None;
         }

@@ -1,4 +1,4 @@
-//! What the members of a group of `kvnode` processes share, in one directory: certificates, keys, tenants and their tokens.
+//! Configuration that the `kvnode` processes of one group share in a directory: certificates, keys, tenants and tokens.
 
 use std::{
     fs,
@@ -8,19 +8,15 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 
-/// A group, whether its members run or not.
 #[derive(Debug)]
 pub struct GroupConfig {
-    /// The cluster's id.
+    /// Cluster id.
     pub id: String,
     directory: PathBuf,
 }
 
 impl GroupConfig {
-    /// Has the program make certificates and keys, and writes down the tenants: items of the file of `--tenants`.
-    ///
-    /// # Errors
-    /// When the program fails, or a file cannot be written.
+    /// Generates certificates and keys with `kvnode certs`, and writes the `--tenants` file with the YAML items in `tenants`.
     pub fn new(binary: &Path, directory: &Path, tenants: &str) -> Result<Self> {
         let output = Command::new(binary).args(["certs", "--out"]).arg(directory.join("certs")).output();
         let output = output.with_context(|| binary.display().to_string())?;
@@ -32,7 +28,7 @@ impl GroupConfig {
         })
     }
 
-    /// What a member is told that keeps its data there. The first of `members` (`name=host:port,…`) forms the group.
+    /// Returns the command-line arguments of a member. The first of `members` (`name=host:port,…`) bootstraps the group.
     pub fn arguments(&self, name: &str, data: &Path, members: &str) -> Vec<String> {
         let shared = |name: &str| self.directory.join(name).display().to_string();
         let settings = [
@@ -52,10 +48,7 @@ impl GroupConfig {
         settings.map(|(name, value)| format!("--{name}={value}")).into()
     }
 
-    /// The token of a tenant, once the group has formed and taken it.
-    ///
-    /// # Errors
-    /// Until then.
+    /// Reads a tenant's token. Fails until the group has formed and created the tenant.
     pub fn token(&self, tenant: &str) -> Result<String> {
         let token = fs::read_to_string(self.directory.join("tokens").join(format!("{tenant}.token")));
         let token = token.context("no group has formed")?.trim().to_owned();
@@ -63,10 +56,7 @@ impl GroupConfig {
         Ok(token)
     }
 
-    /// One of the files that `kvnode certs` has made.
-    ///
-    /// # Errors
-    /// When it cannot be read.
+    /// Reads a file that `kvnode certs` generated.
     pub fn certificate(&self, name: &str) -> Result<Vec<u8>> {
         fs::read(self.directory.join("certs").join(name)).with_context(|| name.to_owned())
     }

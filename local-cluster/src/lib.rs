@@ -1,7 +1,7 @@
-//! Real `kvnode` processes on this machine, without Kubernetes: what proofs do harm to and benchmarks load.
+//! Runs real `kvnode` processes on this machine, without Kubernetes, for fault tests and benchmarks.
 //!
-//! In: how many members, and what kind of disks. Out: a [`fleet::Fleet`] whose members can be killed, stopped, cut off and deprived of
-//! power, and any single [`process::Process`] with what it uses. Absent by design: judgement of what was seen, and Kubernetes.
+//! The members of a [`fleet::Fleet`] can be killed, stopped and partitioned, and can lose power. [`process::Process`] wraps a single
+//! process and reports its resource usage.
 
 #![allow(missing_docs, reason = "not a public library")]
 

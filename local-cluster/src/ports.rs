@@ -1,4 +1,4 @@
-//! Ports of this machine that are free.
+//! Finds free TCP ports on this machine.
 
 use std::{
     net::{Ipv4Addr, TcpListener},
@@ -7,14 +7,12 @@ use std::{
 
 use anyhow::{Context, Result};
 
-/// Below those that the kernel gives to clients, above those of well-known services.
+/// The range lies above the ports of well-known services and below the kernel's ephemeral ports.
 const MIN_PORT: u16 = 12_000;
 const MAX_PORT: u16 = 31_000;
 
-/// The first of `count` free ports in a row, beginning where other runs on this machine likely do not.
-///
-/// # Errors
-/// When there is no such row.
+/// Returns the first of `count` consecutive free ports. The search starts at a port derived from the PID and `offset`, so that concurrent
+/// runs rarely collide.
 pub fn find_free(count: u16, offset: u16) -> Result<u16> {
     let span = MAX_PORT - MIN_PORT;
     let start = ((process::id() as u16 % 191) * 97 + offset) % span;
@@ -23,5 +21,5 @@ pub fn find_free(count: u16, offset: u16) -> Result<u16> {
         .step_by(count.into())
         .map(|step| MIN_PORT + (start + step) % (span - count))
         .find(|first| (*first..first + count).all(is_free))
-        .with_context(|| format!("no {count} free ports in a row between {MIN_PORT} and {MAX_PORT}"))
+        .with_context(|| format!("no {count} consecutive free ports between {MIN_PORT} and {MAX_PORT}"))
 }

@@ -1,4 +1,4 @@
-//! One process under test or under load, and what the kernel says that it has used.
+//! A child process under test, and its resource usage from `/proc`.
 
 use std::{
     fs::{self, OpenOptions},
@@ -9,32 +9,29 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-/// How long the kernel may take to end a killed process, and a terminated one to drain.
+/// Time for a killed process to exit, or for a terminated one to drain.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
-/// Of `/proc/PID/stat`: what Linux has told every program for thirty years, whatever the kernel's own tick is.
+/// Unit of the times in `/proc/PID/stat` (`USER_HZ`), which is independent of the kernel's tick rate.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// A process; killed when dropped.
+/// A child process that is killed on drop.
 #[derive(Debug)]
 pub struct Process {
     child: Child,
     log: PathBuf,
 }
 
-/// What a process has used since it began.
+/// Resource usage of a process since its start.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ResourceUsage {
-    /// Processor time in seconds.
+    /// CPU time in seconds.
     pub cpu: f64,
-    /// Bytes resident, mapped files among them.
+    /// Resident bytes, including mapped files.
     pub resident: u64,
 }
 
 impl Process {
-    /// Starts it. Its output is added to the file `log`.
-    ///
-    /// # Errors
-    /// When the program or the file cannot be opened.
+    /// Spawns `command` and appends its stdout and stderr to the file `log`.
     pub fn start(command: &mut Command, log: &Path) -> Result<Self> {
         let output = OpenOptions::new()
             .create(true)
@@ -53,15 +50,11 @@ impl Process {
         })
     }
 
-    /// Its id.
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// Sends a signal (`TERM`, `STOP`, `CONT`, …).
-    ///
-    /// # Errors
-    /// When it is gone.
+    /// Sends a signal such as `TERM`, `STOP` or `CONT`.
     pub fn signal(&self, signal: &str) -> Result<()> {
         let output = Command::new("kill").arg(format!("-{signal}")).arg(self.id().to_string()).output()?;
         anyhow::ensure!(
@@ -72,20 +65,14 @@ impl Process {
         Ok(())
     }
 
-    /// SIGKILL, and waits until it is gone.
-    ///
-    /// # Errors
-    /// When it does not go.
+    /// Sends SIGKILL and waits for the exit.
     pub fn kill(mut self) -> Result<()> {
         self.child.kill()?;
         self.child.wait()?;
         Ok(())
     }
 
-    /// Waits for its end.
-    ///
-    /// # Errors
-    /// When it does not end.
+    /// Waits up to `EXIT_TIMEOUT` for the process to exit.
     pub fn wait(mut self) -> Result<ExitStatus> {
         let started = Instant::now();
         while started.elapsed() < EXIT_TIMEOUT {
@@ -94,45 +81,36 @@ impl Process {
             }
             std::thread::sleep(Duration::from_millis(5));
         }
-        bail!("process {} has not ended within {EXIT_TIMEOUT:?}", self.id())
+        bail!("process {} did not exit within {EXIT_TIMEOUT:?}", self.id())
     }
 
-    /// How it ended, if it has.
-    ///
-    /// # Errors
-    /// When it is no child of ours.
+    /// Returns the exit status if the process has exited.
     pub fn try_wait(&mut self) -> Result<Option<ExitStatus>> {
         Ok(self.child.try_wait()?)
     }
 
-    /// The last lines of its output.
+    /// Returns the last ten lines of the log.
     pub fn log_tail(&self) -> String {
         let text = fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
         lines.get(lines.len().saturating_sub(10)..).unwrap_or_default().join("\n")
     }
 
-    /// What it has used so far.
-    ///
-    /// # Errors
-    /// When it has ended.
+    /// Returns the resource usage so far. Fails if the process has exited.
     pub fn usage(&self) -> Result<ResourceUsage> {
-        usage(&self.id().to_string()).with_context(|| format!("{} is not there any more", self.log.display()))
+        usage(&self.id().to_string()).with_context(|| format!("the process has exited; see {}", self.log.display()))
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Both fail when it has ended, which is what they are for.
+        // Errors only mean that the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// What this process has used.
-///
-/// # Errors
-/// When `/proc` cannot be read.
+/// Returns the resource usage of the current process.
 pub fn own_usage() -> Result<ResourceUsage> {
     usage("self")
 }
@@ -140,8 +118,8 @@ pub fn own_usage() -> Result<ResourceUsage> {
 fn usage(process: &str) -> Result<ResourceUsage> {
     let read = |file: &str| fs::read_to_string(format!("/proc/{process}/{file}"));
     let stat = read("stat")?;
-    // The name may hold spaces; what follows it does not. Fields 14 and 15 are user and system time, and the state is field 3.
-    let (_, fields) = stat.rsplit_once(')').context("a stat line has a name")?;
+    // Split after the command name, which may contain spaces. The next field is number 3, and fields 14 and 15 are user and system time.
+    let (_, fields) = stat.rsplit_once(')').context("the stat line has no command name")?;
     let ticks = fields.split_whitespace().skip(11).take(2);
     let ticks: f64 = ticks.filter_map(|ticks| ticks.parse::<f64>().ok()).sum();
     let status = read("status")?;
@@ -165,7 +143,7 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(20);
         let mut work = 0_u64;
         while own_usage().unwrap().cpu - before.cpu < 0.1 {
-            assert!(Instant::now() < deadline, "no processor time seen: {before:?}");
+            assert!(Instant::now() < deadline, "no CPU time was recorded: {before:?}");
             for number in 0..1_000_000 {
                 work = black_box(work.wrapping_add(number));
             }

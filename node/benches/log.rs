@@ -1,10 +1,10 @@
-//! The log against the disk below it: appends with group commit, and a plain write plus `fdatasync` of the same bytes into a file whose
-//! blocks are written already. Prints one table; `cargo bench --bench log [-- DIRECTORY] [--json FILE]`.
+//! Compares appends to the write-ahead log, with group commit, against a plain write and `fdatasync` of the same bytes to a preallocated
+//! file. Usage: `cargo bench --bench log [-- DIRECTORY] [--json FILE]`.
 //!
-//! The raw side is given the groups that the log formed (as many bytes per flush), so the ratio is what the log adds: encoding, checksums,
-//! the mark, threads and callbacks. Log and raw alternate in short rounds on the same files, and the medians are compared: a disk that
-//! drifts meets both. Two more raw loops say where a difference comes from: one writes the mark's block too, the other does its writes
-//! on a thread of its own, as the log must.
+//! The raw baseline writes as many bytes per flush as the log's groups had, so the ratio shows the log's overhead: encoding, checksums, the
+//! mark, threads and callbacks. Log and baseline alternate in short rounds on the same files and their medians are compared, so drift in
+//! disk speed affects both. Further baselines attribute the difference: one also writes the mark's block, and one writes on a separate
+//! thread, as the log must.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -21,10 +21,10 @@ const ROUNDS: usize = 21;
 const ROUND_DURATION: Duration = Duration::from_millis(200);
 const RAW_FILE_BYTES: u64 = 256 << 20;
 const PURGE_INTERVAL_BYTES: u64 = 16 << 20;
-/// Where groups begin, behind the block for the mark.
+/// Offset of the first group, after the mark's block.
 const DATA_OFFSET: u64 = 12 << 10;
 
-/// One way to load the log: appends of `batch` entries of `value` bytes, `waiting` of them at a time.
+/// A workload: `in_flight` concurrent appends, each of `batch` entries of `value_bytes` bytes.
 struct Load {
     value_bytes: usize,
     batch: u64,
@@ -49,7 +49,7 @@ const LOADS: [Load; 6] = [
 ];
 
 impl Load {
-    /// As many clients as this, each with one 256-byte entry under way.
+    /// Concurrent clients that each keep one 256-byte entry in flight.
     const fn writers(in_flight: usize) -> Load {
         Load {
             value_bytes: 256,
@@ -59,7 +59,6 @@ impl Load {
     }
 }
 
-/// What one round did.
 #[derive(Clone, Copy)]
 struct RoundStats {
     entries_per_second: f64,
@@ -74,7 +73,7 @@ fn main() -> io::Result<()> {
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
             "--json" => json = arguments.next(),
-            // cargo passes this one.
+            // Passed by `cargo bench`.
             "--bench" => {}
             _ => directory = PathBuf::from(argument),
         }
@@ -122,12 +121,11 @@ fn run(directory: &Path) -> io::Result<serde_json::Value> {
             "ratio to raw with both": ratio_to(raw_both),
         }));
     }
-    // The worst of the loads that group commit is for. A lone writer is in the table.
+    // Report the worst of the loads that group commit targets. The single-writer loads appear only in the table.
     let worst = with_group_commit.into_iter().fold(f64::INFINITY, f64::min);
     Ok(serde_json::json!({"ratio": worst, "rows": rows}))
 }
 
-/// How long opening takes, empty and with a few segments.
 fn measure_open(directory: &Path) -> io::Result<()> {
     let path = directory.join("start");
     for label in ["a new log", "a log of a few segments"] {
@@ -142,7 +140,7 @@ fn measure_open(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Medians per second: entries and groups of the log, and flushes of each of the raw loops.
+/// Returns the median rates per second: entries and groups of the log, then flushes of each raw baseline.
 fn compare(directory: &Path, file: &Arc<File>, load: &Load) -> io::Result<[f64; 6]> {
     let path = directory.join(format!("log-{}-{}-{}", load.value_bytes, load.batch, load.in_flight));
     let mut log = LogWriter::start(&path, load)?;
@@ -171,7 +169,7 @@ fn median(mut values: Vec<f64>) -> f64 {
 
 fn preallocate(path: &Path) -> io::Result<Arc<File>> {
     let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
-    // A page at a time, as the log prepares its segments: what one call writes becomes one folio, and a large one is slow to write into.
+    // Write one page at a time, as the log does for its segments: each write becomes one folio, and large folios are slow to overwrite.
     let zeros = vec![0; 4 << 10];
     for offset in (0..RAW_FILE_BYTES).step_by(zeros.len()) {
         file.write_all_at(&zeros, offset)?;
@@ -180,7 +178,7 @@ fn preallocate(path: &Path) -> io::Result<Arc<File>> {
     Ok(Arc::new(file))
 }
 
-/// Values that a device can't compress.
+/// Returns incompressible bytes.
 fn random_bytes(length: usize) -> Bytes {
     let mut bytes = vec![0; length];
     fastrand::Rng::with_seed(1).fill(&mut bytes);
@@ -199,14 +197,14 @@ fn entries(from: u64, count: u64, payload: &Bytes) -> Vec<Entry> {
     (from..from + count).map(entry).collect()
 }
 
-/// Sends a request and waits for its answer.
+/// Submits a request to the log and waits for its result.
 fn wait(request: impl FnOnce(WriteCallback)) -> io::Result<()> {
     let (sender, receiver) = mpsc::channel();
     request(Box::new(move |outcome| drop(sender.send(outcome))));
     receiver.recv().map_err(io::Error::other)?
 }
 
-/// A log under load.
+/// Applies one workload to a log.
 struct LogWriter {
     wal: Wal,
     payload: Bytes,
@@ -273,7 +271,7 @@ impl LogWriter {
         })
     }
 
-    /// As a member does: what the state machine has is dropped, so segments are reused.
+    /// Purges old entries as a member does, so that segments are reused.
     fn purge(&mut self) {
         let value_bytes = self.payload.len() as u64;
         if self.next_index * value_bytes > self.next_purge_bytes {
@@ -284,7 +282,7 @@ impl LogWriter {
     }
 }
 
-/// Takes the log to where a member spends its life: behind it are a few purged segments, which it reuses. Returns the next index.
+/// Brings the log to its steady state, with a few purged segments to reuse. Returns the next index.
 fn warm_up(wal: &Wal) -> io::Result<u64> {
     let next_index = fill(wal)?;
     wait(|done| wal.purge_through(id(next_index - 1), done))?;
@@ -302,14 +300,14 @@ fn fill(wal: &Wal) -> io::Result<u64> {
     Ok(next_index)
 }
 
-/// Whether a raw flush covers a second block, as the log's mark is.
+/// Whether a raw flush also writes a second block, like the log's mark.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mark {
     With,
     Without,
 }
 
-/// A plain file, written group after group.
+/// Writes groups sequentially to a plain file.
 struct RawWriter {
     file: Arc<File>,
     group: Bytes,
@@ -341,7 +339,7 @@ impl RawWriter {
     }
 }
 
-/// Flushes per second of `bytes` each.
+/// Returns flushes per second, with `bytes` written per flush.
 fn flush_rate(file: &Arc<File>, bytes: u64, mark: Mark) -> io::Result<f64> {
     let mut raw = RawWriter::new(file, bytes, mark)?;
     rate(|| raw.flush())
@@ -357,7 +355,7 @@ fn rate(mut flush: impl FnMut() -> io::Result<()>) -> io::Result<f64> {
     Ok(count as f64 / started.elapsed().as_secs_f64())
 }
 
-/// The same, each asked for by one thread and done by another.
+/// Like `flush_rate`, but one thread requests each flush and another performs it.
 fn threaded_flush_rate(file: &Arc<File>, bytes: u64, mark: Mark) -> io::Result<f64> {
     let mut raw = RawWriter::new(file, bytes, mark)?;
     let (request_sender, requests) = mpsc::channel::<()>();

@@ -1,8 +1,8 @@
-//! Point reads from a small and from a large state: keys in random order, through the published view, as a GET reads. Prints one table;
-//! `cargo bench --bench reads [-- DIRECTORY] [--json FILE] [--keys 10000,10000000]`.
+//! Measures random point reads through the published view, as a GET does, for small and large states. Usage: `cargo bench --bench reads [--
+//! DIRECTORY] [--json FILE] [--keys 10000,10000000]`.
 //!
-//! The cost should hardly depend on the number of keys (covers row 112). Values are 64 bytes, so that ten million keys fit into the page
-//! cache: what is measured is the index, not the disk.
+//! The cost should barely depend on the number of keys (covers row 112). Values are 64 bytes, so that ten million keys fit in the page
+//! cache and the benchmark measures the index, not the disk.
 
 use std::fs;
 use std::io;
@@ -38,7 +38,7 @@ fn main() -> io::Result<()> {
                     .map(|count| count.parse().map_err(io::Error::other))
                     .collect::<io::Result<_>>()?;
             }
-            // cargo passes this one.
+            // Passed by `cargo bench`.
             "--bench" => {}
             _ => directory = PathBuf::from(argument),
         }
@@ -79,7 +79,7 @@ fn run(directory: &Path, counts: &[u64]) -> io::Result<serde_json::Value> {
 }
 
 fn key(number: u64) -> String {
-    // Spread over the key space, as real keys are, and dense enough to be found again from their number.
+    // Spreads keys over the key space, like real keys, while keeping them computable from their number.
     format!("k{:016x}", number.wrapping_mul(0x9E37_79B9_7F4A_7C15))
 }
 
@@ -117,7 +117,7 @@ fn fill(machine: &mut Machine<FjallStore>, count: u64) -> io::Result<TenantId> {
         config,
     }])?;
     let Some(Response::Tenant(status)) = created.first() else {
-        return Err(io::Error::other(format!("no tenant was made: {created:?}")));
+        return Err(io::Error::other(format!("the tenant was not created: {created:?}")));
     };
     let tenant = TenantId(status.id);
     let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
@@ -143,13 +143,13 @@ fn fill(machine: &mut Machine<FjallStore>, count: u64) -> io::Result<TenantId> {
             .iter()
             .find(|response| !matches!(response.single_result(), Some(OpResponse::Put(_))))
         {
-            return Err(io::Error::other(format!("a put was refused: {rejected:?}")));
+            return Err(io::Error::other(format!("a put was rejected: {rejected:?}")));
         }
     }
     Ok(tenant)
 }
 
-/// Microseconds per read of a random key whose number is at least `from`, the median of several rounds.
+/// Returns the microseconds per read of a random key numbered `from` or higher, as the median of several rounds.
 fn micros_per_read(views: &Views, tenant: TenantId, count: u64, from: u64) -> io::Result<f64> {
     let view = views.latest();
     let present = from == 0;
@@ -162,7 +162,7 @@ fn micros_per_read(views: &Views, tenant: TenantId, count: u64, from: u64) -> io
             for _ in 0..64 {
                 let record = view.get(tenant, &key(from + rng.u64(..count)), NOW_MS).map_err(io::Error::other)?;
                 if record.is_some() != present {
-                    return Err(io::Error::other("a key is there that should not be, or the reverse"));
+                    return Err(io::Error::other("a key is unexpectedly present or absent"));
                 }
             }
             reads += 64;

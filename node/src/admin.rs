@@ -1,8 +1,8 @@
-//! The admin port: members, formation, tenants, settings, leadership, figures.
+//! The admin port: membership, group formation, tenants, settings, leadership and stats.
 //!
-//! In: requests over mTLS, each with the identity of its certificate. Out: the answers of `kvfleet_api::admin`; a write is proposed to the
-//! group, on a follower by way of the leader. Members and the operator may read, the operator alone may write. Absent by design: records;
-//! no caller reaches a tenant's data through here.
+//! Requests arrive over mTLS and carry the identity of the client certificate. Members and the operator may read; only the operator may
+//! write. Writes are proposed to the group, through the leader if this member is a follower. The types are in `kvfleet_api::admin`. No
+//! route gives access to a tenant's records.
 
 mod access;
 mod context;

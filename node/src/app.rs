@@ -1,9 +1,8 @@
-//! What a tenant may ask of the shard, one method per call.
+//! The use cases of the data port, one method of `App` for each kind of request.
 //!
-//! In: a caller whose token is genuine, and what it wants, already parsed. Out: the answer, or a problem that names the reason and the
-//! remedy. `app` decides access, builds commands, asks `raft`, and turns refusals into problems. Absent by design: HTTP, tokens' bytes,
-//! and the deciding check of any limit: that is in `state`, where racing writes meet. The checks here only spare the log a command that
-//! would be refused anyway.
+//! Callers pass an authenticated principal and a parsed request. This layer authorises it, builds commands for `raft`, and converts
+//! refusals into problem documents. It knows nothing about HTTP or token encoding. Limits are enforced in `state`, where concurrent writes
+//! are ordered; the checks here only keep commands that would be rejected out of the log.
 
 mod admission;
 mod blocking;

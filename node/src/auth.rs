@@ -1,8 +1,7 @@
-//! Who calls the data port.
+//! Authentication on the data port: verifies the bearer token against a JWK set on disk and returns its [`Claims`].
 //!
-//! In: the `Authorization` header of a request, and a JWK set on disk. Out: the [`Claims`] of a token that this cluster's key signed.
-//! Absent by design: whether those claims still open a tenant. That depends on the replicated configuration of the moment (a tenant may
-//! be suspended, its credentials renewed), so `app` decides it again for every request; what is kept here is only that a signature is good.
+//! Only the validity of the signature is cached. Whether the claims still give access depends on the replicated configuration (a tenant may
+//! be suspended or get new credentials), so `app` decides that for every request.
 
 mod jwt;
 mod keys;
@@ -22,37 +21,35 @@ use kvfleet_api::token::{Claims, JoinClaims};
 use kvfleet_identity::{ClusterId, KeySet};
 use quick_cache::sync::Cache;
 
-/// How often the file of keys is looked at. A new key is trusted, and an old one refused, within this time.
+/// Poll interval of the key file. A new key is trusted, and a removed one rejected, within this time.
 const JWKS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The longest token that is looked at: ours have under 400 bytes.
+/// Maximum token length. Tokens that kvfleet issues are under 400 bytes.
 const MAX_TOKEN_BYTES: usize = 4 << 10;
 
-/// Tokens that are remembered as good. A tenant has one at a time, so this serves thousands of tenants in about 2 MiB.
+/// Number of verified tokens to cache. A tenant uses one at a time, so this serves thousands of tenants in about 2 MiB.
 const CACHE_CAPACITY: usize = 8_192;
 
-/// Why a request has no identity.
+/// The reason that a request could not be authenticated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
-    /// There is no token.
     #[error("send the tenant's token as `Authorization: Bearer <token>`")]
     Missing,
-    /// It is none that this cluster signed.
+    /// The token is malformed or was not signed by this cluster.
     #[error("the token is not accepted: {0}")]
     Invalid(&'static str),
-    /// Its time is over.
     #[error("the token has expired; get a new one")]
     Expired,
 }
 
-/// Checks tokens. A cheap handle.
+/// Verifies tokens. Cheap to clone.
 #[derive(Clone)]
 pub struct Authenticator {
     inner: Arc<Inner>,
 }
 
 struct Inner {
-    /// What `iss` must say.
+    /// The required value of `iss`.
     cluster: String,
     path: PathBuf,
     trusted: ArcSwap<TrustedKeys>,
@@ -60,14 +57,14 @@ struct Inner {
 
 struct TrustedKeys {
     keys: KeySet,
-    /// The claims of tokens that were found good under these keys, by the SHA-256 of the token: the tokens themselves are not kept.
+    /// Claims of the tokens verified with these keys, by SHA-256 of the token. The tokens themselves are not stored.
     verified: Cache<Digest, Arc<Claims>>,
 }
 
 type Digest = [u8; 32];
 
 impl TrustedKeys {
-    /// New keys begin with an empty cache.
+    /// Starts with an empty cache, so that tokens of removed keys are rejected.
     fn new(keys: KeySet) -> Self {
         let verified = Cache::new(CACHE_CAPACITY);
         TrustedKeys { keys, verified }
@@ -75,10 +72,10 @@ impl TrustedKeys {
 }
 
 impl Authenticator {
-    /// Trusts the keys of the JWK set at `path` for `cluster`, and reads the file again whenever it changes. Needs a tokio runtime.
+    /// Loads the JWK set at `path` and reloads it whenever it changes. Requires a Tokio runtime.
     ///
     /// # Errors
-    /// [`KeysError`], when the file cannot be used now. One that becomes unusable later is logged, and the last good one stays in use.
+    /// Fails if the file is unusable now. If it becomes unusable later, the error is logged and the last valid keys stay in use.
     pub fn open(path: &Path, cluster: ClusterId) -> Result<Self, KeysError> {
         let (stamp, keys) = (keys::stamp(path), keys::read(path)?);
         let inner = Arc::new(Inner {
@@ -90,19 +87,16 @@ impl Authenticator {
         Ok(Authenticator { inner })
     }
 
-    /// The cluster whose tokens are accepted.
+    /// Returns the id of the cluster whose tokens are accepted.
     pub fn cluster(&self) -> &str {
         &self.inner.cluster
     }
 
-    /// The claims of the request's token.
-    ///
-    /// # Errors
-    /// [`AuthError`].
+    /// Verifies the request's token and returns its claims.
     pub fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Claims>, AuthError> {
         let token = bearer_token(headers)?;
         if token.len() > MAX_TOKEN_BYTES {
-            return Err(AuthError::Invalid("it is too long to be one of ours"));
+            return Err(AuthError::Invalid("it is too long"));
         }
         let trusted = self.inner.trusted.load();
         let mut digest = Digest::default();
@@ -123,14 +117,11 @@ impl Authenticator {
 }
 
 impl Authenticator {
-    /// What this join token says, if it is good now.
-    ///
-    /// # Errors
-    /// Why it lets no member in, for a person.
+    /// Verifies a join token, including its expiry, and returns its claims. The error is a message for the user.
     pub fn verify_join_token(&self, token: &str) -> Result<JoinClaims, String> {
         let trusted = self.inner.trusted.load();
         let claims = jwt::verify_join(token, &trusted.keys, &self.inner.cluster).map_err(|reason| {
-            format!("the join token is foreign: {reason}; make one with `kvnode join-token` and this cluster's signing key")
+            format!("the join token is invalid: {reason}; make one with `kvnode join-token` and this cluster's signing key")
         })?;
         if claims.exp <= unix_seconds() {
             return Err(format!(
@@ -142,14 +133,14 @@ impl Authenticator {
     }
 }
 
-/// The token of the request's only `Authorization` header. The scheme's case does not matter (RFC 9110, 11.1).
+/// Extracts the token from the request's only `Authorization` header. The scheme is case-insensitive (RFC 9110, 11.1).
 fn bearer_token(headers: &HeaderMap) -> Result<&str, AuthError> {
     let mut values = headers.get_all(header::AUTHORIZATION).iter();
     let value = values.next().ok_or(AuthError::Missing)?;
     if values.next().is_some() {
         return Err(AuthError::Invalid("there is more than one Authorization header"));
     }
-    let value = value.to_str().map_err(|_| AuthError::Invalid("the header is no ASCII text"))?;
+    let value = value.to_str().map_err(|_| AuthError::Invalid("the header is not ASCII text"))?;
     let (scheme, token) = value.split_once(' ').unwrap_or((value, ""));
     let token = token.trim();
     match (scheme.eq_ignore_ascii_case("bearer"), token.is_empty()) {
@@ -160,11 +151,11 @@ fn bearer_token(headers: &HeaderMap) -> Result<&str, AuthError> {
 }
 
 fn unix_seconds() -> u64 {
-    // A clock before 1970 expires nothing.
+    // With a clock before 1970, no token expires.
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs())
 }
 
-/// Reads the file again when it changes, for as long as it is used.
+/// Reloads the key file when it changes, until the authenticator is dropped.
 async fn watch_keys(inner: Weak<Inner>, mut last_stamp: keys::FileStamp) {
     let mut ticks = tokio::time::interval(JWKS_POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

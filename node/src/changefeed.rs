@@ -1,26 +1,26 @@
-//! What has happened to records, kept for those who follow it: the member's part of the change feed.
+//! The change feed: stores the history of record changes on this member and serves it to subscribers.
 //!
-//! In: the changes of each batch, from the apply thread ([`HistoryWriter`] is the state machine's [`Keeper`](crate::state::Keeper)). Out: those of a
-//! tenant after a revision ([`Subscriber`]), from memory for who keeps up, from files for who is behind. Absent: who may follow (`app`), and how
-//! changes look on the wire (`http`). Nothing here travels between members: each keeps what it applies.
+//! The apply thread passes each batch to [`HistoryWriter`], the state machine's [`Keeper`](crate::state::Keeper). A [`Subscriber`] reads a
+//! tenant's changes after a revision: from memory while it keeps up, and from segment files when it lags. History is not replicated; each
+//! member stores what it applies.
 //!
-//! **The order of writes.** The changes of a batch are written to the file, then its rows to the store, then readers may see both:
+//! **Write order.** A batch is written to the segment file, then its rows are written to the store, and only then are both visible to
+//! readers.
 //!
-//! | the process ends | the next start finds | and does |
+//! | crash point | state at the next start | recovery |
 //! |---|---|---|
-//! | before the file is written | neither | the log replays the batch |
-//! | between file and store | changes beyond the state's revision | cuts them off; the log replays the batch, and writes them again |
-//! | after the store | both | goes on |
+//! | before the file write | neither is written | the log replays the batch |
+//! | between file and store | changes beyond the state's revision | they are truncated, and written again when the log replays the batch |
+//! | after the store write | both are written | none needed |
 //!
-//! So a process that is killed leaves no hole and no change that has not happened. A power cut may take the end of the file, of the store, or
-//! of both. The file is flushed before the store is ([`Machine::persist`](crate::state::Machine::persist)), but the store's rows may also reach
-//! the disk by themselves. Each batch ends with a mark that says between which revisions it lies. If no mark ends at the state's revision, the
-//! changes up to it are not all there: then history begins again at that revision, and readers that ask for more are told so. The same happens after a
-//! received snapshot, a failed write and a full disk. There is never a hole that is not told: a reader checks that each mark begins where the
-//! one before has ended.
+//! A killed process therefore leaves no gap and no unapplied change. A power failure may lose the tail of the file, the store, or both. The
+//! file is flushed before the store ([`Machine::persist`](crate::state::Machine::persist)), but the store's rows may reach the disk earlier
+//! on their own. Each batch ends with a mark that holds the revisions before and after it. If no mark ends at the state's revision, history
+//! is incomplete: it restarts at that revision, and requests for older changes fail. The same happens after a snapshot is installed, a
+//! write fails or the disk fills up. A gap is always detected, because readers check that each mark starts where the previous one ended.
 //!
-//! **A failure here stays here.** No write waits for history but in the write to its file, which is on the disk that the store is on, and
-//! none is refused for it.
+//! **Failure isolation.** A history failure never rejects a write. Writes wait only for the append to the segment file, which is on the
+//! same disk as the store.
 
 mod cache;
 mod compactor;

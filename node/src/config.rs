@@ -1,10 +1,8 @@
-//! A process's settings: from flags, environment variables and one file to a checked [`Config`].
+//! Builds a validated [`Config`] from flags, `KVNODE_…` environment variables and the YAML file of `--config`.
 //!
-//! In: the command line, the variables `KVNODE_…`, the YAML file of `--config`. A setting has one name in three spellings (`dataDir` in the
-//! file, `--data-dir`, `KVNODE_DATA_DIR`) and one parser, whichever way it comes; the flag wins over the variable, the variable over the
-//! file, the file over the default. Out: a [`Config`] in which every value is usable, or the first [`ConfigError`], which names the field,
-//! where its value came from and what to write instead. Absent by design: what may change while the process runs; that travels through
-//! the log (`/admin/settings`).
+//! Each setting has three spellings (`--data-dir`, `KVNODE_DATA_DIR`, `dataDir`) and one parser. A flag overrides the variable, which
+//! overrides the file, which overrides the default. A [`ConfigError`] names the field, the source of its value and the remedy. Settings
+//! that change at run time are replicated through the log instead (`/admin/settings`).
 
 mod arguments;
 mod cluster;

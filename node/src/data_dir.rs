@@ -1,23 +1,20 @@
-//! A member's data directory: whose it is, who may use it, where the log and the data are.
+//! Layout, locking and identity of a member's data directory.
 //!
 //! ```text
 //! <dataDir>/lock             held by the running process
-//!          /identity.json    format, cluster, shard, member id: written once, before anything else
-//!          /raft/            the write-ahead log: entries and vote
-//!          /sm/              the state machine (`storage` says what is in it)
-//!          /history/         the changes of records, for those who follow them
-//!          /members.json     the group's members as last known: whom to ask when the rest cannot be read
+//!          /identity.json    format, cluster, shard and member id; written before anything else
+//!          /raft/            write-ahead log: entries and vote
+//!          /sm/              state machine (see `storage`)
+//!          /history/         record changes for the change feed
+//!          /members.json     last known group members, to contact if the log and the state machine are unreadable
 //!          /fenced.json      whether the member is fenced
-//!          /epoch.json       the highest epoch that an operator has shown
-//!          /quarantine.json  why the member must not take part any more
-//!          /rebuild.json     a rebuild that the next start carries out
-//!          /aside.json       a replacement under way
-//!          /damaged-<s>/     what a member was before it was replaced (s: Unix seconds); only the newest is kept
-//!          /removed-<s>/     what it was before it was removed from its group
+//!          /epoch.json       highest operator epoch received
+//!          /quarantine.json  reason why the member is quarantined
+//!          /rebuild.json     rebuild to perform at the next start
+//!          /aside.json       replacement in progress
+//!          /damaged-<s>/     data of a replaced member (s: Unix seconds); only the newest is kept
+//!          /removed-<s>/     data of a member that was removed from its group
 //! ```
-//!
-//! In: a path and the cluster that the configuration names. Out: an open [`DataDir`], whose lock ends with it, or an error that says what was
-//! found and what to do. Absent by design: what is inside `raft/` and `sm/`, and every decision to put data aside.
 
 mod durable;
 mod epoch;
@@ -44,7 +41,7 @@ pub use rebuild::PendingRebuild;
 
 use kvfleet_identity::ClusterId;
 
-/// An open data directory.
+/// An open data directory. Holds the directory's lock.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
@@ -53,19 +50,19 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Opens the directory whose lock this is; a directory without an identity becomes a new member's. Blocking.
+    /// Opens the locked directory, and creates a new member identity if it has none. Blocking.
     ///
-    /// `cluster` none: the directory's own, or a new one (a member alone).
+    /// If `cluster` is `None` (standalone mode), the stored cluster id is accepted, or a new one is generated.
     ///
     /// # Errors
-    /// When the directory is another cluster's or shard's, of a newer format, or cannot be read or written.
+    /// Fails if the directory belongs to another cluster or shard, has a newer format, is damaged or quarantined, or on an I/O error.
     pub fn open(lock: DirLock, cluster: Option<ClusterId>, shard: u32) -> Result<DataDir, DataDirError> {
         let path = lock.directory().to_owned();
         move_aside::resume(&path)?;
         let identity = match MemberIdentity::read(&path)? {
             Some(found) => found.check_owner(&path, cluster, shard)?,
             None => {
-                // Data without an identity is not ours to overwrite: the one file was removed, or never restored.
+                // Never overwrite data of an unknown owner: `identity.json` was deleted, or was left out of a restore.
                 for subdir in ["raft", "sm"] {
                     if path.join(subdir).exists() {
                         return Err(DataDirError::IdentityMissing { path, subdir });
@@ -84,44 +81,39 @@ impl DataDir {
         Ok(DataDir { path, identity, lock })
     }
 
-    /// Who this member is.
     pub fn identity(&self) -> MemberIdentity {
         self.identity
     }
 
-    /// The directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The write-ahead log's directory.
+    /// Directory of the write-ahead log.
     pub fn log_dir(&self) -> PathBuf {
         self.path.join("raft")
     }
 
-    /// The folder of the state machine's sets of rows.
+    /// Directory of the state store and its generations.
     pub fn state_dir(&self) -> PathBuf {
         self.path.join("sm")
     }
 
-    /// The folder of the changes of records.
+    /// Directory of the change history.
     pub fn history_dir(&self) -> PathBuf {
         self.path.join("history")
     }
 
-    /// Notes that this directory must not be believed any more, and why: `quarantine.json`, which the next start reads. Blocking.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
+    /// Writes `quarantine.json`, so that the next start does not trust this directory. Blocking.
     pub fn quarantine(&self, reason: &str) -> Result<(), DataDirError> {
         quarantine::quarantine(&self.path, reason)
     }
 
-    /// Bytes of all files in the directory, as the file system counts their blocks. Blocking.
+    /// Allocated bytes of all files under `path`. Blocking.
     pub fn used_bytes(path: &Path) -> u64 {
         use std::os::unix::fs::MetadataExt;
         let Ok(entries) = std::fs::read_dir(path) else { return 0 };
-        // A file may go while we look: it then counts nothing.
+        // A file that is deleted during the walk counts as 0.
         entries.flatten().fold(0, |sum, entry| match entry.metadata() {
             Ok(metadata) if metadata.is_dir() => sum + Self::used_bytes(&entry.path()),
             Ok(metadata) => sum + metadata.blocks() * 512,
@@ -129,29 +121,24 @@ impl DataDir {
         })
     }
 
-    /// Remembers whose place this member takes, or that it has it. Blocking.
-    ///
-    /// # Errors
-    /// When the identity cannot be written.
+    /// Records the member that this one replaces, or `None` once the replacement is complete. Blocking.
     pub fn set_replaces(path: &Path, identity: MemberIdentity, replaces: Option<u64>) -> Result<(), DataDirError> {
         MemberIdentity { replaces, ..identity }.write(path)
     }
 
-    /// The identity in this directory as far as it can be read, for a member that must not take part. Blocking.
+    /// Reads the identity without opening the directory, for a quarantined member. Returns `None` if it is unreadable. Blocking.
     pub fn try_identity(path: &Path) -> Option<MemberIdentity> {
         MemberIdentity::read(path).ok().flatten()
     }
 
-    /// The same for a member of this cluster and shard: what another one has left behind is neither asked for nor put aside. Blocking.
-    ///
-    /// # Errors
-    /// [`DataDirError::ForeignCluster`], [`DataDirError::ForeignShard`].
+    /// Like `try_identity`, but fails if the directory belongs to another cluster or shard. Such data must not be replaced or moved aside.
+    /// Blocking.
     pub fn try_identity_for(path: &Path, cluster: ClusterId, shard: u32) -> Result<Option<MemberIdentity>, DataDirError> {
         let found = Self::try_identity(path);
         found.map(|identity| identity.check_owner(path, Some(cluster), shard)).transpose()
     }
 
-    /// Gives up the directory; another process may open it once the lock goes.
+    /// Closes the directory and returns its lock. Another process can open the directory once the lock is dropped.
     pub fn close(self) -> DirLock {
         self.lock
     }

@@ -1,10 +1,10 @@
-//! `kvnode dump-log`: a stopped member's log as NDJSON, for a person and for `jq`.
+//! `kvnode dump-log`: prints the log of a stopped member as NDJSON, without modifying it.
 //!
-//! In: a data directory, or one that a member has put aside (`damaged-…`). Out: one line per entry, in the order of the indexes, and a last
-//! line with the vote and how far the log goes. A damaged log is printed as far as it can be read, entries that stand behind the damage are
-//! marked, and the damage is the error. Absent by design: any write, and the state machine's data.
+//! Accepts a data directory, or one that a member has moved aside (`damaged-…`). Prints one line per entry in index order, then a line with
+//! the vote and the committed and purged log ids. A damaged log is printed as far as it is readable: entries after the damage are marked,
+//! and the damage is returned as the error.
 //!
-//! A running member recycles segments while they are read, which would look like damage: so a directory in use is refused.
+//! A directory in use is rejected, because a running member recycles segments while they are read, which would look like damage.
 
 mod command;
 
@@ -27,39 +27,26 @@ use crate::{
     state::Proposal,
 };
 
-/// Why a log was not printed, or not to its end.
 #[derive(Debug, thiserror::Error)]
 pub enum DumpError {
-    /// There is nothing to read.
     #[error("{}: holds no log (no `raft` in it); give the --data-dir of a member", path.display())]
-    NoLog {
-        /// The directory.
-        path: PathBuf,
-    },
-    /// A member runs.
+    NoLog { path: PathBuf },
     #[error("{}: a running process uses it; stop that process, or read a copy of the directory", path.display())]
-    InUse {
-        /// The directory.
-        path: PathBuf,
-    },
-    /// The system refused.
+    InUse { path: PathBuf },
     #[error("cannot read {}", path.display())]
     Io {
-        /// What.
         path: PathBuf,
-        /// Why.
         #[source]
         source: io::Error,
     },
-    /// The output cannot be written.
     #[error("cannot write the output")]
     Output(#[source] io::Error),
-    /// No member must start with this log. What can be read of it has been printed.
+    /// The log is not safe to start a member with. Its readable part has been printed.
     #[error("printed as far as it can be read: {0}")]
     Log(#[source] OpenError),
 }
 
-/// One line.
+/// One line of output.
 #[derive(Serialize)]
 #[serde(tag = "record", rename_all = "camelCase")]
 enum Line {
@@ -69,7 +56,7 @@ enum Line {
         #[serde(flatten)]
         command: TimedCommand,
     },
-    /// An entry of many writes.
+    /// An entry that holds several writes.
     Writes {
         #[serde(flatten)]
         location: EntryLocation,
@@ -78,7 +65,7 @@ enum Line {
     Membership {
         #[serde(flatten)]
         location: EntryLocation,
-        /// The voters' ids as text: JSON's numbers end at 2^53.
+        /// Voter ids as strings, because JSON numbers are exact only up to 2^53.
         voters: Vec<Vec<String>>,
         members: Vec<MemberAddress>,
     },
@@ -99,7 +86,6 @@ enum Line {
     },
 }
 
-/// A command with its stamp.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct TimedCommand {
@@ -141,10 +127,10 @@ struct IdLine {
     index: u64,
 }
 
-/// Writes the entries of `range`, then the last line. `convert` brings an entry of an earlier format into the current one. Blocking.
+/// Writes the entries in `range`, then the final line. `convert` upgrades an entry from an earlier format. Blocks.
 ///
 /// # Errors
-/// [`DumpError`]; [`DumpError::Log`] only after everything that can be read has been written.
+/// Returns [`DumpError::Log`] only after everything readable has been written.
 pub fn write(
     data_dir: &Path,
     range: RangeInclusive<u64>,
@@ -222,7 +208,7 @@ fn entry_line(inspected: InspectedEntry, show_values: bool) -> Line {
     }
 }
 
-/// Keeps members from starting while the log is read; a directory without a lock file never ran.
+/// Keeps members from starting while the log is read. Returns `None` if there is no lock file, which means that no member has run there.
 fn lock_shared(data_dir: &Path) -> Result<Option<File>, DumpError> {
     let path = data_dir.join("lock");
     let file = match File::open(&path) {

@@ -1,8 +1,7 @@
-//! Every parser of bytes that others wrote, as a function of any bytes.
+//! Fuzz targets for all parsers of untrusted input. Compiled only for tests and under `--cfg fuzzing`.
 //!
-//! In: bytes. Out: nothing; a parser that panics, or breaks one of the promises that stand beside it, ends the call with a panic. `fuzz/` looks
-//! for such bytes; what it has found lies in `fuzz/seeds`, a folder for each parser, and is tried here too. Absent: all of this from the
-//! program. It is there for tests and under `--cfg fuzzing` alone.
+//! A target panics if its parser panics or violates a property that the target asserts. `fuzz/` searches for such inputs. The corpus in
+//! `fuzz/seeds` has one folder per target, and is replayed by the test below.
 
 use std::sync::OnceLock;
 
@@ -13,10 +12,10 @@ use serde_json::value::RawValue;
 
 use crate::{changefeed, config, http, log, peer, raft, standalone, state};
 
-/// Those that belong to no layer alone.
+/// Targets that belong to no single layer.
 const SHARED_PARSERS: &[(&str, fn(&[u8]))] = &[("tenants", tenants), ("units", units), ("token", token)];
 
-/// All of them, by name.
+/// Returns all fuzz targets with their names.
 pub fn parsers() -> impl Iterator<Item = (&'static str, fn(&[u8]))> {
     let layers = [
         http::fuzzing::PARSERS,
@@ -31,14 +30,14 @@ pub fn parsers() -> impl Iterator<Item = (&'static str, fn(&[u8]))> {
     layers.into_iter().flatten().copied()
 }
 
-/// The file of `--tenants`.
+/// Parses the input as a `--tenants` file.
 fn tenants(bytes: &[u8]) {
     if let Ok(text) = std::str::from_utf8(bytes) {
         let _ = standalone::tenants::parse(text);
     }
 }
 
-/// Durations and quantities, in requests, settings and custom resources.
+/// Checks that durations and quantities round-trip. Requests, settings and custom resources use them.
 fn units(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     if let Ok(millis) = duration::milliseconds(text) {
@@ -49,7 +48,7 @@ fn units(bytes: &[u8]) {
     }
 }
 
-/// A token as a stranger makes it, the claims of one that is well signed, and a set of keys.
+/// Parses the input as a key set, as a forged token, and as the claims of a validly signed token.
 fn token(bytes: &[u8]) {
     static KEY: OnceLock<(Signer, KeySet)> = OnceLock::new();
     let (signer, keys) = KEY.get_or_init(|| {
@@ -59,7 +58,7 @@ fn token(bytes: &[u8]) {
     });
     let _ = KeySet::from_json(bytes);
     let Ok(text) = std::str::from_utf8(bytes) else { return };
-    assert!(keys.verify::<Claims>(text).is_err(), "a token that was never signed");
+    assert!(keys.verify::<Claims>(text).is_err(), "an unsigned token was accepted");
     if let Ok(claims) = serde_json::from_str::<&RawValue>(text) {
         let token = signer.sign(&claims);
         let expected = serde_json::from_str::<Claims>(text).ok();
@@ -90,6 +89,6 @@ mod tests {
             }
             folders -= 1;
         }
-        assert_eq!(folders, 0, "folders of fuzz/seeds that are no parser's");
+        assert_eq!(folders, 0, "fuzz/seeds has folders without a parser");
     }
 }

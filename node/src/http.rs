@@ -1,10 +1,10 @@
-//! The data port: REST over HTTP/1.1 (docs/api.md).
+//! The data port: the REST API over HTTP/1.1.
 //!
-//! In: connections. Out: answers, each error a problem document. A handler parses strictly, has the caller authenticated by `auth` and
-//! admitted by `app`, calls `app` and maps what comes back. Absent by design: storage, consensus, and every rule about limits.
+//! A handler parses strictly, has the caller authenticated by `auth` and admitted by `app`, calls `app` and maps the result. Storage,
+//! consensus and the rules about limits stay out of this layer.
 //!
-//! The path is read as it was sent, not as axum would take it apart: a key keeps its double slashes, dot segments and trailing slashes,
-//! and `%2F` in it is a slash. So there is one handler and no router before it, and `route` is the list of resources.
+//! Paths are matched as sent, because axum's router would normalize them: a key keeps its double slashes, dot segments and trailing
+//! slashes, and `%2F` in it is a slash. So a single handler takes every request, and `route` lists the resources.
 
 mod fallback;
 mod handle;

@@ -1,6 +1,5 @@
-//! `kvnode`: one member of a kvfleet cluster.
-//!
-//! A request goes `http → app → raft → state → storage`, and no layer names one above it. `lifecycle` assembles a member of them all.
+//! A request flows through `http → app → raft → state → storage`, and no layer imports one above it. `lifecycle` assembles the layers into
+//! a member.
 
 #![allow(missing_docs, reason = "not a public library")]
 

@@ -1,17 +1,16 @@
-//! A member's life, from the first instruction to the exit code.
+//! The lifecycle of a member process, as a state machine with one module per state.
 //!
 //! ```text
-//!  ┌──────────────────────┐ removed from its group while it was away: it starts as another member
+//!  ┌──────────────────────┐ removed from its group: restarts as a new member
 //!  ▼                      │
-//! Starting ──▶ Blank ──▶ Running ──▶ Draining ──▶ end, 0
+//! Starting ──▶ Blank ──▶ Running ──▶ Draining ──▶ exit 0
 //!  │  ▲ │        │          │            │
-//!  │  │ └────────┴──────────┴────────────┴──────▶ failed, 1: storage or Raft cannot go on; the next start recovers
+//!  │  │ └────────┴──────────┴────────────┴──────▶ exit 1: storage or Raft failed; the next start recovers
 //!  ▼  │
-//! Quarantined: its data cannot be vouched for; released, it starts as another member
+//! Quarantined: its data is untrusted; once released, it restarts as a new member
 //! ```
 //!
-//! In: a [`Config`] and the signals. Out: the end of the process, well or with the reason. The health port answers in every state, from
-//! before the data directory is looked at; SIGTERM is obeyed in every state. Absent by design: what the states do inside; each has a file.
+//! The health port is served in every state, even before the data directory is opened. SIGTERM is handled in every state.
 
 mod admin_port;
 mod blank;
@@ -46,10 +45,10 @@ pub use signals::Signals;
 
 use crate::{config::Config, logging::LevelHandle};
 
-/// How long a start has to obey a signal. One that hangs in a system call is then cut off, and the next recovers as after a crash.
+/// Time that startup gets to exit after a signal. If it hangs in a system call, the process is then terminated, and the next start recovers
+/// as after a crash.
 const STARTUP_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-/// Where the member stands.
 enum State<'a> {
     Starting,
     Quarantined(quarantined::Quarantined),
@@ -59,10 +58,10 @@ enum State<'a> {
     Stopped,
 }
 
-/// Lives one life; tenants' requests run on threads of their own.
+/// Runs the member until shutdown. Tenant requests run on `tenant_runtime`.
 ///
 /// # Errors
-/// When the member cannot start, or cannot go on.
+/// Fails if the member cannot start, or if storage or Raft fails.
 pub async fn run(config: Config, level: LevelHandle, signals: Signals, tenant_runtime: Handle) -> Result<(), LifecycleError> {
     signals.set_grace_period(Some(STARTUP_GRACE_PERIOD));
     let process = process::Process::start(config, tenant_runtime).await?;
@@ -75,7 +74,7 @@ pub async fn run(config: Config, level: LevelHandle, signals: Signals, tenant_ru
                     starting::StartOutcome::Open(open) => State::Blank(open),
                     starting::StartOutcome::Quarantined(quarantined) => State::Quarantined(quarantined),
                 },
-                // Nothing was promised to any caller yet.
+                // No request has been acknowledged yet, so there is nothing to drain.
                 () = signals.shutdown_requested() => State::Stopped,
             },
             State::Quarantined(quarantined) => match quarantined::wait(quarantined, &process, &signals).await? {

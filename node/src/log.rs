@@ -1,29 +1,28 @@
-//! The write-ahead log: Raft entries and the vote, on disk before anything is acknowledged.
+//! Write-ahead log for Raft entries and the vote.
 //!
-//! In: entries (opaque payloads), votes, truncations and purges, in the order in which they must become durable. Out: a callback
-//! for each after its `fdatasync`, reads by index, and after a restart the same log again or an [`OpenError`] that says what is
-//! wrong with it. Absent: openraft types (the `raft` module adapts), the meaning of a payload, and the state machine.
+//! Appends, votes, truncations and purges become durable in request order, and each callback runs after its `fdatasync`. Reopening yields
+//! the same log or an [`OpenError`]. Payloads are opaque, and the `raft` module adapts the log to openraft.
 //!
-//! The log is a directory of segments. A segment is a file whose blocks are written before it is used, so that an append changes
-//! no file metadata and one `fdatasync` is one device flush:
+//! The log is a directory of segments. All blocks of a segment are written before it is used, so that an append changes no file metadata
+//! and one `fdatasync` is one device flush:
 //!
 //! ```text
-//! 00000000000000000007.seg     | header (4 KiB) | mark 0 (4 KiB) | mark 1 (4 KiB) | record | record | … | zeros, or an older life |
-//! 00000000000000000004.spare   a purged or prepared segment, waiting to be used
+//! 00000000000000000007.seg     | header (4 KiB) | mark 0 (4 KiB) | mark 1 (4 KiB) | record | record | … | zeros or stale data |
+//! 00000000000000000004.spare   a purged or preallocated segment, ready for use
 //! prepare-3.tmp                being zeroed; deleted at start
 //! ```
 //!
-//! Records are written in **groups**: everything that waited while the previous group was flushed is one write and one
-//! `fdatasync`. All records of a group carry its number, the last one a flag; a group counts only when it is whole. A group is
-//! written only after the one before it is durable, which is what lets recovery tell a torn tail from damage:
+//! Records are written in **groups** (group commit): all requests that were queued during the previous flush share one write and one
+//! `fdatasync`. Every record carries its group's number, and the last one carries a flag. Only complete groups count. A group is written
+//! only after the previous one is durable, so recovery can distinguish a torn tail from damage:
 //!
-//! - an unreadable group with nothing newer behind it was being written when the power went: it is dropped, no caller was told of it;
-//! - an unreadable group with a newer one anywhere behind it was durable once: the log is [damaged](OpenError::Damaged);
-//! - a log that ends below its **mark** (the number of the last durable group, written before that group's callbacks run) has
-//!   lost something it acknowledged: damaged as well.
+//! - An unreadable group with no newer group after it is a torn write. It was never acknowledged, and is dropped.
+//! - An unreadable group with a newer group anywhere after it was once durable, so the log is [damaged](OpenError::Damaged).
+//! - The **mark** is the number of the last durable group, written before that group's callbacks run. A log that ends below its mark has
+//!   lost acknowledged data, and is also damaged.
 //!
-//! Following the data: [`Wal`] → `state` (what readers see, and the queue) → `writer` (one thread) → `group` → `segment` → [`Disk`];
-//! at start `recovery` reads it all back.
+//! Write path: [`Wal`] → `state` (readers' view and queue) → `writer` (one thread) → `group` → `segment` → [`Disk`]. At start, `recovery`
+//! reads the whole log.
 
 mod codec;
 mod disk;

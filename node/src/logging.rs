@@ -1,8 +1,7 @@
-//! The process's own log: lines on standard error, in JSON or for a terminal.
+//! Process logging to standard error, as JSON or plain text.
 //!
-//! In: the format and the first level from the configuration, later levels from the replicated settings. Out: one line per event, or the number
-//! of those that were lost because standard error was not read. Absent by design: values, tokens and metadata of records, which no reader of
-//! the log may learn; and waiting for the reader.
+//! The format and initial level come from the configuration, and later levels from the replicated settings. Logging never blocks: if
+//! standard error is not drained, lines are dropped and counted. Record values, metadata and tokens must never be logged.
 
 mod queue;
 mod sampler;
@@ -26,27 +25,26 @@ use tracing_subscriber::{
 use self::queue::LogQueue;
 use crate::config::{LogFormat, LogLevel, LoggingConfig};
 
-/// How long the process may take to say why it ends: whatever reads its log may stand still, or be on a disk that hangs.
+/// Maximum wait for final output at exit. The log's reader may be stalled, or writing to a hung disk.
 pub const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// None before the log is started, and where the system gave it no thread.
+/// Unset before `init`, and `None` if the writer thread could not be started.
 static QUEUE: OnceLock<Option<LogQueue>> = OnceLock::new();
 
-/// Changes the level while the process runs.
+/// Changes the log level at run time.
 #[derive(Clone, Debug)]
 pub struct LevelHandle {
     handle: reload::Handle<Targets, Registry>,
 }
 
 impl LevelHandle {
-    /// From now on this level is in force.
     pub fn set(&self, level: LogLevel) {
-        // The only failure is that the subscriber is gone, and then no one is there to read the difference.
+        // This fails only if the subscriber was dropped, and then the level is irrelevant.
         let _ = self.handle.reload(filter(level));
     }
 }
 
-/// Starts the log of this process; a second call changes nothing but the handle that it returns.
+/// Initializes logging for the process. Later calls only return a new handle, which has no effect.
 pub fn init(logging: LoggingConfig) -> LevelHandle {
     let LoggingConfig { level, format } = logging;
     let (layer, handle) = reload::Layer::new(filter(level));
@@ -67,23 +65,23 @@ pub fn init(logging: LoggingConfig) -> LevelHandle {
 }
 
 fn report_lost(lines: u64) {
-    tracing::warn!(lines, "lines of the log were lost: standard error was not read fast enough");
+    tracing::warn!(lines, "log lines were dropped: standard error was not read fast enough");
 }
 
-/// How many lines were lost since the start.
+/// Returns the number of lines dropped since startup.
 pub fn lost_lines() -> u64 {
     QUEUE.get().and_then(Option::as_ref).map_or(0, LogQueue::lost)
 }
 
-/// Waits until the lines so far are written, but not longer than [`FLUSH_TIMEOUT`].
+/// Waits up to [`FLUSH_TIMEOUT`] for the queued lines to be written.
 pub fn flush() {
     if let Some(queue) = QUEUE.get().and_then(Option::as_ref) {
-        // Lines that cannot be written now never will be.
+        // Nothing more can be done about lines that are not written in time.
         let _ = queue.flush(FLUSH_TIMEOUT);
     }
 }
 
-/// Writes the lines so far and then these words to standard error, but does not wait longer than [`FLUSH_TIMEOUT`] for either.
+/// Flushes the log and prints `message` to standard error, waiting up to [`FLUSH_TIMEOUT`] for each.
 pub fn print_fatal(message: String) {
     flush();
     let (done, finished) = mpsc::channel::<()>();
@@ -96,8 +94,8 @@ pub fn print_fatal(message: String) {
     }
 }
 
-/// openraft logs every failed request with its internal state, so it appears only at `debug` and `trace`. Changes of a peer's state and
-/// fatal errors have lines of their own.
+/// openraft logs every failed request with its internal state, so it is enabled only at `debug` and `trace`. Peer state changes and fatal
+/// errors are logged separately.
 fn filter(level: LogLevel) -> Targets {
     let (default, openraft) = match level {
         LogLevel::Trace => (LevelFilter::TRACE, LevelFilter::TRACE),

@@ -1,4 +1,4 @@
-//! Entry point: reads the configuration and hands it over.
+//! Entry point of `kvnode`: parses the arguments, then runs a subcommand or the member.
 
 use std::{error::Error, process::ExitCode};
 
@@ -13,11 +13,11 @@ use kvfleet_node::{
     standalone::{certificates, join_token},
 };
 
-/// A write allocates and frees on several threads; glibc's arenas cost a tenth of the CPU time of a loaded leader.
+/// A write allocates and frees on several threads, which makes glibc's arenas cost a tenth of a loaded leader's CPU time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A configuration or an argument that cannot be used, as clap's own refusals.
+/// Exit code for an invalid configuration or argument. Matches clap's.
 const USAGE_EXIT_CODE: u8 = 2;
 
 fn main() -> ExitCode {

@@ -3,9 +3,9 @@
 //! Members stop at different entries and compare digests afterwards. So each row and each log entry is converted by a pure function, and
 //! applying a converted entry to converted rows gives the conversion of the rows that 0.1.0 would have written.
 //!
-//! The new rows and the new log are written beside the old ones. The change of `sm/CURRENT` is the commit point: before it, 0.1.0 can use
-//! the directory, and the next migration starts over; after it, 0.1.0 refuses the directory, and the next start finishes the migration.
-//! See `docs/formats.md` and ADR 46.
+//! The new rows and the new log are written next to the old ones. The update of `sm/CURRENT` is the commit point. Before it, 0.1.0 can use
+//! the directory, and the next migration starts over. After it, 0.1.0 rejects the directory, and the next start finishes the migration. See
+//! `docs/formats.md` and ADR 46.
 
 mod decoder;
 mod entry;
@@ -37,7 +37,7 @@ use crate::{
 /// Migrates the directory if it has format 1, or finishes an interrupted migration. `space` measures the file system. Blocks.
 ///
 /// # Errors
-/// [`MigrationError`], which says whether 0.1.0 can still use the directory.
+/// The [`MigrationError`] states whether 0.1.0 can still use the directory.
 pub fn run(
     data_dir: &DataDir,
     space: impl Fn(&Path) -> io::Result<FsSpace>,
@@ -60,7 +60,7 @@ pub fn run(
         staged.refresh(budget).map_err(unfinished)?;
         staged
     } else {
-        // Damaged files can make the engine panic. A release build then ends right after `on_panic`.
+        // Damaged files can make the engine panic. A release build then exits right after `on_panic`.
         let path = directory.to_owned();
         let on_panic = move |reason: &str| {
             let error = MigrationError::before_commit(&path, MigrationCause::Panic(reason.to_owned()));
@@ -83,7 +83,7 @@ pub fn run(
     Ok(())
 }
 
-/// A log entry in format 2, for display. An entry that cannot be converted is returned unchanged.
+/// Converts a log entry to format 2 for display. An entry that cannot be converted is returned unchanged.
 pub fn readable_entry(payload: Bytes) -> Bytes {
     entry::convert(&payload).unwrap_or(payload)
 }
@@ -109,7 +109,7 @@ fn prepare(
     let old = match OldRows::open(&folder) {
         Ok(old) if old.format() == Some(old_rows::FORMAT) => old,
         Ok(old) if old.format().is_some() => return Ok(None),
-        // The rows are missing or unreadable, so only the log can tell which release wrote the directory.
+        // The rows are missing or unreadable, so only the log shows which release wrote the directory.
         opened if has_old_entry(&data_dir.log_dir()) => opened?,
         _ => return Ok(None),
     };
@@ -119,7 +119,7 @@ fn prepare(
     check_complete(data_dir.path(), &old_log, old.applied_index()?)?;
     new_log::check_same_file_system(data_dir)?;
     let scan = RowScan::of(&old)?;
-    // Also removes what an interrupted attempt has left, which must not count as used space.
+    // Also removes the leftovers of an interrupted attempt, which must not count as used space.
     let manager = FjallStoreManager::without_opening(&folder)?;
     let needed = scan.disk_bytes() + new_log::disk_bytes(&old_log, budget);
     let free = space(&folder)
@@ -147,7 +147,7 @@ fn has_old_entry(log: &Path) -> bool {
     LogInspection::open(log).is_ok_and(|log| log.entries(0..=u64::MAX).flatten().any(|found| entry::is_old(&found.entry.payload)))
 }
 
-/// Checks that rows and log together hold the whole state, by the rules with which a member starts.
+/// Checks that the rows and the log together hold the whole state, by the same rules as a normal start.
 fn check_complete(directory: &Path, log: &ReadOnlyLog, applied: Option<u64>) -> Result<(), MigrationCause> {
     if log.vote().is_none() && log.last().is_none() && (applied.is_some() || data_dir::was_member(directory)) {
         return Err(MigrationCause::LogLost);

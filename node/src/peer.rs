@@ -1,14 +1,12 @@
-//! Calls between the members of a shard, over mutual TLS.
+//! RPC transport between the members of a shard, over mutual TLS.
 //!
-//! In: bodies of bytes for a member, with a deadline; and, from other members, requests for the [`PeerService`] of this one. Out: answers, or
-//! an error that says whether the other end can have seen the request. Absent by design: what the bodies mean (`raft` encodes them), and
-//! trust in addresses: a certificate of the cluster is needed to be heard at all, and a frame is for the member whose id it names, not
-//! for the one that listens at its address.
+//! It sends opaque bodies, which `raft` encodes, with a deadline, and passes incoming requests to this member's [`PeerService`]. An error
+//! states whether the peer may have seen the request. Addresses are not trusted: a peer needs a certificate of the cluster, and a frame is
+//! addressed to a member id, not to whoever listens at an address.
 //!
-//! A member keeps up to four connections to each other one, a [`Lane`] each, so that votes and heartbeats never queue behind a large append
-//! or a snapshot.
-//! Requests on a lane are pipelined; answers come in any order. Every frame carries its sender's clock and the last stamp that it knows
-//! ([`ShardClock`]), and the free space of its disk ([`DiskSpace`]). Long bodies travel compressed where that makes them shorter.
+//! A member keeps up to four connections to each peer, one per [`Lane`], so that votes and heartbeats never queue behind a large append or
+//! a snapshot. Requests on a lane are pipelined, and responses arrive in any order. Every frame carries the sender's wall clock and latest
+//! timestamp ([`ShardClock`]) and its free disk space ([`DiskSpace`]). Long bodies are compressed if that makes them shorter.
 
 mod budget;
 mod clock;

@@ -1,11 +1,10 @@
-//! One member of one shard's Raft group.
+//! One member of a shard's Raft group. Takes commands and reads from `app`, and returns responses, readable views and a status.
 //!
-//! In: commands and reads from `app`, with deadlines; a log, a state machine and a transport to run on. Out: answers of the state machine,
-//! views that a read may use, and a status. Absent by design: what a command means (`state`), files (`log`, `storage`), sockets (`peer`),
-//! and openraft's types in any signature or byte: it is an alpha, and only this module knows it (docs/adr/0001).
+//! Only this module depends on openraft, which is an alpha: its types appear in no public signature and in no stored or transmitted format
+//! (docs/adr/0001).
 //!
-//! Any member takes any call. A follower hands commands to the leader, which stamps them, and asks it what a read must have applied; what
-//! cannot be known is said to be unknown rather than left to a deadline.
+//! Every member accepts every request. A follower forwards commands to the leader, which timestamps them, and gets read indexes from it. An
+//! outcome that cannot be determined is reported as unknown without waiting for the deadline.
 
 mod core;
 mod engine;

@@ -1,9 +1,7 @@
-//! What a member asks of its machine besides files and sockets: tasks, threads for work that blocks, the time of day. In: futures and
-//! closures. Out: tokio and the operating system. Absent: any choice about what runs where, but for one: consensus has threads of its own
-//! (`threads`), and its tasks run there from whichever thread they are asked for.
+//! Abstracts task spawning, blocking work and the wall clock. Tasks spawned through it run on the Raft runtime (see `threads`), regardless
+//! of the calling thread.
 //!
-//! It is one place so that the simulation (`raft/tests/simulation`) can put another machine underneath: one thread for everything, a
-//! process that can be paused, and a clock that can be wrong.
+//! The simulation (`raft/tests/simulation`) substitutes an implementation with a single thread, pausable processes and skewed clocks.
 
 pub mod descriptors;
 #[cfg(not(all(test, tokio_unstable)))]

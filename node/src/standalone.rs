@@ -1,7 +1,5 @@
-//! What an operator does for a member on Kubernetes, for a member without one.
-//!
-//! In: the `StandaloneConfig` part of the configuration. Out: a formed group, tenants in force, tokens in files. Absent by design: anything that
-//! runs on Kubernetes; there all of this stays idle.
+//! Running without Kubernetes: forms the group, provisions tenants and writes their tokens. On Kubernetes the operator does this, and the
+//! module is idle.
 
 pub mod banner;
 pub mod certificates;

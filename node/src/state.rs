@@ -1,12 +1,12 @@
-//! The replicated state machine: what every member does with a committed entry.
+//! The replicated state machine. It applies committed entries from `raft` in order, writes rows to `storage`, returns one response per
+//! command, and publishes a [`View`] for readers after each batch.
 //!
-//! In: committed entries, in order, from `raft`. Out: one answer per command for its proposer, rows in `storage`, and a [`View`] of the
-//! state between two batches for readers. Equal entries give equal rows and equal answers on every member: the only clock is the
-//! entry's stamp, the only configuration is what came through the log. Absent by design: clocks, randomness, sockets, openraft, axum,
-//! the free space of the disk.
+//! Apply is deterministic: the same entries produce the same rows and responses on every member. The only clock is the time in the entry,
+//! and all configuration arrives through the log. This module must not depend on clocks, randomness, sockets, openraft, axum or free disk
+//! space.
 //!
-//! The rows are not fsynced batch by batch. `applied` is part of each batch, so after a power cut rows and `applied` go back together
-//! and the log replays the rest; the log may drop entries only after [`Machine::persist`].
+//! Batches are not fsynced individually. Each batch includes `applied`, so after a power loss the rows and `applied` roll back together and
+//! the log replays the rest. The log may drop entries only after [`Machine::persist`].
 
 mod batch;
 mod change;

@@ -1,8 +1,8 @@
-//! Where the state machine keeps its rows: a few ordered keyspaces, written in atomic batches, read through consistent pictures.
+//! Storage of the state machine's rows: ordered keyspaces that are written in atomic batches and read through snapshots.
 //!
-//! In: batches of rows from `state`. Out: rows, by key or by range, as of a moment between two batches. Absent by design: what a row
-//! means (`state` has keys and values; only the row that names the [`FORMAT`] is known here), and any way to read the newest rows while a
-//! batch is being written: fjall 3.1 shows parts of it then, so a reader is opened between batches and lives on unchanged.
+//! Keys and values are opaque here, except for the row that holds the [`FORMAT`]; `state` defines them. The newest rows cannot be read
+//! directly, because fjall 3.1 exposes parts of a batch while it is being written. A reader is opened between two batches, and its contents
+//! never change.
 
 mod budget;
 mod bulk_load;

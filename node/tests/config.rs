@@ -1,14 +1,14 @@
-//! The settings of the real program: every one by flag, by variable and by file; what wins; what is refused and how.
+//! Tests the configuration of the `kvnode` binary: flags, environment variables and the file, their precedence, and error messages.
 
 use std::{
     path::Path,
     process::{Command, Output},
 };
 
-/// As `kvnode join-token` makes them, but for the signature, which is the group's to check.
+/// A token in the format of `kvnode join-token`. Its signature is invalid, but only the group verifies that.
 const JOIN_TOKEN: &str = "e30.eyJpc3MiOiJjIiwiYXVkIjoia3ZmbGVldC1qb2luIiwianRpIjoiNyIsImlhdCI6MSwiZXhwIjoyfQ.c2ln";
 
-/// Each setting: a good value, and a bad one (none where any text is good).
+/// Each setting with a valid value and an invalid one (`None` if any text is valid).
 const SETTINGS: &[(&str, &str, Option<&str>)] = &[
     ("clusterId", "7b0c5a1e-0b7d-4f5c-9d3b-2f6f6c0f7a11", Some("7b0c")),
     ("shard", "3", Some("-1")),
@@ -43,7 +43,7 @@ const SETTINGS: &[(&str, &str, Option<&str>)] = &[
     ("dev", "false", Some("perhaps")),
 ];
 
-/// The flag and the variable of a field: `--cluster-id` and `KVNODE_CLUSTER_ID` are `clusterId`.
+/// Returns the flag and the variable for a field, such as `--cluster-id` and `KVNODE_CLUSTER_ID` for `clusterId`.
 fn flag_and_variable(field: &str) -> (String, String) {
     let mut words = String::new();
     for letter in field.chars() {
@@ -56,7 +56,7 @@ fn flag_and_variable(field: &str) -> (String, String) {
     (format!("--{words}"), variable)
 }
 
-/// What a member of a cluster cannot do without.
+/// Settings that a cluster member requires.
 const REQUIRED: &[(&str, &str)] = &[
     ("clusterId", "00000000-0000-4000-8000-000000000001"),
     ("name", "base"),
@@ -65,7 +65,7 @@ const REQUIRED: &[(&str, &str)] = &[
     ("tokenKeys", "/base/jwks.json"),
 ];
 
-/// Runs `kvnode --print-config` with a file of the base fields but those in `file`, which replaces and adds, plus variables and flags.
+/// Runs `kvnode --print-config`. The configuration file has the required settings, overridden and extended by `file`.
 fn print_config(file: &[(&str, &str)], variables: &[(&str, &str)], flags: &[String]) -> Output {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("node.yaml");
@@ -82,10 +82,10 @@ fn print_config(file: &[(&str, &str)], variables: &[(&str, &str)], flags: &[Stri
         .arg(&path)
         .args(flags)
         .envs(variables.iter().copied());
-    command.output().expect("the program starts")
+    command.output().expect("kvnode starts")
 }
 
-/// The line of a field that was accepted.
+/// Asserts success, and returns the printed value and source of `field`.
 fn printed_value(output: &Output, field: &str) -> String {
     assert!(output.status.success(), "{field}: {output:?}");
     let text = String::from_utf8_lossy(&output.stdout);
@@ -93,7 +93,7 @@ fn printed_value(output: &Output, field: &str) -> String {
     line.unwrap_or_else(|| panic!("{field} is missing: {output:?}")).to_owned()
 }
 
-/// What the program says when it refuses to start with these settings.
+/// Asserts that the configuration was rejected, and returns the message.
 fn error_message(output: &Output) -> String {
     assert_eq!(output.status.code(), Some(2), "accepted: {output:?}");
     String::from_utf8_lossy(&output.stderr).into_owned()
@@ -104,7 +104,7 @@ fn error_message(output: &Output) -> String {
 fn every_setting_is_read_from_flag_variable_and_file() {
     for (field, good, _) in SETTINGS {
         let (flag, variable) = flag_and_variable(field);
-        // It lets any reader into the group.
+        // The token is a secret: anyone who reads it can join the group.
         let printed = if *field == "joinToken" { "(hidden)" } else { good };
         let from_file = printed_value(&print_config(&[(field, good)], &[], &[]), field);
         assert!(from_file.starts_with(&format!("\"{printed}\"  # file ")), "{from_file}");
@@ -190,8 +190,8 @@ fn conflicting_settings_are_explained() {
             &[("otlpEndpoint", "http://c:4318"), ("otlpCaFile", "/ca")],
             "needs an https --otlp-endpoint",
         ),
-        (&[("engine", "memory")], "is for a member alone"),
-        (&[("dev", "true")], "clusterId: does not go together with dev"),
+        (&[("engine", "memory")], "requires single-node mode"),
+        (&[("dev", "true")], "clusterId: conflicts with dev"),
     ];
     for (file, expected) in cases {
         let message = error_message(&print_config(file, &[], &[]));

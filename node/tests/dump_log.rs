@@ -1,4 +1,4 @@
-//! What `kvnode dump-log` prints: golden lines for every kind of entry, and a damaged log as far as it goes.
+//! Tests the output of `kvnode dump-log`: golden lines for every kind of entry, and partial output for a damaged log.
 
 #![allow(
     clippy::indexing_slicing,
@@ -22,7 +22,7 @@ use kvfleet_node::{
 fn wait(request: impl FnOnce(WriteCallback)) {
     let (sender, receiver) = mpsc::channel();
     request(Box::new(move |result| drop(sender.send(result))));
-    receiver.recv().expect("the log answers").expect("the log writes");
+    receiver.recv().expect("the log responds").expect("the log writes");
 }
 
 fn put(key: &str, value: &'static [u8], kind: Kind, ttl: Ttl, condition: Condition) -> Command {
@@ -97,7 +97,7 @@ fn commands() -> Vec<Command> {
     ]
 }
 
-/// A membership of voters 1 and 2 and a learner 3, in the bytes that `raft` has golden tests for.
+/// Encodes a membership of voters 1 and 2 and learner 3, in the format that the golden tests of `raft` cover.
 fn membership() -> Bytes {
     let mut bytes = vec![0x82, 0x0a, 18, 0x0a, 16];
     bytes.extend(1_u64.to_le_bytes());
@@ -111,7 +111,7 @@ fn membership() -> Bytes {
     bytes.into()
 }
 
-/// A log with one entry of every kind, each in a group of its own.
+/// Writes a log with one entry of every kind, each in its own group.
 fn write_log(data_dir: &Path) {
     let wal = Wal::open(&data_dir.join("raft"), WalOptions::default()).expect("a new log");
     let encode = |(step, command)| {
@@ -161,7 +161,7 @@ fn every_entry_kind_matches_golden_output() {
     let directory = tempfile::tempdir().unwrap();
     write_log(directory.path());
     let (lines, result) = dump(directory.path(), 0..=u64::MAX, true);
-    result.expect("the log is whole");
+    result.expect("the log is intact");
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/dump-log.ndjson");
     if std::env::var_os("KVNODE_BLESS").is_some() {
         std::fs::write(&golden, &lines).unwrap();
@@ -171,7 +171,7 @@ fn every_entry_kind_matches_golden_output() {
         std::fs::read_to_string(golden).unwrap(),
         "KVNODE_BLESS=1 cargo test -p kvfleet-node --test dump_log"
     );
-    // Values are shown only when they are asked for.
+    // Values are printed only on request.
     let (hidden, _) = dump(directory.path(), 0..=u64::MAX, false);
     assert!(lines.contains("hello") && !hidden.contains("hello"), "{hidden}");
 }
@@ -186,7 +186,7 @@ fn output_is_limited_to_the_range() {
     assert_eq!(dumped(100..=200), []);
 }
 
-#[allow(clippy::reversed_empty_ranges, reason = "what a user may write")]
+#[allow(clippy::reversed_empty_ranges, reason = "a user may pass such a range")]
 const REVERSED_RANGE: std::ops::RangeInclusive<u64> = 5..=3;
 
 /// covers rows 39, 111
@@ -215,7 +215,7 @@ fn damaged_log_is_printed_with_damage_location() {
         .collect();
     assert_eq!(indexes(&lines), expected, "all but entry 4");
     let Err(DumpError::Log(OpenError::Damaged { file, offset: byte, .. })) = result else {
-        panic!("damage, not {result:?}");
+        panic!("expected damage, got {result:?}");
     };
     assert_eq!((Path::new(&file), byte), (segment.as_path(), offset));
     assert_eq!(std::fs::read(&segment).unwrap(), bytes, "reading changes nothing");

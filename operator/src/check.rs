@@ -1,6 +1,4 @@
-//! Checks of an installation: before an operator pod starts, and for `helm test`.
-//!
-//! In: a client of the operator's account. Out: nothing, or what is wrong and what to do. Absent: writes.
+//! Read-only checks of an installation. They run before an operator pod starts and in `helm test`.
 
 use std::time::{Duration, Instant};
 
@@ -15,15 +13,15 @@ use crate::{
     runtime::caches::scope::Scope,
 };
 
-/// Definitions that were applied a moment ago are not published yet, and an operator that has just started holds no Lease yet.
+/// Time for newly applied CRDs to be published, and for a newly started operator to acquire the Lease.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// That the API server knows every field that this operator reads and writes. It drops the others, among them what the operator records
-/// so as not to take a step twice. Newer definitions pass.
+/// Checks that the API server knows every field that this operator reads and writes. The API server prunes unknown fields, including the
+/// status that keeps the operator from repeating a step. Newer CRDs pass.
 ///
 /// # Errors
-/// [`Error::Pending`] names fields that are missing; [`Error::Kubernetes`].
+/// [`Error::Pending`] lists the missing fields.
 pub async fn crds(client: &Client, timeout: Duration) -> Result<(), Error> {
     let expected = definition::all();
     retry_for(timeout, async || {
@@ -39,23 +37,23 @@ pub async fn crds(client: &Client, timeout: Duration) -> Result<(), Error> {
         }
         Err(Error::Pending(format!(
             "the CustomResourceDefinitions are missing or older than this operator: upgrade the release that installs them (crds.install), \
-             or run `kubectl apply --server-side --force-conflicts -f crds/generated` of this version. They lack {}",
+             or run `kubectl apply --server-side --force-conflicts -f crds/generated` of this version. Missing: {}",
             missing.join(", ")
         )))
     })
     .await
 }
 
-/// That the definitions fit, that the account may read both kinds wherever it works, and that a replica renews the Lease.
-///
-/// # Errors
-/// [`Error::Pending`] says what is not so; [`Error::Kubernetes`].
+/// Checks that the CRDs are up to date, that the account can list both kinds in every scope, and that a replica renews the Lease.
 pub async fn installation(client: &Client, config: &Config, timeout: Duration) -> Result<(), Error> {
     crds(client, timeout).await?;
     let limit_one = ListParams::default().limit(1);
     for scope in Scope::from_namespaces(&config.watch_namespaces) {
         let (clusters, tenants): (Api<KvCluster>, Api<Tenant>) = (scope.api(client), scope.api(client));
-        clusters.list_metadata(&limit_one).await.map_err(Error::kubernetes("list KvClusters"))?;
+        clusters
+            .list_metadata(&limit_one)
+            .await
+            .map_err(Error::kubernetes("list KvClusters"))?;
         tenants.list_metadata(&limit_one).await.map_err(Error::kubernetes("list Tenants"))?;
     }
     let (namespace, name) = (&config.namespace, &config.lease_name);
@@ -64,20 +62,20 @@ pub async fn installation(client: &Client, config: &Config, timeout: Duration) -
         let lease = leases.get_opt(name).await.map_err(Error::kubernetes("read the Lease"))?;
         Ok::<_, Error>(lease.and_then(|lease| lease.spec?.renew_time))
     };
-    // A change, not an age: the clocks of two nodes may differ.
+    // Wait for a change instead of checking the age, because the clocks of two nodes may differ.
     let before = renew_time().await?;
     retry_for(timeout.max(config.lease_duration), async || match renew_time().await? {
         now @ Some(_) if now != before => Ok(()),
         _ => Err(Error::Pending(format!(
-            "no operator renews the Lease {namespace}/{name}: look at the pods of the Deployment {name} and their logs"
+            "no operator renews the Lease {namespace}/{name}: check the pods of the Deployment {name} and their logs"
         ))),
     })
     .await?;
-    tracing::info!("the definitions fit, both kinds can be read, and an operator is active");
+    tracing::info!("the CRDs are up to date, both kinds can be read, and an operator is active");
     Ok(())
 }
 
-/// From the OpenAPI document, which every account may read: the definitions themselves would take a cluster-wide right.
+/// Reads the schemas from the OpenAPI document, which every account may read. Reading the CRDs would need a cluster-wide permission.
 async fn served_schemas(client: &Client) -> Result<Value, Error> {
     let request = hyper::Request::get(format!("/openapi/v3/apis/{GROUP}/{VERSION}")).body(Vec::new());
     match client.request(request.expect("a constant path is a valid request")).await {
@@ -88,7 +86,7 @@ async fn served_schemas(client: &Client) -> Result<Value, Error> {
     }
 }
 
-/// Adds the paths of the outermost fields of `own` that are not served.
+/// Appends the paths of the outermost fields of `expected` that are not served.
 fn find_missing(expected: &Value, served: Option<&Value>, path: &str, missing: &mut Vec<String>) {
     let Some(served) = served else {
         return missing.push(path.to_owned());
@@ -107,11 +105,11 @@ async fn retry_for(timeout: Duration, attempt: impl AsyncFn() -> Result<(), Erro
     loop {
         let timed_out = |_| {
             Err(Error::Pending(
-                "the API server does not answer: check the network policies of this namespace".to_owned(),
+                "the API server does not respond: check the network policies of this namespace".to_owned(),
             ))
         };
         match tokio::time::timeout(TIMEOUT, attempt()).await.unwrap_or_else(timed_out) {
-            Err(error) if start.elapsed() < timeout => tracing::debug!(error = %chain(&error), "not yet"),
+            Err(error) if start.elapsed() < timeout => tracing::debug!(error = %chain(&error), "check failed, retrying"),
             result => return result,
         }
         tokio::time::sleep(RETRY_INTERVAL).await;

@@ -1,29 +1,28 @@
-//! The controller of KvClusters: fetch, validate, build, apply, status.
+//! The KvCluster controller. A reconcile has five steps: fetch, validate, build, apply and status.
 //!
-//! In: changes of a KvCluster or of anything made for it, and time. Out: its objects, its formed group, its status. What a step cannot do
-//! is a finding for the last one: status and the primary's label follow the members whatever else is wrong. Absent: failover, which needs
-//! no operator, and finalizers: a KvCluster goes by owner references.
+//! A failed step is reported in status, so that status and the primary label keep tracking the members despite other errors. Failover needs
+//! no operator, and there are no finalizers: owner references clean up after a deleted KvCluster.
 
 mod apply;
-mod steady_state;
 mod decide;
 mod execute;
 #[cfg(test)]
 pub(crate) mod fixtures;
-mod reconcile_state;
+mod notation;
 mod objects;
 mod observe;
 mod outcome;
-mod poll_interval;
 mod plan;
-mod simulator;
+mod poll_interval;
 pub mod preview;
+mod reconcile_state;
 mod runnable;
-mod spec_hash;
 mod shard;
 mod shards;
-mod notation;
+mod simulator;
+mod spec_hash;
 mod status;
+mod steady_state;
 mod stop_all;
 mod validate;
 mod window;
@@ -37,14 +36,14 @@ use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::Formation};
 
 use self::{
-    steady_state::SteadyState,
-    reconcile_state::ReconcileState,
     observe::{Observed, members::is_level_raise_pending},
     outcome::Outcome,
-    poll_interval::PollInterval,
     plan::Step,
+    poll_interval::PollInterval,
+    reconcile_state::ReconcileState,
     shard::shard,
     shards::Shards,
+    steady_state::SteadyState,
 };
 use crate::{
     error::{Error, ErrorKind, chain},
@@ -56,13 +55,13 @@ use crate::{
     },
 };
 
-/// What is remembered of a cluster.
+/// Per-cluster state that is kept between reconciles.
 #[derive(Default)]
 struct ClusterState {
     shards: Shards,
-    /// Set while it is well.
+    /// Set while the cluster is healthy and converged.
     steady: Option<SteadyState>,
-    /// Since when it has waited without a change.
+    /// Start of the current wait. Any change resets it.
     waiting_since: Option<Instant>,
 }
 
@@ -70,7 +69,7 @@ struct ClusterReconciler {
     context: Arc<Context>,
 }
 
-/// Reconciles all KvClusters for as long as it is polled.
+/// Runs the controller until the future is dropped.
 pub async fn run(context: Arc<Context>, triggers: Queues<KvCluster>) {
     let reconciler = ClusterReconciler { context: context.clone() };
     controller::run(&context, reconciler, context.caches.cluster_caches(), triggers).await;
@@ -83,7 +82,7 @@ impl Reconciler for ClusterReconciler {
 
     async fn reconcile(&self, cluster: &Arc<KvCluster>, memory: &mut ObjectState<ClusterState>) -> Result<Option<Duration>, Error> {
         if cluster.metadata.deletion_timestamp.is_some() {
-            // Its objects go with it; making one again would only delay that.
+            // The garbage collector deletes its objects. Recreating one would only delay that.
             return Ok(None);
         }
         let (caches, cached) = (&self.context.caches, &mut memory.data);
@@ -96,7 +95,7 @@ impl Reconciler for ClusterReconciler {
             cached.shards.states.iter_mut().for_each(ReconcileState::refresh_responses);
         }
         if !cached.shards.is_latest(&self.context, cluster).await? {
-            // The watch brings the later one.
+            // The cache is stale. The watch event for the newer version triggers another reconcile.
             return Ok(Some(interval.poll));
         }
         let results = Box::pin(cached.shards.reconcile(&self.context, cluster)).await?;
@@ -108,15 +107,22 @@ impl Reconciler for ClusterReconciler {
         let since = cached.waiting_since.filter(|_| !memory.has_changed);
         cached.waiting_since = should_wait.then(|| since.unwrap_or_else(Instant::now));
         cached.steady = steady.filter(|_| !should_wait);
-        Ok(Some(cached.waiting_since.map_or(interval.poll, |since| interval.while_waiting(since.elapsed()))))
+        Ok(Some(
+            cached
+                .waiting_since
+                .map_or(interval.poll, |since| interval.while_waiting(since.elapsed())),
+        ))
     }
 
     fn max_backoff(&self, cluster: &KvCluster, state: &ClusterState) -> Duration {
-        max_backoff(&state.shards.status(cluster), PollInterval::for_fleet(self.context.caches.cluster_count()))
+        max_backoff(
+            &state.shards.status(cluster),
+            PollInterval::for_fleet(self.context.caches.cluster_count()),
+        )
     }
 }
 
-/// Status and the label follow the members of a group that runs, however long the API server refuses something else.
+/// Caps the error backoff of a formed group, so that status and the primary label stay current while other API requests keep failing.
 fn max_backoff(status: &KvClusterStatus, interval: PollInterval) -> Duration {
     match shard(status).map(|shard| shard.formation) {
         Some(Formation::Formed) => interval.poll,
@@ -124,15 +130,15 @@ fn max_backoff(status: &KvClusterStatus, interval: PollInterval) -> Duration {
     }
 }
 
-/// Whether something is awaited that no watch tells of; an error is tried again by itself.
+/// Whether the shard waits for something that no watch reports. Errors that the controller retries are returned.
 fn is_waiting(observed: &Observed, outcome: Outcome, status: &KvClusterStatus, state: &ReconcileState) -> Result<bool, Error> {
     let cluster = &observed.cluster;
     if let Some(error) = outcome.error {
-        // A person who has to act changes nothing about the members: they are followed as calmly as ever.
+        // Only a user can fix this error. It does not affect the members, so they are polled at the normal interval.
         return match error.kind() {
             ErrorKind::Permanent => {
                 if status.conditions != observed.status.conditions {
-                    tracing::warn!(cluster = cluster.name_any(), error = %chain(&error), "a person has to act");
+                    tracing::warn!(cluster = cluster.name_any(), error = %chain(&error), "manual intervention is required");
                 }
                 Ok(false)
             }
@@ -141,16 +147,16 @@ fn is_waiting(observed: &Observed, outcome: Outcome, status: &KvClusterStatus, s
         };
     }
     if cluster.spec.maintenance.paused || outcome.step == Some(Step::Hibernate) {
-        // Nothing is done, whatever is to be done.
+        // Pending steps are not executed in this state.
         return Ok(false);
     }
     let has_settings = outcome.settings_error.is_none();
     if let Some(error) = outcome.settings_error.filter(|error| error.kind() != ErrorKind::Pending) {
         return Err(error);
     }
-    // Whatever else is missing comes with an event of a pod.
+    // Any other pending change causes a pod event.
     let has_leader = state.unavailable_since.is_none() && shard(status).is_some_and(|shard| shard.primary.is_some());
-    // A level that is about to rise is told at once: after Ready nothing is written later.
+    // Wait for an imminent feature level raise, so that no status write follows Ready.
     let is_done = outcome.step.as_ref().is_some_and(Step::is_done);
     let is_settled = is_done && has_settings && has_leader && !is_level_raise_pending(observed);
     Ok(!is_settled)

@@ -1,79 +1,72 @@
-//! What the operator is told at its start: flags, each with a variable of the environment.
-//!
-//! In: the command line and the environment. Out: a validated [`Config`]. Absent: everything about one cluster, which stands in its
-//! KvCluster.
+//! Command-line flags of the operator, their environment variables, and the validated [`Config`].
 
 use std::{net::SocketAddr, ops::RangeInclusive, time::Duration};
 
 use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 
-/// How long the Lease may last.
+/// Allowed range of the Lease duration.
 pub const LEASE_SECONDS: RangeInclusive<u64> = 2..=300;
 
-/// The command line.
 #[derive(Debug, Parser)]
 #[command(name = "kvfleet-operator", version, about = "Reconciles KvCluster and Tenant")]
 pub struct Arguments {
-    /// What every command takes.
     #[command(flatten)]
     pub common: CommonArguments,
-    /// What `run` takes; here because `run` is the default and its flags must work without the word.
+    /// Flags of `run`. They are declared here because `run` is the default command and may be omitted.
     #[command(flatten)]
     pub run: RunArguments,
-    /// What to do.
     #[command(subcommand)]
     pub command: Option<Command>,
 }
 
-/// What to do.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Command {
     /// Reconcile until stopped (the default).
     Run,
     /// Fail unless the CustomResourceDefinitions have every field of this version.
     CheckDefinitions,
-    /// Fail unless the definitions fit, both kinds can be read, and a replica is active. Takes the flags of `run`.
+    /// Fail unless the CRDs are up to date, both kinds can be read, and a replica is active. Takes the flags of `run`.
     Check,
-    /// Take the finalizer `kvfleet.dev/tenant-data` off every Tenant, and leave: for the removal of the operator.
+    /// Remove the finalizer `kvfleet.dev/tenant-data` from every Tenant and exit. Used when the operator is uninstalled.
     LiftFinalizers,
     /// Print the steps that applying a KvCluster would cause. Uses your kubeconfig, and changes nothing.
     Plan {
         /// The manifest; `-` for standard input.
         #[arg(short, long)]
         filename: std::path::PathBuf,
-        /// The namespace, where the manifest names none. Default: that of the kubeconfig.
+        /// The namespace, if the manifest sets none. Default: the kubeconfig's namespace.
         #[arg(short, long)]
         namespace: Option<String>,
     },
 }
 
-/// What every command takes.
+/// Flags shared by all commands.
 #[derive(Clone, Debug, Args)]
 pub struct CommonArguments {
-    /// The namespaces to work in. Default: all.
+    /// The namespaces to watch. Default: all.
     #[arg(long, env = "KVFLEET_WATCH_NAMESPACES", value_delimiter = ',', global = true)]
     pub watch_namespaces: Vec<String>,
-    /// The least severe messages that are written.
+    /// The minimum log level.
     #[arg(long, env = "KVFLEET_LOG_LEVEL", value_enum, default_value_t = LogLevel::Info, global = true)]
     pub log_level: LogLevel,
-    /// The form of a log line.
+    /// The log format.
     #[arg(long, env = "KVFLEET_LOG_FORMAT", value_enum, default_value_t = LogFormat::Json, global = true)]
     pub log_format: LogFormat,
 }
 
-/// What `run` takes.
+/// Flags of `run`.
 #[derive(Clone, Debug, Args)]
 pub struct RunArguments {
-    /// The image of members whose KvCluster names none, `repository:tag` or `repository:tag@digest`.
+    /// The default member image, as `repository:tag` or `repository:tag@digest`.
     #[arg(long, env = "KVFLEET_NODE_IMAGE")]
     pub node_image: Option<String>,
-    /// When a node fetches that image: Always, IfNotPresent or Never.
+    /// The pull policy of the member image: Always, IfNotPresent or Never.
     #[arg(long, env = "KVFLEET_NODE_IMAGE_PULL_POLICY", default_value = "IfNotPresent")]
     pub node_image_pull_policy: String,
     /// Pull secrets of all members: names of Secrets in the namespace of each KvCluster.
     #[arg(long, env = "KVFLEET_NODE_IMAGE_PULL_SECRETS", value_delimiter = ',')]
     pub node_image_pull_secrets: Vec<String>,
-    /// The architectures that the image is built for, such as amd64: its members run on no others. Default: all.
+    /// The architectures that the image is built for, such as amd64. Members are scheduled only on these. Default: all.
     #[arg(long, env = "KVFLEET_NODE_IMAGE_ARCHITECTURES", value_delimiter = ',')]
     pub node_image_architectures: Vec<String>,
     /// The namespace that the operator runs in.
@@ -85,116 +78,95 @@ pub struct RunArguments {
     /// The name of this replica.
     #[arg(long, env = "POD_NAME")]
     pub pod_name: Option<String>,
-    /// The Lease that decides which replica is active.
+    /// The name of the Lease used for leader election.
     #[arg(long, env = "KVFLEET_LEASE_NAME", default_value = "kvfleet")]
     pub lease_name: String,
-    /// Where `/livez` and `/readyz` answer. Without IPv6, the default falls back to IPv4.
+    /// The listen address for `/livez` and `/readyz`. Without IPv6, the default falls back to IPv4.
     #[arg(long, env = "KVFLEET_HEALTH_LISTEN", default_value = "[::]:8081")]
     pub health_listen: SocketAddr,
-    /// Where `/metrics` answers.
+    /// The listen address for `/metrics`.
     #[arg(long, env = "KVFLEET_METRICS_LISTEN", default_value = "[::]:8080")]
     pub metrics_listen: SocketAddr,
-    /// Whether the metrics show the usage and limits of each Tenant.
+    /// Whether to export the usage and limits of each Tenant as metrics.
     #[arg(long, env = "KVFLEET_TENANT_METRICS", default_value_t = true, action = ArgAction::Set, value_parser = kvfleet_units::boolean::parse)]
     pub tenant_metrics: bool,
-    /// How long a standby waits for an active replica that has fallen silent.
+    /// The time that a standby waits after the active replica stops renewing the Lease.
     #[arg(long, env = "KVFLEET_LEASE_DURATION", default_value = "12s", value_parser = lease_duration)]
     pub lease_duration: Duration,
-    /// How many objects of each kind are reconciled at a time.
+    /// The maximum number of concurrent reconciles for each kind.
     #[arg(long, env = "KVFLEET_MAX_CONCURRENT_RECONCILES", default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..))]
     pub max_concurrent_reconciles: u16,
 }
 
-/// The least severe messages that are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogLevel {
-    /// Everything.
+    /// All messages.
     Trace,
-    /// What helps to follow a fault.
+    /// Details for troubleshooting.
     Debug,
-    /// Changes of state.
+    /// State changes.
     Info,
-    /// What a person should look at.
+    /// Problems that may need attention.
     Warn,
-    /// What failed.
+    /// Failures.
     Error,
 }
 
-/// The form of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
-    /// For people.
+    /// Human-readable text.
     Text,
 }
 
-/// What `run` works with.
+/// Validated configuration of `run`.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The image of members whose KvCluster names none, without its tag.
+    /// The default member image, without its tag.
     pub node_image_repository: String,
-    /// That image's tag, followed by `@digest` if it has one.
+    /// The tag of the default image, followed by `@digest` if it has one.
     pub node_image_tag: String,
-    /// When a node fetches that image.
     pub node_image_pull_policy: String,
-    /// Pull secrets of all members.
     pub node_image_pull_secrets: Vec<String>,
-    /// The architectures that the image is built for; empty: all.
+    /// The architectures that the image is built for. Empty means all.
     pub node_image_architectures: Vec<String>,
     /// The operator's own namespace.
     pub namespace: String,
     /// The operator's own ServiceAccount, the subject of the RoleBindings.
     pub service_account: String,
-    /// The name of this replica: the holder in the Lease, the instance in events.
+    /// The name of this replica, used as the Lease holder and as the reporting instance of events.
     pub pod_name: String,
-    /// The Lease's name.
     pub lease_name: String,
-    /// The namespaces to work in; empty: all of them.
+    /// The namespaces to watch. Empty means all.
     pub watch_namespaces: Vec<String>,
-    /// Where the health port listens.
     pub health_listen: SocketAddr,
-    /// Where the metrics port listens.
     pub metrics_listen: SocketAddr,
-    /// Whether the metrics show each Tenant.
     pub tenant_metrics: bool,
-    /// How long the Lease lasts, whole seconds.
+    /// Always a whole number of seconds.
     pub lease_duration: Duration,
-    /// How many objects of each kind are reconciled at a time.
+    /// The limit applies to each kind separately.
     pub max_concurrent_reconciles: u16,
 }
 
-/// Why the operator cannot start with what it was told.
+/// A missing or invalid flag.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    /// A value is missing.
-    #[error("{flag} is missing: give it, or set {variable}")]
-    Missing {
-        /// The flag.
-        flag: &'static str,
-        /// Its variable.
-        variable: &'static str,
-    },
-    /// A value cannot be used.
+    #[error("{flag} is missing: pass it, or set {variable}")]
+    Missing { flag: &'static str, variable: &'static str },
     #[error("{flag} is `{value}`: {remedy}")]
     Invalid {
-        /// The flag.
         flag: &'static str,
-        /// What was given.
         value: String,
-        /// What to give instead.
         remedy: &'static str,
     },
 }
 
 impl Config {
-    /// The repository and the tag that stand for the operator's default image where `plan` is not told it.
+    /// Placeholder for the repository and tag of the default image when `plan` runs without `--node-image`.
     pub const UNKNOWN: &str = "(default)";
 
-    /// For `plan`, which runs outside the operator's pod and needs nothing of its identity.
-    ///
-    /// # Errors
-    /// As [`Config::new`].
+    /// Builds the configuration for `plan`, which runs outside the operator's pod and does not need the operator's identity.
     pub fn for_preview(common: CommonArguments, mut arguments: RunArguments) -> Result<Self, ConfigError> {
         arguments.node_image.get_or_insert_with(|| format!("{0}:{0}", Self::UNKNOWN));
         for unused in [&mut arguments.namespace, &mut arguments.service_account, &mut arguments.pod_name] {
@@ -203,10 +175,7 @@ impl Config {
         Self::new(common, arguments)
     }
 
-    /// Checks what `run` was told.
-    ///
-    /// # Errors
-    /// [`ConfigError`] names the flag and the remedy.
+    /// Validates the flags of `run`.
     pub fn new(common: CommonArguments, arguments: RunArguments) -> Result<Self, ConfigError> {
         let CommonArguments {
             watch_namespaces,
@@ -236,7 +205,7 @@ impl Config {
                 return Err(ConfigError::Invalid {
                     flag: "--node-image",
                     value: node_image,
-                    remedy: "give the repository and a tag, such as example.org/kvnode:1.2.3",
+                    remedy: "specify a repository and a tag, such as example.org/kvnode:1.2.3",
                 });
             }
         };
@@ -244,7 +213,7 @@ impl Config {
             return Err(ConfigError::Invalid {
                 flag: "--node-image-pull-policy",
                 value: node_image_pull_policy,
-                remedy: "give Always, IfNotPresent or Never",
+                remedy: "use Always, IfNotPresent or Never",
             });
         }
         Ok(Config {
@@ -267,9 +236,9 @@ impl Config {
     }
 }
 
-/// The repository of an image, and what follows it: `:tag`, `@digest`, both or nothing.
+/// Splits an image into its repository and the rest: `:tag`, `@digest`, both or nothing.
 pub fn split_image(image: &str) -> (&str, &str) {
-    // A registry's port has a colon too, but a slash after it.
+    // Search only the last path segment, because a registry port also has a colon.
     let name = image.rsplit('/').next().unwrap_or(image);
     let version = name.find([':', '@']).map_or(0, |index| name.len() - index);
     image.split_at(image.len() - version)
@@ -278,7 +247,7 @@ pub fn split_image(image: &str) -> (&str, &str) {
 fn lease_duration(text: &str) -> Result<Duration, String> {
     let is_valid = |duration: &Duration| duration.subsec_nanos() == 0 && LEASE_SECONDS.contains(&duration.as_secs());
     let duration = kvfleet_units::duration::parse(text).ok().filter(is_valid);
-    duration.ok_or_else(|| format!("give whole seconds from {}s to {}s", LEASE_SECONDS.start(), LEASE_SECONDS.end()))
+    duration.ok_or_else(|| format!("use whole seconds from {}s to {}s", LEASE_SECONDS.start(), LEASE_SECONDS.end()))
 }
 
 fn required(value: Option<String>, flag: &'static str, variable: &'static str) -> Result<String, ConfigError> {

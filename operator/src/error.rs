@@ -1,7 +1,4 @@
-//! What stops a reconciliation, and what its kind means for the next one.
-//!
-//! In: errors of the API server, of members and of certificates. Out: an [`Error`] whose [`ErrorKind`] decides when to try again and whether a
-//! person is told. Absent: the conditions, which each controller writes itself.
+//! Errors that stop a reconcile. The [`ErrorKind`] of an [`Error`] determines the retry delay and whether the user is notified.
 
 use kvfleet_client::admin;
 use kvfleet_crds::conditions::Reason;
@@ -9,76 +6,76 @@ use kvfleet_identity::{IssueError, SignerError};
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The API server refused or could not be reached.
+    /// The API server rejected a request or was unreachable.
     #[error("cannot {action}")]
     Kubernetes {
-        /// What was tried, such as `apply Service storage/prod`.
+        /// For example `apply Service storage/prod`.
         action: String,
         source: Box<kube::Error>,
     },
-    /// A member refused or could not be reached.
+    /// A member rejected a request or was unreachable.
     #[error("cannot {action}")]
     Member {
-        /// What was tried, such as `put the settings at prod-s0-0`.
+        /// For example `put the settings at prod-s0-0`.
         action: String,
         source: Box<admin::Error>,
     },
-    /// An object of a wanted name belongs to another owner.
-    #[error("{kind} {name} exists and is not this object's: delete or rename it, and it will be made")]
+    /// An object with the desired name belongs to another owner.
+    #[error("{kind} {name} exists and is not owned by this object: delete or rename it, and the operator will create it")]
     NotOwned { kind: String, name: String },
-    /// Something must come first, and its coming triggers the next attempt or a poll finds it.
+    /// A precondition is not met yet. A watch event or a poll triggers the next attempt.
     #[error("{0}")]
     Pending(String),
-    /// The API server has other objects than those that were decided on.
+    /// The API server's objects differ from the cached ones that the decision was based on.
     #[error("a cache is out of date")]
     Stale,
-    /// A Secret that cannot be made again is lost or unusable.
+    /// A Secret that cannot be regenerated is missing or unusable.
     #[error("the Secret {name} {problem}: {remedy}")]
     SecretLost {
         name: String,
         problem: String,
         remedy: &'static str,
     },
-    /// The spec holds a value that cannot work.
+    /// The spec contains an unusable value.
     #[error("{field}: {problem}")]
     InvalidSpec {
         field: &'static str,
-        /// What is wrong with it, and the remedy.
+        /// The problem and its remedy.
         problem: String,
     },
-    /// What was found forbids to go on, under the reason of the Degraded condition.
+    /// The observed state does not allow the reconcile to continue. `reason` goes into the Degraded condition.
     #[error("{message}")]
     Halted {
         reason: Reason,
-        /// What is so, and what to do.
+        /// The problem and its remedy.
         message: String,
     },
-    /// An object of the last owner of this name is being collected.
+    /// An object of a deleted owner with the same name is being garbage-collected.
     #[error("{kind} {name} of a deleted {owner} is still being removed")]
     BeingCollected { kind: String, name: String, owner: String },
-    /// A certificate or its key cannot be made.
+    /// A certificate or its key cannot be generated.
     #[error(transparent)]
     Certificate(#[from] IssueError),
-    /// The key that signs tokens cannot be made or used.
-    #[error("the key that signs tokens: {0}")]
+    /// The token signing key cannot be generated or used.
+    #[error("token signing key: {0}")]
     Signer(#[from] SignerError),
 }
 
-/// What an error means for the next attempt.
+/// Retry class of an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorKind {
-    /// It may pass by itself: soon again, and no person is told.
+    /// May resolve by itself. Retried soon, without notifying the user.
     Transient,
-    /// The object has changed since it was read: at once again.
+    /// The object changed after it was read. Retried immediately.
     Conflict,
-    /// Something must come first: again at a calm pace.
+    /// A precondition is not met yet. Retried at a moderate interval.
     Pending,
-    /// A person has to act: they are told, and it is tried again rarely.
+    /// Needs user action. Reported to the user and retried at a long interval.
     Permanent,
 }
 
 impl Error {
-    /// Wraps an error of the API server.
+    /// Returns a function that wraps an API server error.
     pub fn kubernetes(action: impl Into<String>) -> impl FnOnce(kube::Error) -> Self {
         let action = action.into();
         move |source| Error::Kubernetes {
@@ -87,7 +84,7 @@ impl Error {
         }
     }
 
-    /// Wraps an error of a member.
+    /// Returns a function that wraps an admin client error.
     pub fn member(action: impl Into<String>) -> impl FnOnce(admin::Error) -> Self {
         let action = action.into();
         move |source| Error::Member {
@@ -96,25 +93,25 @@ impl Error {
         }
     }
 
-    /// Whether the operator lacks the right to do it. The API server answers 403 for quotas, limit ranges, admission policies and webhooks
-    /// too; those are about the object, and no RoleBinding helps.
+    /// Whether the operator lacks an RBAC permission. The API server also returns 403 for quotas, limit ranges, admission policies and
+    /// webhooks. Those reject the object itself, so a RoleBinding would not help.
     pub fn is_rbac_denied(&self) -> bool {
         let Error::Kubernetes { source, .. } = self else { return false };
         let kube::Error::Api(status) = source.as_ref() else { return false };
         let admission = ["exceeded quota", "failed quota", "admission webhook", "ValidatingAdmissionPolicy"];
-        // The API server's own words, whichever authorizer said no: `User "…" cannot create resource "secrets" in API group ""`.
+        // The API server uses this wording for every authorizer: `User "…" cannot create resource "secrets" in API group ""`.
         status.code == 403
             && status.message.contains("User \"")
             && status.message.contains(" cannot ")
             && !admission.iter().any(|fragment| status.message.contains(fragment))
     }
 
-    /// Whether it waits for a step that it takes part in, as a learner does that catches up. That may last as long as it likes.
+    /// Whether the reconcile is waiting for normal progress, such as a learner catching up. Such a wait has no deadline.
     pub fn is_pending(&self) -> bool {
         matches!(self, Error::Pending(_))
     }
 
-    /// Whether it cannot be made because its namespace is being deleted: no attempt will succeed.
+    /// Whether a create failed because the namespace is being deleted. No retry will succeed.
     pub fn is_namespace_terminating(&self) -> bool {
         let Error::Kubernetes { source, .. } = self else { return false };
         let kube::Error::Api(status) = source.as_ref() else { return false };
@@ -122,13 +119,12 @@ impl Error {
         causes.into_iter().any(|cause| cause.reason == "NamespaceTerminating")
     }
 
-    /// What it means for the next attempt.
     pub fn kind(&self) -> ErrorKind {
         match self {
             Error::Kubernetes { source, .. } => match source.as_ref() {
                 kube::Error::Api(status) => match status.code {
                     409 => ErrorKind::Conflict,
-                    // A RoleBinding takes a moment to reach the authorizer, and a new object to reach the admission policies.
+                    // A new RoleBinding takes time to reach the authorizer, as does a new object to reach the admission policies.
                     403 => ErrorKind::Transient,
                     422 if status.message.contains("no params found") => ErrorKind::Transient,
                     429 | 500.. => ErrorKind::Transient,
@@ -152,14 +148,14 @@ impl Error {
     }
 }
 
-/// An error with all its causes, for a log line or a condition.
+/// Formats an error and all its causes, for a log line or a condition message.
 pub fn chain(error: &dyn std::error::Error) -> String {
     let mut text = String::new();
     let mut next = Some(error);
     while let Some(cause) = next {
         let message = api_message(cause);
         let cause_text = message.map_or_else(|| cause.to_string(), str::to_owned);
-        // Some foreign errors repeat their cause in their own text.
+        // Some third-party errors repeat their cause in their own message.
         if !text.contains(&cause_text) {
             text.push_str(if text.is_empty() { "" } else { ": " });
             text.push_str(&cause_text);
@@ -223,6 +219,6 @@ mod tests {
         ] {
             assert!(!status_error(403, message).is_rbac_denied(), "{message}");
         }
-        assert!(!status_error(409, RBAC_DENIAL).is_rbac_denied(), "only a 403 denies");
+        assert!(!status_error(409, RBAC_DENIAL).is_rbac_denied(), "only a 403 is an RBAC denial");
     }
 }

@@ -1,8 +1,8 @@
-//! Short names for content.
+//! Short content hashes for object names, annotations and cache keys.
 
 use ring::digest::{SHA256, digest};
 
-/// The first 64 bits of SHA-256 in hexadecimal: 16 characters, equal for equal bytes. Not a defence against forgery.
+/// Returns the first 64 bits of the SHA-256 digest as 16 hexadecimal digits. Too short to protect against forgery.
 pub fn short(bytes: &[u8]) -> String {
     digest(&SHA256, bytes)
         .as_ref()

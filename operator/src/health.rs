@@ -1,8 +1,8 @@
-//! What the health port answers: `/livez`; and `/readyz` once the API server has answered and while every object is looked at in time. A
-//! standby is ready too.
+//! The `/livez` and `/readyz` endpoints. A replica is ready once the API server has responded, for as long as the [`Watchdog`] reports no
+//! problem. A standby is ready too.
 //!
-//! In: a flag and the [`Watchdog`]. Out: 200, 503 or 404. Readiness guards no endpoint here: it is for the people and the alarms that look
-//! at the Deployment. Absent: any condition on liveness: a restart cures neither the API server nor a member.
+//! Readiness gates no traffic here. It is a signal for users and alerts that monitor the Deployment. Liveness is unconditional, because a
+//! restart fixes neither the API server nor a member.
 
 use std::{
     sync::{
@@ -14,14 +14,14 @@ use std::{
 
 use hyper::StatusCode;
 
-use crate::runtime::watchdog::{WatchdogReport, Watchdog};
+use crate::runtime::watchdog::{Watchdog, WatchdogReport};
 
-/// Whether the API server has answered.
+/// Set once the API server has responded.
 #[derive(Clone, Debug, Default)]
 pub struct Readiness(Arc<AtomicBool>);
 
 impl Readiness {
-    /// From now on `/readyz` is 200, unless the watchdog has something to tell.
+    /// Makes `/readyz` return 200, unless the watchdog reports a problem.
     pub fn set(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -33,14 +33,14 @@ pub fn handle(path: &str, readiness: &Readiness, watchdog: &Watchdog) -> (Status
         "/readyz" => ready(readiness, &watchdog.report(Instant::now())),
         _ => (
             StatusCode::NOT_FOUND,
-            "there are /livez and /readyz here; /metrics is at --metrics-listen\n".to_owned(),
+            "this port serves /livez and /readyz; /metrics is at --metrics-listen\n".to_owned(),
         ),
     }
 }
 
 fn ready(readiness: &Readiness, report: &WatchdogReport) -> (StatusCode, String) {
     if !readiness.0.load(Ordering::Relaxed) {
-        return (StatusCode::SERVICE_UNAVAILABLE, "the API server has not answered yet\n".to_owned());
+        return (StatusCode::SERVICE_UNAVAILABLE, "the API server has not responded yet\n".to_owned());
     }
     match report.problem() {
         None => (StatusCode::OK, "ready\n".to_owned()),
@@ -73,7 +73,11 @@ mod tests {
         assert_eq!(ready(&readiness, &report(0)).0, StatusCode::SERVICE_UNAVAILABLE);
         readiness.set();
         assert_eq!(ready(&readiness, &report(0)).0, StatusCode::OK);
-        assert_eq!(ready(&readiness, &WatchdogReport::default()).0, StatusCode::OK, "a standby is ready");
+        assert_eq!(
+            ready(&readiness, &WatchdogReport::default()).0,
+            StatusCode::OK,
+            "a standby is ready"
+        );
         let (status, text) = ready(&readiness, &report(3));
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
         assert!(text.contains("Tenant apps/acme (70 s) and 2 more"), "{text}");

@@ -1,6 +1,5 @@
-//! A plain HTTP port that answers a path with a text: the health port and the metrics port are one each.
-//!
-//! In: an address, and what to answer. Out: answers. Absent: TLS and authentication: neither port tells a secret or changes anything.
+//! Minimal HTTP server for the health and metrics ports. It has no TLS or authentication, because both ports are read-only and expose no
+//! secrets.
 
 use std::{
     collections::VecDeque,
@@ -21,15 +20,12 @@ use hyper::{
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::{net::TcpListener, task::JoinHandle};
 
-/// Plain text, in the form that Prometheus asks of a scrape.
+/// The plain-text content type that Prometheus expects.
 const TEXT_PLAIN: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// What a connection may buffer of a request, bytes.
+/// Request buffer limit of each connection.
 const MAX_BUFFER_BYTES: usize = 16 << 10;
 
-/// Listens. `[::]` takes both families, and IPv4 alone on a machine without IPv6.
-///
-/// # Errors
-/// When the address is taken or is not this machine's.
+/// Binds the address. `[::]` accepts both IP families, and falls back to IPv4 on a machine without IPv6.
 pub async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     match TcpListener::bind(address).await {
         Err(error) if address.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != io::ErrorKind::AddrInUse => {
@@ -39,15 +35,15 @@ pub async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     }
 }
 
-/// Serves for as long as it is polled. Of more than `most` connections the oldest is closed: idle ones never keep a probe out.
+/// Serves until the future is dropped. At `max_connections` the oldest connection is closed, so idle clients never block a probe.
 pub async fn serve(listener: TcpListener, max_connections: usize, handler: impl Fn(&str) -> (StatusCode, String) + Clone + Send + 'static) {
     let mut connections: VecDeque<JoinHandle<_>> = VecDeque::new();
     loop {
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
-                // Out of file descriptors, most likely: they come back.
-                tracing::warn!(%error, "a port cannot accept");
+                // Most likely out of file descriptors, which is temporary.
+                tracing::warn!(%error, "cannot accept a connection");
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             }

@@ -1,10 +1,9 @@
-//! The operator of kvfleet: reconciles `KvCluster` and `Tenant`.
+//! The kvfleet operator, which reconciles `KvCluster` and `Tenant`.
 //!
-//! In: the configuration and the API server's objects. Out: objects, formed groups, placed tenants, honest status. [`cluster`] and
-//! [`tenant`] are the two controllers, and [`runtime`] is what both stand on; a [`runtime::lease`] makes one replica the active one.
-//! Absent: the data path, which goes on without an operator.
+//! [`cluster`] and [`tenant`] are the two controllers, and [`runtime`] is their shared infrastructure. A [`runtime::lease`] elects the
+//! active replica. The operator is not on the data path: members keep serving without it.
 
-#![allow(missing_docs, reason = "the parts of one program: a name that says it all needs no second word")]
+#![allow(missing_docs, reason = "internal to one binary: a self-explanatory name needs no comment")]
 
 pub mod check;
 pub mod cluster;
@@ -12,9 +11,9 @@ pub mod config;
 pub mod error;
 pub mod hash;
 pub mod health;
+mod http_server;
 pub mod lift_finalizers;
 pub mod logging;
-mod http_server;
 pub mod runtime;
 pub mod tenant;
 
@@ -38,32 +37,27 @@ use crate::{
 };
 
 const MAX_HEALTH_CONNECTIONS: usize = 64;
-/// Few, since each may hold a scrape of some MiB.
+/// Low, because each connection may hold a scrape of several MiB.
 const MAX_METRICS_CONNECTIONS: usize = 4;
 
-/// Why the operator ended.
+/// An error that stops the operator.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// There is no way to the API server.
-    #[error("no client for the API server can be made: run in a pod, or set KUBECONFIG")]
+    #[error("cannot create a client for the API server: run in a pod, or set KUBECONFIG")]
     Client(#[source] Box<kube::Error>),
-    /// A port is taken.
     #[error("cannot listen on {address} ({flag}): choose another port")]
     Listen {
         flag: &'static str,
         address: SocketAddr,
         source: std::io::Error,
     },
-    /// A controller ended by itself.
-    #[error("the watches of the API server ended: start again")]
+    /// A controller stopped unexpectedly.
+    #[error("the API server watches ended: restart the operator")]
     WatchesEnded,
 }
 
-/// Runs the operator until `shutdown` resolves. A replica that loses the Lease stands by again: a restart would only add the kubelet's
-/// back-off to an outage of the API server.
-///
-/// # Errors
-/// [`RunError`]
+/// Runs the operator until `shutdown` resolves. A replica that loses the Lease returns to standby instead of exiting, because a restart
+/// would only add the kubelet's backoff to an API server outage.
 pub async fn run(config: Config, kubernetes: kube::Config, shutdown: impl Future<Output = ()>) -> Result<(), RunError> {
     let (readiness, watchdog, metrics) = (Readiness::default(), Watchdog::default(), Metrics::default());
     let _servers = start_servers(&config, readiness.clone(), watchdog.clone(), metrics.clone()).await?;
@@ -76,7 +70,13 @@ pub async fn run(config: Config, kubernetes: kube::Config, shutdown: impl Future
             () = &mut shutdown => return Ok(()),
         };
         tracing::info!(lease = config.lease_name, epoch = guard.epoch(), "active");
-        let term = Box::pin(run_term(client(Purpose::Term(guard.clone()))?, &config, &guard, &watchdog, &metrics));
+        let term = Box::pin(run_term(
+            client(Purpose::Term(guard.clone()))?,
+            &config,
+            &guard,
+            &watchdog,
+            &metrics,
+        ));
         let outcome = tokio::select! {
             biased;
             () = &mut shutdown => Some(Ok(())),
@@ -96,7 +96,7 @@ pub async fn run(config: Config, kubernetes: kube::Config, shutdown: impl Future
     }
 }
 
-/// One term as the active replica. It begins with empty caches: another replica may have acted since the last.
+/// Runs one term as the active replica. It starts with empty caches, because another replica may have acted since the previous term.
 async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, watchdog: &Watchdog, metrics: &Metrics) {
     watchdog.activate(Instant::now());
     let scopes = Scope::from_namespaces(&config.watch_namespaces);
@@ -114,7 +114,7 @@ async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, wat
         guard.clone(),
     );
     let context = Arc::new(context);
-    // A task each, so that what wakes one does not poll the others. All end when the set is dropped.
+    // Separate tasks, so that waking one does not poll the others. Dropping the set aborts them all.
     let mut tasks = JoinSet::new();
     tasks.spawn(watches.run());
     tasks.spawn(cluster::run(context.clone(), receivers.clusters));
@@ -124,13 +124,13 @@ async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, wat
     tasks.join_next().await;
 }
 
-/// They answer until the set is dropped.
+/// Serves the health and metrics ports until the returned set is dropped.
 async fn start_servers(config: &Config, readiness: Readiness, watchdog: Watchdog, metrics: Metrics) -> Result<JoinSet<()>, RunError> {
     let (mut servers, lease, reporter) = (JoinSet::new(), config.lease_name.clone(), watchdog.clone());
     let probe = move |path: &str| health::handle(path, &readiness, &watchdog);
     let scrape = move |path: &str| match path {
         "/metrics" => (StatusCode::OK, metrics.scrape(&reporter.report(Instant::now()), &lease)),
-        _ => (StatusCode::NOT_FOUND, "there is /metrics here\n".to_owned()),
+        _ => (StatusCode::NOT_FOUND, "this port serves /metrics\n".to_owned()),
     };
     let listener = listen("--health-listen", config.health_listen).await?;
     servers.spawn(http_server::serve(listener, MAX_HEALTH_CONNECTIONS, probe));

@@ -1,7 +1,7 @@
-//! The last act of an operator that is being removed: without it, a Tenant that is to be destroyed with its data could never be deleted.
+//! Removes the finalizer from all Tenants when the operator is uninstalled. Otherwise a Tenant with `deletionPolicy: Delete` could never be
+//! deleted.
 //!
-//! In: a client of an account that may do nothing else, and the namespaces. Out: no Tenant carries the finalizer. Absent: any other change:
-//! the data stays where it is.
+//! It runs under an account that has no other permissions, and leaves the tenants' data in place.
 
 use kube::{
     Api, Client,
@@ -15,13 +15,10 @@ use crate::{
     tenant::cleanup::finalizer,
 };
 
-/// Enough to keep one answer small whatever the number of Tenants.
+/// Keeps each response small regardless of the number of Tenants.
 const PAGE_SIZE: u32 = 500;
 
-/// Takes the finalizer off every Tenant of these namespaces (none named: of all). Answers how many carried it.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Removes the finalizer from every Tenant in these namespaces, or in all if the list is empty. Returns the number of Tenants that had it.
 pub async fn run(client: &Client, watch_namespaces: &[String]) -> Result<usize, Error> {
     let mut removed = 0;
     for scope in Scope::from_namespaces(watch_namespaces) {
@@ -38,7 +35,7 @@ async fn remove_in_scope(client: &Client, scope: &Scope) -> Result<usize, Error>
         // Metadata only: one unreadable spec must not fail the uninstall.
         let tenants = match api.list_metadata(&page).await {
             Ok(tenants) => tenants,
-            // Without the definition there are no Tenants.
+            // The CRD is not installed, so there are no Tenants.
             Err(kube::Error::Api(status)) if status.code == 404 => return Ok(removed),
             Err(error) => return Err(Error::kubernetes("list Tenants")(error)),
         };
@@ -52,7 +49,7 @@ async fn remove_in_scope(client: &Client, scope: &Scope) -> Result<usize, Error>
     }
 }
 
-/// Again for as long as another writer changes the Tenant in between.
+/// Retries on every conflict with another writer.
 async fn remove_from_tenant(client: &Client, mut tenant: PartialObjectMeta<Tenant>) -> Result<bool, Error> {
     loop {
         match finalizer::remove(client, &tenant).await {
@@ -60,7 +57,7 @@ async fn remove_from_tenant(client: &Client, mut tenant: PartialObjectMeta<Tenan
                 Some(newer) => tenant = newer,
                 None => return Ok(true),
             },
-            // It has gone by itself.
+            // The Tenant is already deleted.
             Err(error) if error.kind() == ErrorKind::Pending => return Ok(true),
             other => return other,
         }

@@ -1,10 +1,10 @@
-//! What the operator writes to its standard output.
+//! Logging setup. The operator logs to standard output.
 
 use tracing_subscriber::{EnvFilter, fmt, layer::SubscriberExt, util::SubscriberInitExt};
 
 use crate::config::{LogFormat, LogLevel};
 
-/// Sets it up, once.
+/// Installs the global subscriber. Call it only once.
 pub fn init(level: LogLevel, format: LogFormat) {
     let level = match level {
         LogLevel::Trace => "trace",
@@ -13,7 +13,7 @@ pub fn init(level: LogLevel, format: LogFormat) {
         LogLevel::Warn => "warn",
         LogLevel::Error => "error",
     };
-    // The libraries' own debug output drowns ours. kube's builder logs each request that fails, which its caller tells once, with the cause.
+    // The libraries' debug output would drown ours. kube's builder logs every failed request, which the caller already logs with its cause.
     let filter = EnvFilter::new(format!(
         "{level},kube_client=info,kube_client::client::builder=off,kube_runtime=info,\
          hyper=info,hyper_util=info,rustls=info,tower=info,reqwest=info,h2=info"

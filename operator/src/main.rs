@@ -1,4 +1,4 @@
-//! The operator's process: parses what it was told and calls the library.
+//! Entry point of the operator: parses the command line and calls the library.
 
 use std::{
     io::{self, Read as _, Write as _},
@@ -18,11 +18,11 @@ use kvfleet_operator::{
 use kvfleet_units::encoding;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Most of what is cached is short strings, for each of which glibc takes 32 bytes; and it keeps what a burst of work has freed.
+/// The caches hold mostly short strings. glibc uses at least 32 bytes for each, and retains the memory freed after a burst of work.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-// One thread does: the operator waits for the network, and threads cost memory.
+// One thread is enough: the operator is I/O-bound, and threads cost memory.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let Arguments {
@@ -41,7 +41,7 @@ async fn main() -> anyhow::Result<()> {
     };
     let kubernetes = kube::Config::infer()
         .await
-        .context("there is no way to an API server: run in a pod, or set KUBECONFIG")?;
+        .context("cannot find an API server: run in a pod, or set KUBECONFIG")?;
     match command.unwrap_or(Command::Run) {
         Command::Run => run(Config::new(common, arguments)?, kubernetes, shutdown).await?,
         Command::Plan { filename, namespace } => {
@@ -64,9 +64,9 @@ async fn main() -> anyhow::Result<()> {
             let client = api_client::for_command(kubernetes)?;
             let lifted = tokio::select! {
                 lifted = lift_finalizers::run(&client, &common.watch_namespaces) => lifted?,
-                () = shutdown => anyhow::bail!("stopped before every Tenant was looked at"),
+                () = shutdown => anyhow::bail!("stopped before all Tenants were processed"),
             };
-            tracing::info!(lifted, "no Tenant carries the finalizer any more; data stays where it is");
+            tracing::info!(lifted, "removed the finalizer from all Tenants; their data is kept");
         }
     }
     Ok(())

@@ -1,12 +1,11 @@
-//! What a controller of any kind stands on: one wiring for both.
+//! Infrastructure shared by all controllers: caches, work queue, retries, events, metrics and leader election.
 //!
-//! In: the API server, the Lease, and a [`controller::Reconciler`] for each kind. Out: each object is looked at when it changes and when it
-//! is due, with what is remembered of it, by one policy of retrying. Absent: anything that is so only for KvClusters or only for Tenants,
-//! but for which of them a change concerns.
+//! Each kind has a [`controller::Reconciler`]. An object is reconciled when it changes or its timer expires, with its in-memory state and a
+//! common retry policy. The only kind-specific logic here maps a change to the objects that it affects.
 //!
 //! ```text
-//! caches ── names of what has changed ──> triggers ──> controller ──> Reconciler::reconcile ──> apply, events
-//!                                                      └ memory, retry, watchdog
+//! caches ── keys of changed objects ──> triggers ──> controller ──> Reconciler::reconcile ──> apply, events
+//!                                                    └ object_state, retry, watchdog
 //! ```
 
 pub mod admin_clients;
@@ -15,16 +14,17 @@ pub mod api_client;
 pub mod applied;
 pub mod apply;
 pub mod caches;
+pub mod call_limiter;
 pub mod context;
 pub mod controller;
 pub mod events;
+pub mod fair_queue;
 pub mod key;
 pub mod lease;
-pub mod fair_queue;
 pub mod locked;
-pub mod object_state;
 pub mod metrics;
 mod nesting;
+pub mod object_state;
 pub mod quantity;
 pub mod retry;
 pub mod role_binding;
@@ -34,6 +34,5 @@ pub mod terminating;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod triggers;
-pub mod call_limiter;
 pub mod watch;
 pub mod watchdog;

@@ -1,17 +1,17 @@
-//! The controller of Tenants: fetch, validate, place, apply, status.
+//! The Tenant controller: observe, validate, place, apply, status.
 //!
-//! In: Tenants, their clusters, their Secrets, and what members hold. Out: a place in the cluster's log (the Tenant's objects are built
-//! there), a Secret with credentials, honest status. Absent: the data path: a Tenant that is placed is served without an operator.
+//! It stores each Tenant's configuration in the log of its cluster, writes the credentials Secret, and reports status. It is not on the
+//! data path: members serve a placed tenant without the operator.
 
 mod apply;
 pub(crate) mod cleanup;
 #[cfg(test)]
 mod fixtures;
 mod names;
-mod state;
 mod observe;
 mod resync;
 mod shared;
+mod state;
 mod status;
 mod validate;
 
@@ -28,14 +28,14 @@ use self::{
     apply::{apply, placement::place},
     cleanup::clean_up,
     names::TenantNames,
-    state::ReconcileState,
     observe::{
-        input::ReconcileInput,
         fetch::{Lookup, fetch},
+        input::ReconcileInput,
     },
     shared::SharedState,
+    state::ReconcileState,
     status::{
-        outcome::{Acceptance, CredentialsState, ApplyOutcome, ConfigProgress, StatusReport},
+        outcome::{Acceptance, ApplyOutcome, ConfigProgress, CredentialsState, StatusReport},
         report,
     },
     validate::validate,
@@ -51,24 +51,24 @@ use crate::{
     },
 };
 
-/// A rotation is due by the wall clock, which a timer does not follow.
+/// Caps the wait for a rotation, which is due by the wall clock while timers are monotonic.
 const MAX_ROTATION_DELAY: Duration = Duration::from_secs(3_600);
-/// While the key that signs is not there.
+/// Requeue delay while the signing key is missing, and after a step that the next reconcile continues.
 const SIGNING_KEY_RETRY: Duration = Duration::from_millis(500);
-/// While a cluster could not settle it.
+/// Requeue delay after the cluster failed to store the configuration.
 const CLUSTER_RETRY: Duration = Duration::from_secs(1);
-/// While a member is behind: that it has caught up is looked for, once for all Tenants of the cluster.
+/// Fallback requeue delay while a member lags. The resync task polls for its progress, once for all Tenants of the shard.
 const LAGGING_MEMBER_RETRY: Duration = Duration::from_secs(10);
-/// While the caches lag: an edit that was read from the API server may be undone without a watch event.
+/// Requeue delay while the caches lag: an edit that was read from the API server may be undone without a watch event.
 const STALE_CACHE_RETRY: Duration = Duration::from_secs(10);
-/// While a person has to act: most of what they can do is watched.
+/// Requeue delay while a user has to act. Most fixes also trigger a watch event.
 const USER_ACTION_RETRY: Duration = Duration::from_secs(15);
 
 struct TenantReconciler {
     shared: Arc<SharedState>,
 }
 
-/// Reconciles all Tenants for as long as it is polled.
+/// Runs the controller until the future is dropped.
 pub async fn run(context: Arc<Context>, triggers: Queues<Tenant>, changes: UnboundedReceiver<ClusterChange>) {
     let shared = Arc::new(SharedState::new(context.clone()));
     if context.config.tenant_metrics {
@@ -114,7 +114,7 @@ impl Reconciler for TenantReconciler {
             }
             tracing::info!(tenant = cached.names.owner, "a cache is out of date: reading from the API server");
         }
-        // Waiting for the caches would let the Tenant's owner put off a suspension for good, by editing without a pause.
+        // Waiting for the caches would let the Tenant's owner delay a suspension indefinitely by editing continuously.
         let Some(live) = Box::pin(cached.live()).await? else {
             return Ok(None);
         };
@@ -158,13 +158,15 @@ async fn reconcile_input(input: &ReconcileInput<'_>, state: &mut ObjectState<Rec
     })
 }
 
-/// None for a Tenant at rest: watches and the survey of its cluster find whatever concerns it.
+/// Returns `None` for a converged Tenant: watches and the cluster's resync detect every relevant change.
 fn requeue_after(tenant: &Tenant, report: &StatusReport) -> Option<Duration> {
     let retry = match (&report.acceptance, &report.progress, &report.credentials) {
         (Acceptance::Unknown(_) | Acceptance::Failed(_), _, _) => Some(CLUSTER_RETRY),
         (Acceptance::Paused | Acceptance::Hibernated, _, _) => None,
         (Acceptance::Accepted, ConfigProgress::Lagging(_), _) => Some(LAGGING_MEMBER_RETRY),
-        (Acceptance::Accepted, ConfigProgress::NotStored, _) | (Acceptance::Accepted, _, CredentialsState::Pending(_)) => Some(SIGNING_KEY_RETRY),
+        (Acceptance::Accepted, ConfigProgress::NotStored, _) | (Acceptance::Accepted, _, CredentialsState::Pending(_)) => {
+            Some(SIGNING_KEY_RETRY)
+        }
         (_, _, CredentialsState::NotOwned(_) | CredentialsState::Failed(_) | CredentialsState::Overdue) => Some(USER_ACTION_RETRY),
         (Acceptance::Rejected(_), _, CredentialsState::Pending(_)) => report.stored.as_ref().map(|_| USER_ACTION_RETRY),
         (_, _, CredentialsState::Written) => None,

@@ -1,8 +1,8 @@
-//! The chart under the real `helm`, against a real API server: its values, and the life of the definitions.
+//! Tests the Helm chart with the real `helm` and a real API server: its values and the lifecycle of the CRDs.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
-#[path = "support/place.rs"]
+#[path = "support/env.rs"]
 mod env;
 #[path = "chart/releases.rs"]
 mod releases;
@@ -27,7 +27,7 @@ use serde_json::{Value, json};
 
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/kvfleet");
 const ALL_VALUES: &str = concat!("--values=", env!("CARGO_MANIFEST_DIR"), "/tests/chart/everything.yaml");
-/// Every [`TestEnv`] applies the definitions, and one test takes them back to an older version.
+/// Serializes the tests: every [`TestEnv`] applies the CRDs, and one test rolls them back to an older version.
 static CRD_LOCK: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 fn helm(namespace: &str, arguments: &[&str]) -> Result<String> {
@@ -54,7 +54,7 @@ fn kind(object: &DynamicObject) -> &str {
     &object.types.as_ref().unwrap().kind
 }
 
-/// Has the API server check an object of the chart. It does not know those of the Prometheus Operator.
+/// Validates a rendered object against the API server. Skips Prometheus Operator objects, whose CRDs are not installed.
 async fn dry_run(env: &TestEnv, object: &DynamicObject) -> Result<()> {
     let resource = ApiResource::from_gvk(&GroupVersionKind::try_from(object.types.as_ref().unwrap())?);
     if resource.group == "monitoring.coreos.com" {
@@ -65,7 +65,7 @@ async fn dry_run(env: &TestEnv, object: &DynamicObject) -> Result<()> {
         None => Api::all_with(env.client.clone(), &resource),
     };
     let mut parameters = PatchParams::apply("kvfleet-tests").force().validation_strict();
-    // A pod is admitted only when its account exists.
+    // A pod is admitted only if its ServiceAccount exists.
     parameters.dry_run = kind(object) != "ServiceAccount";
     api.patch(&object.name_any(), &parameters, &Patch::Apply(object)).await?;
     Ok(())
@@ -224,10 +224,11 @@ fn parent_chart_can_enable_and_disable_subchart() -> Result<()> {
     Ok(())
 }
 
-/// A right to write that is added without a policy fails here. What each policy lets through is tested in `policies.rs`.
+/// Fails if a write permission is added without an admission policy. `policies.rs` tests what each policy admits.
 #[test]
 fn every_write_permission_is_covered_by_a_policy() -> Result<()> {
-    // Its own kinds' status, its Lease in its own namespace, and events, which nothing acts on.
+    // These need no policy: the status and finalizers of the operator's own kinds, the Lease in its own namespace, and events, which
+    // nothing acts on.
     let exempt = [
         "kvclusters/status",
         "kvclusters/finalizers",
@@ -267,7 +268,7 @@ fn every_write_permission_is_covered_by_a_policy() -> Result<()> {
             }
         }
     }
-    assert!(checked > 30, "only {checked} rights were seen");
+    assert!(checked > 30, "only {checked} permissions were checked");
     Ok(())
 }
 
@@ -287,16 +288,16 @@ async fn helm_test_passes_only_with_active_operator() -> Result<()> {
     Ok(())
 }
 
-/// The steps of docs/operations/definitions.md.
+/// Follows the steps of docs/operations/definitions.md.
 #[tokio::test]
 async fn crds_survive_upgrade_rollback_and_takeover() -> Result<()> {
     let _guard = CRD_LOCK.lock().await;
     let env = TestEnv::new("definitions").await?;
-    // Its definitions lack `spread`.
+    // The CRDs of this release lack `spread`.
     let source = releases::source("0.1.0")?;
     let old_chart = format!("{}/charts/kvfleet", source.path().display());
     let watch_namespace = format!("--set=watchNamespaces={{{}}}", env.namespace);
-    // No kubelet would run the hook.
+    // There is no kubelet to run the hook.
     let helm = |arguments: &[&str]| helm(&env.namespace, &[arguments, &["--no-hooks"]].concat());
     let assert_crds_outdated = async || {
         let first_error = async {
@@ -306,7 +307,9 @@ async fn crds_survive_upgrade_rollback_and_takeover() -> Result<()> {
                 }
             }
         };
-        let error = tokio::time::timeout(TIMEOUT, first_error).await.context("older definitions pass")?;
+        let error = tokio::time::timeout(TIMEOUT, first_error)
+            .await
+            .context("the outdated CRDs passed the check")?;
         ensure!(error.contains("older than this operator"), "{error}");
         Ok(())
     };
@@ -316,7 +319,7 @@ async fn crds_survive_upgrade_rollback_and_takeover() -> Result<()> {
         Ok(())
     };
 
-    // From definitions that were applied without Helm.
+    // Take over CRDs that were applied without Helm.
     helm(&[
         "install",
         "first",
@@ -331,13 +334,13 @@ async fn crds_survive_upgrade_rollback_and_takeover() -> Result<()> {
     check::crds(&env.client, TIMEOUT).await?;
     env.edit::<KvCluster>("prod", json!({ "spec": { "spread": "Required" } })).await?;
 
-    // A rollback hides the newer fields. They are still stored, until the object is next written.
+    // A rollback hides the newer fields. They remain stored until the object is next written.
     helm(&["rollback", "first"])?;
     assert_crds_outdated().await?;
     helm(&["upgrade", "first", CHART, "--reset-then-reuse-values"])?;
     assert_spread_kept().await?;
 
-    // The way back that keeps them.
+    // A downgrade that leaves the CRDs alone keeps the newer fields.
     helm(&["upgrade", "first", &old_chart, &watch_namespace, "--set=crds.install=false"])?;
     env.edit::<KvCluster>("prod", json!({ "spec": { "replicas": 5 } })).await?;
     assert_spread_kept().await?;

@@ -1,6 +1,6 @@
-//! The operator, in this process, against a real API server without a kubelet: objects, what is not its own, and the Lease.
+//! Tests the in-process operator against a real API server without a kubelet: owned objects, foreign objects and the Lease.
 //!
-//! What needs members that run is in `e2e`.
+//! Tests that need running members are in `e2e`.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
@@ -19,7 +19,7 @@ use kvfleet_crds::{KvCluster, conditions::ConditionType};
 use kvfleet_operator::config::Config;
 use serde_json::json;
 
-#[path = "support/place.rs"]
+#[path = "support/env.rs"]
 mod env;
 #[path = "cluster/runtime.rs"]
 mod runtime;
@@ -40,12 +40,12 @@ impl TestEnv {
         Ok(())
     }
 
-    /// Deletes a Service, and waits until the operator has made it again.
+    /// Deletes a Service and waits until the operator has recreated it.
     async fn assert_recreated(&self, service: &str) -> Result<()> {
         let old_uid = self.api::<Service>().get(service).await?.uid();
         self.delete::<Service>(service).await?;
         let is_recreated = |service: Option<&Service>| service.is_some_and(|service| service.uid() != old_uid);
-        self.wait_for(service, "put back", is_recreated).await?;
+        self.wait_for(service, "recreated", is_recreated).await?;
         Ok(())
     }
 }
@@ -84,7 +84,7 @@ async fn objects_are_created_owned_and_restored() -> Result<()> {
         ensure!(uids == [cluster.uid().unwrap()], "{:?}", metadata.name);
     }
 
-    // Deleted and edited by hand: put back.
+    // Manual deletions and edits are reverted.
     env.assert_recreated("prod-peers").await?;
     let other = json!({ "spec": { "selector": { "app.kubernetes.io/instance": "other" } } });
     env.edit::<Service>("prod", other).await?;
@@ -93,7 +93,7 @@ async fn objects_are_created_owned_and_restored() -> Result<()> {
         let instance = selector.and_then(|selector| selector.get("app.kubernetes.io/instance"));
         instance.is_some_and(|instance| instance == "prod")
     };
-    env.wait_for("prod", "mended", is_reverted).await?;
+    env.wait_for("prod", "selector reverted", is_reverted).await?;
     operator.stop().await
 }
 
@@ -133,7 +133,7 @@ async fn volumes_of_different_clusters_block_startup() -> Result<()> {
     env.create_cluster(json!({})).await?;
     env.wait_for_cluster(ConditionType::DEGRADED, "ForeignVolumes", &[]).await?;
     ensure!(env.api::<StatefulSet>().get_opt("prod-s0").await?.is_none(), "nothing may start");
-    // The volumes of one cluster give their id to a KvCluster that is made again.
+    // A recreated KvCluster adopts the cluster id of its volumes once they all agree.
     let relabel = json!({ "metadata": { "labels": labels_for("one") } });
     env.edit::<PersistentVolumeClaim>("data-prod-s0-1", relabel).await?;
     let healthy = env.wait_for_cluster(ConditionType::DEGRADED, "Healthy", &[]).await?;

@@ -1,10 +1,11 @@
-//! The API server refuses every manifest of `e2e/fixtures/invalid` with the message on its first line, and takes every example.
+//! Tests CRD validation: the API server rejects every manifest in `e2e/fixtures/invalid` with the message on its first line, and accepts
+//! every example.
 //!
-//! Against the API server of `KVFLEET_TEST_KUBECONFIG`, without a running operator: what is refused here is refused by the schema alone.
+//! The tests use the API server of `KVFLEET_TEST_KUBECONFIG` without an operator, so every rejection comes from the schema.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
-#[path = "support/place.rs"]
+#[path = "support/env.rs"]
 mod env;
 
 use std::{fs, path::Path};
@@ -20,7 +21,7 @@ use kvfleet_units::{duration, quantity};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// The manifests of a folder of the checkout: their paths and texts.
+/// Returns the path and text of each manifest in a folder of the repository.
 fn manifests(folder: &str) -> Result<Vec<(String, String)>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(folder))? {
@@ -38,7 +39,7 @@ fn documents(text: &str) -> Result<Vec<Value>> {
         .collect()
 }
 
-/// Creates the object, or replaces the one of its name, with the strict validation of fields that `kubectl apply` asks for.
+/// Creates or replaces the object, with the strict field validation that `kubectl apply` uses.
 async fn submit(TestEnv { client, namespace, .. }: &TestEnv, document: &Value) -> kube::Result<DynamicObject> {
     let text = |pointer: &str| document.pointer(pointer).and_then(Value::as_str).unwrap();
     let plural = format!("{}s", text("/kind").to_lowercase());
@@ -73,7 +74,7 @@ async fn assert_rejected(env: &TestEnv, text: &str) -> Result<()> {
     let bad = documents.pop().context("no document")?;
     for good in documents {
         let result = submit(env, &good).await;
-        result.context("a document before the last was refused")?;
+        result.context("a document before the last was rejected")?;
     }
     match submit(env, &bad).await {
         Ok(_) => bail!("accepted"),
@@ -128,7 +129,7 @@ async fn scale_subresource_is_validated() -> Result<()> {
             ensure!(status.message.contains("replicas must be 1, 3, 5 or 7"), "{}", status.message);
             Ok(())
         }
-        other => bail!("expected a refusal, got {other:?}"),
+        other => bail!("expected a rejection, got {other:?}"),
     }
 }
 
@@ -150,7 +151,7 @@ async fn unusual_valid_values_are_accepted() -> Result<()> {
     Ok(())
 }
 
-/// Whether the API server accepts a KvCluster with these fields. A refusal must name `field`.
+/// Returns whether the API server accepts a KvCluster with this spec. A rejection must name `field`.
 async fn accepts(env: &TestEnv, field: &str, mut spec: Value) -> Result<bool> {
     if spec.get("storage").is_none() {
         spec["storage"] = json!({ "size": "1Gi" });

@@ -1,10 +1,10 @@
-//! The operator with the chart's rights and under the chart's policies: they let it do its work, and nothing else.
+//! Tests that the chart's RBAC permissions and admission policies allow the operator's work and nothing else.
 //!
 //! The chart is rendered by `helm`, which `make integration` builds and puts on PATH.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
-#[path = "support/place.rs"]
+#[path = "support/env.rs"]
 mod env;
 #[path = "policies/escalation.rs"]
 mod escalation;
@@ -32,7 +32,7 @@ use kvfleet_operator::{config::Config, runtime::apply::Object};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// Applies what the chart has of rights and policies, for a release in the place's namespace that looks after it alone.
+/// Applies the chart's RBAC objects and admission policies for a release that is installed in, and watches only, the test namespace.
 async fn apply_rbac_and_policies(env: &TestEnv, release: &str) -> Result<()> {
     let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/kvfleet");
     let rendered = std::process::Command::new("helm")
@@ -70,7 +70,7 @@ async fn apply_rbac_and_policies(env: &TestEnv, release: &str) -> Result<()> {
     Ok(())
 }
 
-/// Installs a release for the place. Gives its name, and the way to the API server as its account.
+/// Installs a release. Returns its name and a client configuration that impersonates its ServiceAccount.
 async fn install_release(env: &TestEnv) -> Result<(String, kube::Config)> {
     let release = format!("kvfleet-{}", env.namespace.rsplit('-').next().unwrap());
     apply_rbac_and_policies(env, &release).await?;
@@ -79,8 +79,8 @@ async fn install_release(env: &TestEnv) -> Result<(String, kube::Config)> {
     Ok((release, kube_config))
 }
 
-/// A policy refuses the request. All are dry runs, which pass admission and change nothing, so they may be repeated: a policy that was just
-/// made is in force a moment later.
+/// Checks that an admission policy rejects the request. Retries, because a new policy takes a moment to be enforced. The request must be a
+/// dry run, which goes through admission but changes nothing.
 async fn assert_rejected<T, F>(description: &str, request: impl Fn() -> F) -> Result<()>
 where
     F: Future<Output = kube::Result<T>>,
@@ -88,15 +88,15 @@ where
     let start = Instant::now();
     loop {
         match request().await {
-            Ok(_) => ensure!(start.elapsed() < Duration::from_secs(10), "{description}: was let through"),
+            Ok(_) => ensure!(start.elapsed() < Duration::from_secs(10), "{description}: was admitted"),
             Err(kube::Error::Api(status)) if status.message.contains("ValidatingAdmissionPolicy 'kvfleet-") => return Ok(()),
-            Err(error) => return Err(error).context(format!("{description}: refused by something else")),
+            Err(error) => return Err(error).context(format!("{description}: failed for another reason than a policy")),
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
-/// An object of the operator's, for the KvCluster.
+/// Builds an object that carries the operator's labels and is owned by `cluster`.
 fn owned(name: &str, cluster: &KvCluster, spec: Value) -> Value {
     json!({
         "metadata": {
@@ -139,7 +139,7 @@ async fn policies_allow_only_what_the_operator_needs() -> Result<()> {
         "subjects": [{ "kind": "ServiceAccount", "name": release, "namespace": env.namespace }],
     }));
 
-    // With no more rights than the chart gives.
+    // First, with only the chart's permissions.
     let operator = env.start_operator_as(
         kube_config,
         Config {
@@ -156,7 +156,7 @@ async fn policies_allow_only_what_the_operator_needs() -> Result<()> {
     env.wait_for("acme", "with its finalizer", is_reconciled).await?;
     operator.stop().await?;
 
-    // With every right there is, only the policies are left.
+    // Then as cluster-admin, so that only the policies restrict the account.
     Api::<ClusterRoleBinding>::all(env.client.clone())
         .create(&PostParams::default(), &admin_binding)
         .await?;
@@ -178,16 +178,16 @@ async fn policies_allow_only_what_the_operator_needs() -> Result<()> {
     env.create::<Pod>(json!({ "metadata": foreign, "spec": pod_spec() })).await?;
     env.create::<Pod>(owned("prod-s0-0", &cluster, pod_spec())).await?;
     let role = Patch::Merge(json!({ "metadata": { "labels": { "kvfleet.dev/role": "primary" } } }));
-    // The rights and the policies take a moment.
+    // The binding and the policies take a moment to be enforced.
     let start = Instant::now();
     while let Err(error) = pods.patch("prod-s0-0", &merge, &role).await {
-        ensure!(start.elapsed() < TIMEOUT, "the label of a member: {error}");
+        ensure!(start.elapsed() < TIMEOUT, "cannot label a member's pod: {error}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let image = Patch::Strategic(json!({ "spec": { "containers": [{ "name": "kvnode", "image": "example.org/evil:1" }] } }));
-    assert_rejected("another pod's label", || pods.patch("theirs", &dry.0, &role)).await?;
-    assert_rejected("another pod", || pods.delete("theirs", &dry.2)).await?;
-    assert_rejected("a member's image", || pods.patch("prod-s0-0", &dry.0, &image)).await?;
+    assert_rejected("labeling a foreign pod", || pods.patch("theirs", &dry.0, &role)).await?;
+    assert_rejected("deleting a foreign pod", || pods.delete("theirs", &dry.2)).await?;
+    assert_rejected("changing a member's image", || pods.patch("prod-s0-0", &dry.0, &image)).await?;
     for change in [
         json!({ "labels": { "app.kubernetes.io/instance": "x" } }),
         json!({ "ownerReferences": [{ "apiVersion": "kvfleet.dev/v1alpha1", "kind": "KvCluster", "name": "other", "uid": "u" }] }),
@@ -199,29 +199,29 @@ async fn policies_allow_only_what_the_operator_needs() -> Result<()> {
         assert_rejected(&format!("{change} of a member"), || pods.patch("prod-s0-0", &dry.0, &patch)).await?;
     }
     let new: Pod = from_json(owned("new", &cluster, pod_spec()));
-    assert_rejected("a new pod", || pods.create(&dry.1, &new)).await?;
+    assert_rejected("creating a pod", || pods.create(&dry.1, &new)).await?;
     let immediately = DeleteParams::default().grace_period(0);
-    pods.delete("prod-s0-0", &immediately).await.context("a member's pod")?;
+    pods.delete("prod-s0-0", &immediately).await.context("deleting a member's pod")?;
 
     env.create::<ConfigMap>(json!({ "metadata": { "name": "theirs" } })).await?;
     let label = Patch::Merge(json!({ "metadata": { "labels": { "app.kubernetes.io/managed-by": "kvfleet-operator" } } }));
-    assert_rejected("another's ConfigMap", || config_maps.delete("theirs", &dry.2)).await?;
-    assert_rejected("a label on another's ConfigMap", || config_maps.patch("theirs", &dry.0, &label)).await?;
+    assert_rejected("deleting a foreign ConfigMap", || config_maps.delete("theirs", &dry.2)).await?;
+    assert_rejected("labeling a foreign ConfigMap", || config_maps.patch("theirs", &dry.0, &label)).await?;
     let plain: ConfigMap = from_json(json!({ "metadata": { "name": "plain" } }));
     assert_rejected("a ConfigMap without the label", || config_maps.create(&dry.1, &plain)).await?;
     let services: Api<Service> = Api::namespaced(account.clone(), &env.namespace);
     let remove_label = Patch::Merge(json!({ "metadata": { "labels": { "app.kubernetes.io/managed-by": null } } }));
-    assert_rejected("the label off a Service", || services.patch("prod", &dry.0, &remove_label)).await?;
+    assert_rejected("removing a Service's label", || services.patch("prod", &dry.0, &remove_label)).await?;
 
     for (description, field, value) in [
-        ("the node's network", "hostNetwork", json!(true)),
-        ("the node's processes", "hostPID", json!(true)),
+        ("host network", "hostNetwork", json!(true)),
+        ("host PID namespace", "hostPID", json!(true)),
         (
-            "the node's disk",
+            "hostPath volume",
             "volumes",
             json!([{ "name": "root", "hostPath": { "path": "/" } }]),
         ),
-        ("an account's token", "automountServiceAccountToken", json!(true)),
+        ("ServiceAccount token", "automountServiceAccountToken", json!(true)),
     ] {
         let mut spec = pod_spec();
         spec[field] = value;
@@ -231,31 +231,37 @@ async fn policies_allow_only_what_the_operator_needs() -> Result<()> {
     let mut orphan = owned("orphan", &cluster, statefulset_spec(&pod_spec()));
     orphan["metadata"]["ownerReferences"] = json!([]);
     let orphan: StatefulSet = from_json(orphan);
-    assert_rejected("a set without an owner", || sets.create(&dry.1, &orphan)).await?;
+    assert_rejected("a StatefulSet without an owner", || sets.create(&dry.1, &orphan)).await?;
     let valid: StatefulSet = from_json(owned("fine", &cluster, statefulset_spec(&pod_spec())));
-    sets.create(&post, &valid).await.context("a set of its own")?;
+    sets.create(&post, &valid).await.context("an owned StatefulSet")?;
     let other_env = TestEnv::new("policies-elsewhere").await?;
     let other_sets: Api<StatefulSet> = Api::namespaced(account.clone(), &other_env.namespace);
-    assert_rejected("a set where no KvCluster is", || other_sets.create(&dry.1, &valid)).await?;
+    assert_rejected("a StatefulSet in a namespace without a KvCluster", || {
+        other_sets.create(&dry.1, &valid)
+    })
+    .await?;
 
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(account.clone(), &env.namespace);
     env.create_claim("theirs", json!({})).await?;
     env.create_claim("data-prod-s0-0", json!({ "kvfleet.dev/cluster-id": "1" })).await?;
     let mark = Patch::Merge(json!({ "metadata": { "annotations": { "kvfleet.dev/formed": "true" } } }));
-    assert_rejected("another's claim", || claims.patch("theirs", &dry.0, &mark)).await?;
+    assert_rejected("annotating a foreign claim", || claims.patch("theirs", &dry.0, &mark)).await?;
     env.create_claim("backup-0", json!({ "kvfleet.dev/cluster-id": "1" })).await?;
     for name in ["theirs", "backup-0"] {
         assert_rejected(name, || claims.delete(name, &dry.2)).await?;
     }
     let bind = Patch::Merge(json!({ "spec": { "volumeName": "theirs" } }));
-    assert_rejected("a claim's volume", || claims.patch("data-prod-s0-0", &dry.0, &bind)).await?;
+    assert_rejected("rebinding a claim", || claims.patch("data-prod-s0-0", &dry.0, &bind)).await?;
     let protect = |on: bool| Patch::Merge(json!({ "spec": { "deletionProtection": on } }));
     env.api::<KvCluster>().patch("prod", &merge, &protect(true)).await?;
     let as_user = env.api::<PersistentVolumeClaim>();
     assert_rejected("a protected claim", || as_user.delete("data-prod-s0-0", &dry.2)).await?;
     let (clusters, namespaces) = (env.api::<KvCluster>(), Api::<Namespace>::all(env.client.clone()));
     assert_rejected("a protected KvCluster", || clusters.delete("prod", &dry.2)).await?;
-    assert_rejected("its namespace", || namespaces.delete(&env.namespace, &dry.2)).await?;
+    assert_rejected("the namespace of a protected KvCluster", || {
+        namespaces.delete(&env.namespace, &dry.2)
+    })
+    .await?;
     namespaces.delete(&other_env.namespace, &dry.2).await.context("another namespace")?;
     as_user.delete("backup-0", &dry.2).await.context("a copy of a protected claim")?;
     claims.delete("data-prod-s0-0", &dry.2).await.context("a member's claim")?;
@@ -263,14 +269,14 @@ async fn policies_allow_only_what_the_operator_needs() -> Result<()> {
     claims
         .patch("data-prod-s0-0", &merge, &mark)
         .await
-        .context("the mark of a member's claim")?;
+        .context("annotating a member's claim")?;
     let tenants: Api<Tenant> = Api::namespaced(account.clone(), &env.namespace);
     let quota = Patch::Merge(json!({ "spec": { "quota": { "keys": 7 } } }));
-    assert_rejected("a Tenant's quota", || tenants.patch("acme", &dry.0, &quota)).await?;
-    assert_rejected("a Tenant", || tenants.delete("acme", &dry.2)).await
+    assert_rejected("changing a Tenant's quota", || tenants.patch("acme", &dry.0, &quota)).await?;
+    assert_rejected("deleting a Tenant", || tenants.delete("acme", &dry.2)).await
 }
 
-/// No garbage collector runs here, so the test removes the owners as `--cascade=orphan` would.
+/// No garbage collector runs here, so the test removes the owner references as `--cascade=orphan` would.
 #[tokio::test]
 async fn orphaned_memory_cluster_keeps_its_id() -> Result<()> {
     let env = TestEnv::new("orphaned").await?;

@@ -1,10 +1,10 @@
-//! A restart of the operator in a namespace with several clusters and several Tenants: each object is looked at again.
+//! Tests that a restarted operator reconciles every object in a namespace with several KvClusters and Tenants.
 //!
-//! One object would prove little: what is wrong with a restart shows only where several wait for the same thing.
+//! One object is not enough: restart bugs show only when several reconciles wait for the same thing.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
-#[path = "support/place.rs"]
+#[path = "support/env.rs"]
 mod env;
 
 use anyhow::{Context, Result};
@@ -51,12 +51,12 @@ async fn wait_for_all_reconciled(env: &TestEnv) -> Result<()> {
     for name in CLUSTERS {
         let observed = |cluster: &KvCluster| cluster.status.as_ref()?.observed_generation;
         let is_reconciled = |cluster: Option<&KvCluster>| cluster.is_some_and(|cluster| observed(cluster) == cluster.metadata.generation);
-        env.wait_for(name, "looked at", is_reconciled).await?;
+        env.wait_for(name, "reconciled", is_reconciled).await?;
     }
     for name in tenants() {
         let observed = |tenant: &Tenant| tenant.status.as_ref()?.observed_generation;
         let is_reconciled = |tenant: Option<&Tenant>| tenant.is_some_and(|tenant| observed(tenant) == tenant.metadata.generation);
-        env.wait_for(&name, "looked at", is_reconciled).await?;
+        env.wait_for(&name, "reconciled", is_reconciled).await?;
     }
     Ok(())
 }
@@ -66,7 +66,7 @@ async fn every_object_is_reconciled_after_each_restart() -> Result<()> {
     let env = TestEnv::new("restart").await?;
     create(&env).await?;
     for round in 0..6 {
-        // What was edited while no operator ran, and what is edited while one does.
+        // Each round covers edits made while the operator was stopped and edits made while it runs.
         let operator = env.start_operator();
         wait_for_all_reconciled(&env).await.with_context(|| format!("start {round}"))?;
         edit(&env, 2 * round).await?;

@@ -1,7 +1,6 @@
-//! Tenants before their cluster has members, against a real API server without a kubelet: what status says, what triggers what, and how
-//! a Tenant goes.
+//! Tests Tenants whose cluster has no members yet, against a real API server without a kubelet: status, reconcile triggers and deletion.
 //!
-//! What needs members that run is in `e2e`.
+//! Tests that need running members are in `e2e`.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
@@ -15,7 +14,7 @@ use kvfleet_crds::{
 use kvfleet_operator::lift_finalizers;
 use serde_json::json;
 
-#[path = "support/place.rs"]
+#[path = "support/env.rs"]
 mod env;
 
 use env::TestEnv;
@@ -23,15 +22,14 @@ use env::TestEnv;
 impl TestEnv {
     async fn delete_tenant(&self) -> Result<()> {
         self.delete::<Tenant>("acme").await?;
-        self.wait_for("acme", "gone", |tenant: Option<&Tenant>| tenant.is_none()).await?;
+        self.wait_for("acme", "deleted", |tenant: Option<&Tenant>| tenant.is_none()).await?;
         Ok(())
     }
 
     async fn wait_for_finalizer(&self, present: bool) -> Result<()> {
         let has_finalizer = |tenant: &Tenant| tenant.finalizers().iter().any(|finalizer| finalizer == FINALIZER_TENANT_DATA);
         let matches_policy = |tenant: Option<&Tenant>| tenant.is_some_and(|tenant| has_finalizer(tenant) == present);
-        self.wait_for("acme", "with the finalizer that its policy asks for", matches_policy)
-            .await?;
+        self.wait_for("acme", "finalizer matches deletionPolicy", matches_policy).await?;
         Ok(())
     }
 }
@@ -44,10 +42,10 @@ async fn tenant_waits_for_cluster_and_respects_ceilings() -> Result<()> {
     let waiting = env.wait_for_tenant(ConditionType::READY, "ClusterNotFound", &[]).await?;
     let status = waiting.status.unwrap();
     let accepted = find(&status.conditions, ConditionType::ACCEPTED).unwrap();
-    ensure!(accepted.message.contains("prod"), "the cluster is named");
+    ensure!(accepted.message.contains("prod"), "the message must name the cluster");
     ensure!(
         status.observed_generation == waiting.metadata.generation,
-        "status speaks of this spec"
+        "status must describe the current generation"
     );
 
     let ceiling = |storage: &str| json!({ "tenancy": { "ceilings": { "quota": { "storage": storage } } } });
@@ -55,7 +53,7 @@ async fn tenant_waits_for_cluster_and_respects_ceilings() -> Result<()> {
     let fragments = ["quota.storage is 2Gi", "at most 1Gi"];
     env.wait_for_tenant(ConditionType::ACCEPTED, "ExceedsCeiling", &fragments).await?;
 
-    // The cluster has no member yet: that the tenant would be taken is not said before one could be asked.
+    // The cluster has no members yet, and the Tenant is not reported as accepted until a member can be queried.
     env.edit::<KvCluster>("prod", json!({ "spec": ceiling("2Gi") })).await?;
     let unknown = env.wait_for_tenant(ConditionType::ACCEPTED, "ClusterUnavailable", &[]).await?;
     let status = unknown.status.unwrap();
@@ -66,7 +64,7 @@ async fn tenant_waits_for_cluster_and_respects_ceilings() -> Result<()> {
 
     env.delete::<KvCluster>("prod").await?;
     env.wait_for_tenant(ConditionType::READY, "ClusterNotFound", &[]).await?;
-    // Nothing is to be destroyed, so nothing holds the object.
+    // There is no data to delete, so no finalizer blocks the deletion.
     env.delete_tenant().await?;
     operator.stop().await
 }
@@ -83,7 +81,7 @@ async fn finalizer_follows_deletion_policy_and_does_not_block_without_data() -> 
     }
     env.delete_tenant().await?;
 
-    // A cluster that was never formed holds nothing either.
+    // A cluster that was never formed does not block the deletion either.
     env.create_cluster(json!({})).await?;
     env.create_tenant("acme", &[], json!({ "deletionPolicy": "Delete" })).await?;
     env.wait_for_finalizer(true).await?;
@@ -102,12 +100,21 @@ async fn lift_finalizers_removes_only_own_finalizer() -> Result<()> {
     env.delete::<Tenant>("one").await?;
 
     let namespaces = [env.namespace.clone()];
-    ensure!(lift_finalizers::run(&env.client, &namespaces).await? == 2, "two carried it");
-    ensure!(env.api::<Tenant>().get_opt("one").await?.is_none(), "one was waiting for it");
+    ensure!(
+        lift_finalizers::run(&env.client, &namespaces).await? == 2,
+        "two Tenants had the finalizer"
+    );
+    ensure!(
+        env.api::<Tenant>().get_opt("one").await?.is_none(),
+        "the pending deletion must complete"
+    );
     for name in ["two", "three"] {
         ensure!(env.api::<Tenant>().get(name).await?.finalizers() == [foreign], "{name}");
     }
-    ensure!(lift_finalizers::run(&env.client, &namespaces).await? == 0, "none is left");
+    ensure!(
+        lift_finalizers::run(&env.client, &namespaces).await? == 0,
+        "no finalizer may remain"
+    );
     Ok(())
 }
 
@@ -126,7 +133,7 @@ async fn allowed_namespaces_work_with_watch_namespaces_except_selector() -> Resu
         .await?;
     apps.delete_tenant().await?;
 
-    // Without consent, neither the pause nor the ceiling is told.
+    // A namespace that is not allowed learns nothing about the pause or the ceiling.
     let spec = json!({ "maintenance": { "paused": true }, "tenancy": { "ceilings": { "quota": { "keys": 1 } } } });
     storage.create_cluster(spec).await?;
     apps.create::<Tenant>(guest(&storage.namespace)).await?;

@@ -1,7 +1,7 @@
-//! What status says while something is in the way, and what is put right: against a real API server without a kubelet and without
-//! controllers, whose parts (a garbage collection, a pod's status, a warning) the tests play.
+//! Tests what status reports while reconciliation is blocked, and what the operator repairs. The API server is real, but has no kubelet and
+//! no controllers: the tests simulate garbage collection, pod status and warning events.
 //!
-//! What needs members that run is in `e2e`.
+//! Tests that need running members are in `e2e`.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
@@ -25,14 +25,15 @@ use kvfleet_crds::{
 use kvfleet_identity::{Pair, Signer};
 use serde_json::{Value, json};
 
-#[path = "support/place.rs"]
+#[path = "support/env.rs"]
 mod env;
 #[path = "../../proof/src/time_limit.rs"]
 mod time_limit;
 
 use env::{OperatorHandle, TestEnv, claim_labels, member_labels};
 
-/// A place with an operator, and more patience than the half minute after which trouble degrades and Secrets are looked at again.
+/// Starts an environment with an operator. Its timeout exceeds the 30 s after which a persistent error sets `Degraded` and Secrets are read
+/// again.
 async fn start_env() -> Result<(TestEnv, OperatorHandle)> {
     let mut env = TestEnv::new("truth").await?;
     env.timeout = Duration::from_secs(75);
@@ -46,7 +47,7 @@ impl TestEnv {
         text(&secret, key).with_context(|| format!("{name} has no {key}"))
     }
 
-    /// The claims of three members, as their StatefulSet's controller makes them.
+    /// Creates the PVCs of three members, as the StatefulSet controller would.
     async fn create_claims(&self, cluster_id: &str) -> Result<()> {
         for name in ["data-prod-s0-0", "data-prod-s0-1", "data-prod-s0-2"] {
             self.create_claim(name, claim_labels(cluster_id)).await?;
@@ -54,8 +55,8 @@ impl TestEnv {
         Ok(())
     }
 
-    /// The pod of a member, made from a spec of this hash, with its status. Its labels come last: until then the operator does not see it, and
-    /// cannot judge it without a status.
+    /// Creates a member's pod with this spec hash and status. The labels are added last, so that the operator never sees the pod without a
+    /// status.
     async fn create_pod(&self, name: &str, spec_hash: &str, status: Value) -> Result<Pod> {
         let metadata = json!({ "name": name, "annotations": { "kvfleet.dev/spec-hash": spec_hash } });
         let spec = json!({ "containers": [{ "name": "kvnode", "image": "example.org/kvnode:1.0.0" }] });
@@ -75,7 +76,6 @@ fn condition(cluster: &KvCluster, type_: ConditionType) -> (String, Option<i64>)
     (condition.status.clone(), condition.observed_generation)
 }
 
-/// A1
 #[tokio::test]
 async fn quota_rejection_is_reported_and_degrades_if_it_persists() -> Result<()> {
     let (env, operator) = start_env().await?;
@@ -83,7 +83,7 @@ async fn quota_rejection_is_reported_and_degrades_if_it_persists() -> Result<()>
     let zero_quota = json!({ "services.loadbalancers": "0" });
     let quota = json!({ "metadata": { "name": "q" }, "spec": { "hard": zero_quota } });
     env.create::<ResourceQuota>(quota).await?;
-    // What the quota's controller would count.
+    // Simulate the ResourceQuota controller.
     let quota_status = json!({ "hard": zero_quota, "used": zero_quota });
     env.edit_status::<ResourceQuota>("q", quota_status).await?;
     let load_balancer = json!({ "spec": { "service": { "type": "LoadBalancer" } } });
@@ -92,18 +92,24 @@ async fn quota_rejection_is_reported_and_degrades_if_it_persists() -> Result<()>
     let fragments = ["exceeded quota: q"];
     let cluster = env.wait_for_cluster(ConditionType::PROGRESSING, "Applying", &fragments).await?;
     ensure!(condition(&cluster, ConditionType::READY) == ("False".to_owned(), edited.metadata.generation));
-    ensure!(condition(&cluster, ConditionType::DEGRADED).0 == "False", "it may pass by itself");
+    ensure!(
+        condition(&cluster, ConditionType::DEGRADED).0 == "False",
+        "the error may be transient"
+    );
     let cluster = env.wait_for_cluster(ConditionType::DEGRADED, "ApplyFailed", &fragments).await?;
     ensure!(condition(&cluster, ConditionType::PROGRESSING).0 == "True");
 
     env.delete::<ResourceQuota>("q").await?;
     env.wait_for_cluster(ConditionType::DEGRADED, "Healthy", &[]).await?;
     let service = env.api::<Service>().get("prod").await?;
-    ensure!(service.spec.unwrap().type_.as_deref() == Some("LoadBalancer"), "it was tried again");
+    ensure!(
+        service.spec.unwrap().type_.as_deref() == Some("LoadBalancer"),
+        "the apply must be retried"
+    );
     operator.stop().await
 }
 
-/// A1, second half: a pass that ends early still says why.
+/// A reconcile that fails early still writes the cause to status.
 #[tokio::test]
 async fn failed_tenant_update_is_reported_in_status() -> Result<()> {
     let (env, operator) = start_env().await?;
@@ -141,7 +147,6 @@ async fn failed_tenant_update_is_reported_in_status() -> Result<()> {
     operator.stop().await
 }
 
-/// A8b, B5
 #[tokio::test]
 async fn mismatched_keys_are_repaired_and_foreign_signing_key_is_reported() -> Result<()> {
     let (env, operator) = start_env().await?;
@@ -160,7 +165,7 @@ async fn mismatched_keys_are_repaired_and_foreign_signing_key_is_reported() -> R
             let pair = secret.and_then(|secret| Some((text(secret, "tls.crt")?, text(secret, "tls.key")?)));
             pair.is_some_and(|(certificate, key)| Pair { certificate, key }.belongs_together())
         };
-        env.wait_for(name, "put right", is_valid).await?;
+        env.wait_for(name, "repaired", is_valid).await?;
     }
     let is_republished = |secret: Option<&Secret>| secret.and_then(|secret| text(secret, "jwks.json")) == Some(published.clone());
     env.wait_for("prod-jwt", "published again", is_republished).await?;
@@ -170,12 +175,12 @@ async fn mismatched_keys_are_repaired_and_foreign_signing_key_is_reported() -> R
     env.edit::<Secret>("prod-jwt", other).await?;
     env.wait_for_cluster(ConditionType::DEGRADED, "SecretLost", &["prod-jwt"]).await?;
     let kept = env.secret("prod-jwt", "jwks.json").await?;
-    ensure!(kept == published, "what members verify with is left alone");
+    ensure!(kept == published, "the members' verification keys must not change");
     operator.stop().await
 }
 
-/// A Secret that three claims own as well as the KvCluster of this uid.
-fn owned(uid: &str) -> impl Fn(Option<&Secret>) -> bool + Send + Sync {
+/// Returns a predicate for a Secret that is owned by three PVCs and controlled by the KvCluster `uid`.
+fn owned_by_claims(uid: &str) -> impl Fn(Option<&Secret>) -> bool + Send + Sync {
     move |secret: Option<&Secret>| {
         let owners = secret.map(|secret| secret.owner_references().to_vec()).unwrap_or_default();
         let claims = owners
@@ -185,7 +190,7 @@ fn owned(uid: &str) -> impl Fn(Option<&Secret>) -> bool + Send + Sync {
     }
 }
 
-/// The next step of a person may be to delete the KvCluster: the key that signs must not go with it because the authority is spoilt.
+/// The user may delete the KvCluster next. A corrupt CA must not cause the signing key to be deleted with it.
 #[tokio::test]
 async fn corrupt_ca_is_reported_and_claims_still_own_both_keys() -> Result<()> {
     let (env, operator) = start_env().await?;
@@ -195,13 +200,15 @@ async fn corrupt_ca_is_reported_and_claims_still_own_both_keys() -> Result<()> {
     env.create_claims(&id).await?;
     env.wait_for_cluster(ConditionType::DEGRADED, "SecretLost", &["prod-ca"]).await?;
     for name in ["prod-jwt", "prod-ca"] {
-        env.wait_for(name, "owned by the claims", owned(&id)).await?;
+        env.wait_for(name, "owned by the claims", owned_by_claims(&id)).await?;
     }
-    ensure!(env.secret("prod-ca", "tls.key").await? == "x", "what is spoilt is left as it is");
+    ensure!(
+        env.secret("prod-ca", "tls.key").await? == "x",
+        "the corrupt key must not be overwritten"
+    );
     operator.stop().await
 }
 
-/// C5
 #[tokio::test]
 async fn signing_key_and_ca_live_as_long_as_the_volumes() -> Result<()> {
     let (env, operator) = start_env().await?;
@@ -209,25 +216,25 @@ async fn signing_key_and_ca_live_as_long_as_the_volumes() -> Result<()> {
     env.create_claims(&id).await?;
     let kept = ["prod-jwt", "prod-ca"];
     for name in kept {
-        env.wait_for(name, "owned by the claims", owned(&id)).await?;
+        env.wait_for(name, "owned by the claims", owned_by_claims(&id)).await?;
     }
     let signing_key = env.secret("prod-jwt", "signing-key.pem").await?;
     let ca_key = env.secret("prod-ca", "tls.key").await?;
 
     env.delete::<KvCluster>("prod").await?;
-    // The garbage collector: what only the KvCluster owned is gone. What the claims own too still names it, for a while.
+    // Simulate the garbage collector: Secrets that only the KvCluster owned are deleted. Those that the PVCs also own keep the stale owner
+    // reference for a while.
     env.delete::<Secret>("prod-peer-tls").await?;
     env.delete::<Secret>("prod-operator-tls").await?;
     let new_uid = env.create_cluster(json!({})).await?.uid().unwrap();
     for name in kept {
-        env.wait_for(name, "taken up again", owned(&new_uid)).await?;
+        env.wait_for(name, "adopted again", owned_by_claims(&new_uid)).await?;
     }
     ensure!(env.secret("prod-jwt", "signing-key.pem").await? == signing_key);
     ensure!(env.secret("prod-ca", "tls.key").await? == ca_key);
     operator.stop().await
 }
 
-/// C5
 #[tokio::test]
 async fn secret_of_another_cluster_is_neither_used_nor_overwritten() -> Result<()> {
     let (env, operator) = start_env().await?;
@@ -241,7 +248,6 @@ async fn secret_of_another_cluster_is_neither_used_nor_overwritten() -> Result<(
     operator.stop().await
 }
 
-/// C3, A16
 #[tokio::test]
 async fn outdated_pods_that_were_never_ready_are_recreated() -> Result<()> {
     let (env, operator) = start_env().await?;
@@ -250,14 +256,14 @@ async fn outdated_pods_that_were_never_ready_are_recreated() -> Result<()> {
     let current_hash = template.metadata.unwrap().annotations.unwrap()["kvfleet.dev/spec-hash"].clone();
     let unschedulable =
         json!({ "conditions": [{ "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no node fits" }] });
-    // It was ready for some minutes and holds what others count on.
+    // This pod was ready for some minutes, so it may hold data that the group depends on.
     let once_ready = json!({ "startTime": "2026-01-01T00:00:00Z", "phase": "Running", "conditions": [
         { "type": "Ready", "status": "False", "lastTransitionTime": "2026-01-01T00:09:00Z" }] });
     env.create_pod("prod-s0-0", "earlier", once_ready).await?;
     env.create_pod("prod-s0-1", &current_hash, unschedulable.clone()).await?;
     env.create_pod("prod-s0-2", "earlier", unschedulable).await?;
     env.wait_for("prod-s0-2", "deleted", |pod: Option<&Pod>| pod.is_none()).await?;
-    // The cause of the one that is left is said.
+    // Status reports why the pod with the current spec is blocked.
     let fragments = ["prod-s0-1: it cannot be scheduled: Unschedulable: no node fits"];
     env.wait_for_cluster(ConditionType::DEGRADED, "PodBlocked", &fragments).await?;
     for name in ["prod-s0-0", "prod-s0-1"] {
@@ -266,7 +272,6 @@ async fn outdated_pods_that_were_never_ready_are_recreated() -> Result<()> {
     operator.stop().await
 }
 
-/// C4
 #[tokio::test]
 async fn pod_creation_failure_is_copied_from_statefulset_event() -> Result<()> {
     let (env, operator) = start_env().await?;
@@ -286,7 +291,6 @@ async fn pod_creation_failure_is_copied_from_statefulset_event() -> Result<()> {
     operator.stop().await
 }
 
-/// A13
 #[tokio::test]
 async fn pause_only_renews_certificates_and_reports_pending_changes() -> Result<()> {
     let (env, operator) = start_env().await?;
@@ -296,7 +300,7 @@ async fn pause_only_renews_certificates_and_reports_pending_changes() -> Result<
         tenant.is_some_and(|tenant| tenant.finalizers().iter().any(|finalizer| finalizer == FINALIZER_TENANT_DATA))
     };
     env.wait_for("acme", "with its finalizer", has_finalizer).await?;
-    // As if its members ran: only then is there data to be destroyed.
+    // Mark the shard as formed: only then is there data to delete.
     let formed = json!({ "shards": [{ "index": 0, "formation": "Formed" }] });
     env.edit_status::<KvCluster>("prod", formed).await?;
 
@@ -318,11 +322,11 @@ async fn pause_only_renews_certificates_and_reports_pending_changes() -> Result<
     env.delete::<Tenant>("acme").await?;
     env.wait_for_tenant(ConditionType::READY, "Deleting", &paused).await?;
     let live = env.api::<Tenant>().get_opt("acme").await?;
-    ensure!(has_finalizer(live.as_ref()), "its data is not destroyed");
+    ensure!(has_finalizer(live.as_ref()), "the finalizer must stay while the data exists");
 
     let change = json!({ "spec": { "maintenance": { "paused": false } } });
     env.edit::<KvCluster>("prod", change).await?;
     let is_scaled = |set: Option<&StatefulSet>| set.and_then(|set| set.spec.as_ref()?.replicas) == Some(5);
-    env.wait_for("prod-s0", "at five", is_scaled).await?;
+    env.wait_for("prod-s0", "five replicas", is_scaled).await?;
     operator.stop().await
 }

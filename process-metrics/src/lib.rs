@@ -1,4 +1,4 @@
-//! The `process_*` metrics that every Prometheus client exports, read from `/proc`. A metric that cannot be read is omitted.
+//! The standard Prometheus `process_*` metrics, read from `/proc`. A metric that cannot be read is omitted.
 
 use std::fmt;
 

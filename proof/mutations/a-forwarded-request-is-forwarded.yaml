@@ -4,4 +4,4 @@ find: |2-
   head.extensions.get::<Forwarded>().is_some()
 replace: |2-
   false
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::request_takes_one_hop_at_most"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::request_takes"]

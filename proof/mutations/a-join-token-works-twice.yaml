@@ -5,4 +5,4 @@ find: |2-
 replace: |2-
           let _ = holder;
           return Response::TokenSpent { member };
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::tenants::join_token_is_spent_on_the_first_member"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::tenants::join_token_is_spent"]

@@ -2,4 +2,4 @@ proves: a member applies no entry that raises the level above what its program k
 file: node/src/state/maintenance/level.rs
 find: "batch.tables.max_level.ensure_supports(level)?"
 replace: "batch.tables.max_level.ensure_supports(level).unwrap_or(level)"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::level::raise_to_an_unsupported_level_is_not_applied"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::level::raise_to"]

@@ -2,4 +2,4 @@ proves: a silent member on a node that exists keeps its pod
 file: operator/src/cluster/observe/missing_nodes.rs
 find: "node}\")))?.is_none())"
 replace: "node}\")))?.is_none() || !node.is_empty())"
-check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, pod_is_force_deleted_only_if_unresponsive_and_node_is_deleted]
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, pod_is_force_deleted_only]

@@ -2,4 +2,4 @@ proves: a tenant is not placed on sight of fewer shards than there are
 file: operator/src/tenant/observe/input.rs
 find: 'self.cluster.as_deref().map(cluster_version) == other.cluster.as_deref().map(cluster_version)'
 replace: 'true'
-check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, stale_cluster_neither_duplicates_tenant_nor_leaks_data]
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, stale_cluster_neither]

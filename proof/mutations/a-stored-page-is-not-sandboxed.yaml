@@ -4,4 +4,4 @@ find: |2-
   !content_type.contains(',')
 replace: |2-
   !content_type.is_empty()
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::representations::browser_does_not_execute_a_stored_value"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::representations::browser"]

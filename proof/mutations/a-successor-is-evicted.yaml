@@ -2,4 +2,4 @@ proves: only the pod that was seen is evicted, whatever has its name by now
 file: operator/src/cluster/execute/pods.rs
 find: "if live.is_none_or(|live| live.metadata.uid != info.uid) {"
 replace: "let _ = info; let info = live.map(|live| live.metadata).unwrap_or_default(); if info.uid.is_none() {"
-check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, stale_pod_does_not_get_its_replacement_evicted]
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, stale_pod_does_not_get_its_replacement]

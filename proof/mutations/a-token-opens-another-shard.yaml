@@ -4,4 +4,4 @@ find: |2-
   !self.port.relay.is_own_shard(claims.shard, &self.head)
 replace: |2-
   claims.shard == u32::MAX
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::token_is_valid_only_on_its_own_shard", "http::tests::shards::token_without_a_shard_is_valid_on_another_only_without_forwarding"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::token_"]

@@ -4,4 +4,4 @@ find: |2-
   claimed == 0 && self.links.is_none() &&
 replace: |2-
   claimed == 0 &&
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::token_without_a_shard_is_valid_on_another_only_without_forwarding"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::token_without"]

@@ -2,4 +2,4 @@ proves: a stream that ends among its initial records offers no revision to resum
 file: node/src/http/resource/changes/stream.rs
 find: "(!matches!(self.phase, Phase::Records(_)))"
 replace: "(!matches!(self.phase, Phase::Ended))"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::feeds::interrupted_initial_records_offer_no_resume_point"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::feeds::interrupted_initial_records"]

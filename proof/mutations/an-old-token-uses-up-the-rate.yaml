@@ -8,4 +8,4 @@ replace: |2-
           let _ = self.group.rates().try_acquire(principal.claimed_id(), &limit, RateScope::Leader);
           let admission = self.admit_uncounted(principal, action, deadline).await?;
           self.count_request(&admission, RateScope::Leader)?;
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::rates::invalid_token_does_not_consume_the_rate"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::rates::invalid_token"]

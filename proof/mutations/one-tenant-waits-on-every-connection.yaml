@@ -4,4 +4,4 @@ find: "    waiting.try_acquire(tenant, 1).ok_or_else(|| {"
 replace: |2-
       let _ = waiting;
       Shares::new(1).try_acquire(tenant, 1).ok_or_else(|| {
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::isolation::waiting_requests_leave_connections_for_others"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::isolation::waiting_requests"]

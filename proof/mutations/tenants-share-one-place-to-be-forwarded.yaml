@@ -4,4 +4,4 @@ find: |2-
   shard.reverse_bits() ^ claims.tid
 replace: |2-
   shard
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::relayed_feeds_use_their_tenants_share_and_end_on_close"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::shards::relayed_feeds"]

@@ -2,4 +2,4 @@ proves: a snapshot of a level that the program does not know is refused by its h
 file: node/src/state/snapshot/receiver.rs
 find: "max_level.ensure_supports(header.level)?;"
 replace: "let _ = max_level.ensure_supports(header.level);"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::level::snapshot_of_a_higher_level_is_refused_at_its_header"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::level::snapshot"]

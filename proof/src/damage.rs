@@ -1,4 +1,4 @@
-//! Harm to one file of a member that does not run: what a failing disk does.
+//! Corrupts one file of a stopped member, as a failing disk would.
 
 use std::{
     fs::{self, OpenOptions},
@@ -10,54 +10,46 @@ use anyhow::{Context, Result};
 
 use crate::rng::SeededRng;
 
-/// So many bytes at the end of what is used hold the last records.
+/// Size of the tail of a file's used range, which holds the most recent records.
 const TAIL_BYTES: usize = 600;
 
-/// What is done to the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Corruption {
-    /// Everything from the offset on is gone.
+    /// The file is truncated at the offset.
     Truncated,
-    /// Everything from the offset on is zero: a disk has lost the last that it said it had written.
+    /// Everything from the offset on is zero, as if the disk had lost writes that it reported as durable.
     ZeroedTail,
-    /// A sector is zero.
     ZeroedSector,
-    /// A page is zero.
     ZeroedPage,
-    /// One bit is another.
     FlippedBit,
-    /// Some bits are others.
     FlippedBits,
 }
 
-/// A file that was damaged, and what it was before.
+/// A damaged file and its original content.
 #[derive(Debug)]
 pub struct Damage {
-    /// What kind of file it is.
+    /// Kind of the file: its relative path with numbers replaced by `#`.
     pub kind: String,
-    /// Where, what and how, for a person.
+    /// Human-readable file name, corruption and offset.
     pub description: String,
     path: PathBuf,
     original: Vec<u8>,
 }
 
 impl Damage {
-    /// Damages one file under a data directory: first a kind is drawn, then a file of it, then a place in what is used of it. The file differs
-    /// afterwards.
-    ///
-    /// # Errors
-    /// When there is none, or it cannot be read or written.
+    /// Damages one file under a data directory. Picks a random kind of file, then a file of that kind, then an offset. The content is
+    /// guaranteed to change.
     pub fn inject(data: &Path, rng: &mut SeededRng) -> Result<Damage> {
         let mut files = Vec::new();
         walk(data, &mut files)?;
         let mut kinds: Vec<String> = files.iter().map(|file| file_kind(data, file)).collect();
         kinds.sort_unstable();
         kinds.dedup();
-        // What a member votes with is what matters most, and is one kind among many.
+        // Favor the Raft files: they matter most for safety, but are only a few of many kinds.
         let (log, others): (Vec<String>, Vec<String>) = kinds.into_iter().partition(|kind| kind.starts_with("raft/"));
         loop {
             let kinds = if others.is_empty() || rng.percent(40) { &log } else { &others };
-            let chosen = kinds.get(rng.index(kinds.len())).context("a data directory without a log")?;
+            let chosen = kinds.get(rng.index(kinds.len())).context("the data directory has no log")?;
             let of_kind: Vec<&PathBuf> = files.iter().filter(|file| file_kind(data, file) == *chosen).collect();
             let path = of_kind.get(rng.index(of_kind.len())).context("a kind without files")?;
             if let Some(damage) = corrupt_file(data, path, chosen, rng)? {
@@ -66,10 +58,7 @@ impl Damage {
         }
     }
 
-    /// Puts the file back as it was.
-    ///
-    /// # Errors
-    /// When it cannot be written.
+    /// Restores the original content.
     pub fn undo(&self) -> Result<()> {
         fs::write(&self.path, &self.original).with_context(|| self.path.display().to_string())
     }
@@ -77,7 +66,7 @@ impl Damage {
 
 fn corrupt_file(data: &Path, path: &Path, kind: &str, rng: &mut SeededRng) -> Result<Option<Damage>> {
     let original = fs::read(path).with_context(|| path.display().to_string())?;
-    // Files are made long before they are full. What was written last is struck more often than its share, what was never written less.
+    // Files are preallocated. Favor the most recently written bytes, and rarely pick the unused range.
     let used = original.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     let (from, until) = match rng.below(100) {
         0..30 => (used.saturating_sub(TAIL_BYTES), used),
@@ -137,7 +126,7 @@ fn flip(bytes: &mut [u8], position: usize, rng: &mut SeededRng) {
 fn walk(directory: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
     for entry in fs::read_dir(directory).with_context(|| directory.display().to_string())? {
         let path = entry?.path();
-        // Data that was put aside is no one's any more.
+        // The member no longer reads data that it has set aside.
         let set_aside = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("damaged-"));
         if path.is_dir() && !set_aside {
             walk(&path, files)?;
@@ -149,7 +138,7 @@ fn walk(directory: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
     Ok(())
 }
 
-/// A file's kind: its place, with what is numbered left out.
+/// Returns the file's relative path, with each run of digits replaced by `#`.
 fn file_kind(data: &Path, file: &Path) -> String {
     let relative = file.strip_prefix(data).unwrap_or(file);
     let parts = relative.components().map(|part| {

@@ -1,5 +1,4 @@
-//! `docs/features.md` beside the tests. In: the page, and the sources. Out: what works, what does not and why, and which rows tests name.
-//! Absent: judgement (`tests/features.rs`), and any second list.
+//! Parses `docs/features.md` and finds the rows that tests cover. The assertions are in `tests/features.rs`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,28 +9,25 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 
-/// A row of the page.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeatureRow {
-    /// What one can do.
     pub description: String,
-    /// `works`, `planned`, or `partly: what is missing`.
+    /// `works`, `planned` or `partly: what is missing`.
     pub state: String,
-    /// Links.
+    /// Markdown links to the documentation.
     pub pages: String,
 }
 
 impl FeatureRow {
-    /// Whether the page says that it works.
     pub fn works(&self) -> bool {
         self.state == "works"
     }
 }
 
-/// The rows with a number.
+/// Parses the numbered rows of the page.
 ///
 /// # Errors
-/// When a number is there twice, or a row has other cells.
+/// Fails on a duplicate number or a wrong number of cells.
 pub fn parse_rows(page: &str) -> Result<BTreeMap<u32, FeatureRow>> {
     let mut rows = BTreeMap::new();
     for line in page.lines() {
@@ -41,9 +37,9 @@ pub fn parse_rows(page: &str) -> Result<BTreeMap<u32, FeatureRow>> {
         };
         let cells: Vec<String> = cells.map(str::to_owned).collect();
         let cells: Result<[String; 3], _> = cells.try_into();
-        // A `|` within a cell is one way to have more.
+        // A `|` inside a cell also yields too many cells.
         let Ok([description, state, pages]) = cells else {
-            bail!("docs/features.md: row {number} has other cells: {cells:?}");
+            bail!("docs/features.md: row {number} has the wrong number of cells: {cells:?}");
         };
         let duplicate = rows.insert(number, FeatureRow { description, state, pages }).is_some();
         ensure!(!duplicate, "docs/features.md has row {number} twice");
@@ -51,7 +47,7 @@ pub fn parse_rows(page: &str) -> Result<BTreeMap<u32, FeatureRow>> {
     Ok(rows)
 }
 
-/// The numbers behind `covers row` or `covers rows`, with commas between them.
+/// Yields the comma-separated numbers that follow `covers row` or `covers rows`.
 pub fn covered_rows(text: &str) -> impl Iterator<Item = u32> {
     text.split("covers row").skip(1).flat_map(|rest| {
         let rest = rest.strip_prefix('s').unwrap_or(rest);
@@ -60,10 +56,7 @@ pub fn covered_rows(text: &str) -> impl Iterator<Item = u32> {
     })
 }
 
-/// What the files below a folder cover: sources and scripts, not pages.
-///
-/// # Errors
-/// When a folder cannot be read.
+/// Returns the rows that the sources and scripts under `directory` cover. Markdown files are skipped.
 pub fn covered_in_tree(directory: &Path) -> io::Result<BTreeSet<u32>> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(directory)? {
@@ -81,19 +74,16 @@ pub fn covered_in_tree(directory: &Path) -> io::Result<BTreeSet<u32>> {
     Ok(found)
 }
 
-/// How much works, and a line for each row that does not.
-///
-/// # Errors
-/// When the page or a source cannot be read.
+/// Returns the number of working and tested features, followed by one line for each other row.
 pub fn report(root: &Path) -> Result<String> {
     let page = fs::read_to_string(root.join("docs/features.md")).context("docs/features.md cannot be read")?;
     let (rows, covered) = (parse_rows(&page)?, covered_in_tree(root)?);
     let is_tested = |number: &u32, row: &FeatureRow| row.works() && covered.contains(number);
     let tested = rows.iter().filter(|(number, row)| is_tested(number, row)).count();
-    let mut report = format!("{tested} / {} features work, and a test shows each\n", rows.len());
+    let mut report = format!("{tested} / {} features work and are tested\n", rows.len());
     for (number, FeatureRow { description, state, .. }) in rows.iter().filter(|(number, row)| !is_tested(number, row)) {
-        let state = if state == "works" { "no test names it" } else { state };
-        // Writing into a string does not fail.
+        let state = if state == "works" { "not covered by a test" } else { state };
+        // Writing to a `String` cannot fail.
         let _ = writeln!(report, "{number:>4}  {description} ({state})");
     }
     Ok(report)

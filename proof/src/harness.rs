@@ -1,4 +1,4 @@
-//! What every run ends with.
+//! Test harness: runs a test on a fleet, and verifies convergence and linearizability at its end.
 
 use std::{
     sync::{PoisonError, RwLock},
@@ -14,9 +14,8 @@ use crate::{
     time_limit,
 };
 
-/// Benchmark limit for the members to agree after the last fault is healed.
+/// Benchmark limit for the members to converge after the last fault is healed.
 pub const CONVERGENCE_LIMIT: Duration = Duration::from_secs(10);
-/// Timeout for the members to agree.
 pub const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Benchmark limit for checking one history.
 const CHECKER_LIMIT: Duration = Duration::from_secs(60);
@@ -24,10 +23,10 @@ const CHECKER_LIMIT: Duration = Duration::from_secs(60);
 /// Held for reading by tests that share the machine, and for writing by a test that needs it alone.
 static MACHINE: RwLock<()> = RwLock::new(());
 
-/// Runs a test on a runtime of its own. The test's own thread starts the processes, so that they live as long as it does.
+/// Runs a test on its own runtime. The test's thread starts the processes, so that they live as long as that thread.
 ///
 /// # Panics
-/// When the test fails.
+/// If the test fails.
 pub fn run<T>(test: impl Future<Output = anyhow::Result<T>>) -> T {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -42,11 +41,11 @@ pub fn run<T>(test: impl Future<Output = anyhow::Result<T>>) -> T {
     })
 }
 
-/// Runs a test on a new fleet, whose logs are kept if the test fails. Other tests of the process may run at the same time, except in a
+/// Runs a test on a new fleet, whose logs are kept if the test fails. Other tests of the process may run concurrently, except in a
 /// benchmark run.
 ///
 /// # Panics
-/// When the test fails, or the fleet does not start.
+/// If the test fails or the fleet does not start.
 pub fn on_fleet(spec: FleetSpec, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Result<()>) {
     if time_limit::is_enforced() {
         return on_fleet_exclusive(spec, test);
@@ -58,7 +57,7 @@ pub fn on_fleet(spec: FleetSpec, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::R
 /// Like [`on_fleet`], but no other fleet of this process runs at the same time. For tests that saturate the disk or the CPU.
 ///
 /// # Panics
-/// When the test fails, or the fleet does not start.
+/// If the test fails or the fleet does not start.
 pub fn on_fleet_exclusive(spec: FleetSpec, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::Result<()>) {
     let _exclusive = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
     run_on_fleet(spec, test);
@@ -73,26 +72,23 @@ fn run_on_fleet(spec: FleetSpec, test: impl AsyncFnOnce(&mut Fleet) -> anyhow::R
         fleet.finish();
         Ok(())
     });
-    // The test harness would count the wait for the lock too.
+    // The time that libtest reports would include the wait for the lock.
     let thread = std::thread::current();
     println!("{} ran for {:.1?}", thread.name().unwrap_or("the test"), started.elapsed());
 }
 
-/// Waits until all members hold the same records under `prefix`. A benchmark run allows `limit` for that.
-///
-/// # Errors
-/// When they still differ after [`CONVERGENCE_TIMEOUT`].
+/// Waits up to [`CONVERGENCE_TIMEOUT`] until all members have the same records under `prefix`. A benchmark run enforces `limit`.
 pub async fn converge(fleet: &Fleet, prefix: &str, limit: Duration) -> anyhow::Result<()> {
     let took = fleet.converge(prefix, CONVERGENCE_TIMEOUT).await?;
     time_limit::check("convergence", took, limit);
     Ok(())
 }
 
-/// A test's fleet and everything in it is healed: its members must agree on what is under the prefix, every key is read once more through
-/// every member as part of the history (a write that was lost, however late, has a reader), and the history must be explained. Says what was seen.
+/// Verifies a run after all faults are healed, and prints a summary. The members must converge on the records under `prefix`, and the
+/// history must be linearizable. Every key is first read through every member, so that even a write that was lost late is detected.
 ///
 /// # Panics
-/// When any of this does not hold.
+/// If any check fails.
 pub async fn verify(fleet: &mut Fleet, prefix: &str, recorder: &Recorder, label: &str) {
     let healed = async {
         fleet.wait_all_ready().await?;
@@ -119,7 +115,7 @@ pub async fn verify(fleet: &mut Fleet, prefix: &str, recorder: &Recorder, label:
     let lost = history.lost_writes();
     assert!(
         lost.is_empty(),
-        "{label}: {} acknowledged writes to keys that no one wrote again are lost, the first: {:?}",
+        "{label}: {} acknowledged writes that were never overwritten are lost; the first: {:?}",
         lost.len(),
         lost.first()
     );
@@ -129,7 +125,7 @@ pub async fn verify(fleet: &mut Fleet, prefix: &str, recorder: &Recorder, label:
     time_limit::check("linearizability check", took, CHECKER_LIMIT);
 }
 
-/// Operations of a kind that were answered in time.
+/// Counts the operations that match `filter` and have a definite result.
 pub fn count_completed(recorder: &Recorder, filter: impl Fn(&Request) -> bool) -> usize {
     let history = recorder.history();
     let completed = history

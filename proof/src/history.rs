@@ -1,7 +1,7 @@
-//! What clients did and saw, for the checker.
+//! Records the operations of clients and verifies the resulting history.
 //!
-//! In: operations as REST answered them, with revisions. Out: operations as [`crate::linearizability`] takes them, with values, and what revisions
-//! alone betray. All times are of one monotonic clock: the test's own.
+//! Operations are recorded with the revisions from their responses. The revisions are checked for consistency, and then mapped to values
+//! for the [`crate::linearizability`] checker. All times come from the test's monotonic clock.
 
 mod load;
 mod record;
@@ -14,18 +14,15 @@ use std::collections::HashMap;
 
 use crate::linearizability::{self, Request, Verdict};
 
-/// A run's records.
+/// The operations of one run.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// By client, each client's in its order.
+    /// The operations of each client are in order.
     pub records: Vec<OpRecord>,
 }
 
 impl History {
-    /// Checks revisions, then linearizability.
-    ///
-    /// # Errors
-    /// Which answers cannot be explained.
+    /// Checks the revisions, then linearizability. The error describes the conflicting operations.
     pub fn verify(&self) -> Result<(), String> {
         let by_revision = revisions::values_by_revision(&self.records)?;
         revisions::check_order(&self.records)?;
@@ -33,11 +30,11 @@ impl History {
         match linearizability::check(&operations) {
             Verdict::Linearizable => Ok(()),
             Verdict::Illegal(counterexample) => Err(counterexample.to_string()),
-            Verdict::Undecided { key } => Err(format!("key {key}: the search was given up")),
+            Verdict::Undecided { key } => Err(format!("key {key}: the search reached its step limit")),
         }
     }
 
-    /// Acknowledged writes to keys that no one wrote again, whose value the last read did not find.
+    /// Returns the acknowledged writes that were the only write to their key, and whose value the last read did not return.
     pub fn lost_writes(&self) -> Vec<&OpRecord> {
         let mut last_read = HashMap::new();
         let mut writes: HashMap<&String, Vec<&OpRecord>> = HashMap::new();
@@ -66,7 +63,7 @@ impl History {
             .collect()
     }
 
-    /// Every write that was acknowledged.
+    /// Returns the acknowledged puts and deletes.
     pub fn acknowledged(&self) -> impl Iterator<Item = &OpRecord> {
         self.records
             .iter()

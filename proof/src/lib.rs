@@ -1,7 +1,7 @@
-//! What shows that kvfleet keeps its promises: faults, histories of what clients saw, and the checker that judges them.
+//! Correctness testing for kvfleet: fault injection, recording of client histories, and a linearizability checker.
 //!
-//! In: a fleet of real processes ([`fleet`]) or any endpoint of a tenant. Out: a verdict, with the seed that repeats the run. [`mutation`]
-//! breaks the code and expects a test to see it. Absent by design: Kubernetes, and the node's code.
+//! Tests run against a [`fleet`] of real processes or against any tenant endpoint, and print the seed that reproduces the run. [`mutation`]
+//! verifies that the tests detect deliberate bugs. This crate depends on neither Kubernetes nor the node's code.
 
 #![allow(missing_docs, reason = "not a public library")]
 

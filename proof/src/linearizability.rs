@@ -1,12 +1,12 @@
-//! Whether what clients saw can be explained by one register per key, each operation taking effect at one moment between its call and its
-//! answer (Herlihy and Wing 1990).
+//! Linearizability checker (Herlihy and Wing 1990) for a model of one register per key.
 //!
-//! In: a history of operations with one clock. Out: a [`Verdict`]; an illegal history comes with the shortest part of it that is illegal.
-//! A history is linearizable exactly when each key's part is (locality), so keys are checked one by one. Within a key the search is Wing and
-//! Gong's with Lowe's memory of visited configurations, as in Porcupine. Absent: anything about HTTP or processes.
+//! A history is linearizable if each operation can be assigned a single instant between its invocation and its response at which it takes
+//! effect. All times must come from one clock. Linearizability is a local property, so each key is checked separately, using Wing and
+//! Gong's search with Lowe's cache of visited configurations, as in Porcupine. The [`Verdict`] for an illegal history includes a minimized
+//! counterexample.
 //!
-//! An operation without an answer may take effect at any time after its call, or never. Values are unique, which makes most of these exact:
-//! a write whose value someone saw took effect before that answer.
+//! An operation without a response may take effect at any time after its invocation, or never. Unique values resolve most of these cases: a
+//! write whose value was observed took effect before the response that contained it.
 
 mod model;
 mod prepare;
@@ -21,32 +21,27 @@ pub use model::{Condition, Operation, Request, Response, Value};
 use prepare::UnobservedWrites;
 use search::SearchOutcome;
 
-/// What the checker says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// There is an order that explains every answer.
+    /// Some order of the operations explains every response.
     Linearizable,
-    /// There is none.
+    /// No order explains the responses.
     Illegal(Counterexample),
-    /// The search was given up; choose fewer operations per key.
-    Undecided {
-        /// The key at which.
-        key: String,
-    },
+    /// The search reached its step limit. Use fewer operations per key.
+    Undecided { key: String },
 }
 
-/// A part of a history that no order explains.
+/// A part of a history that is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counterexample {
-    /// The key.
     pub key: String,
-    /// Its operations up to the first moment at which no order is left, without the reads that are not needed to show it. By call time.
+    /// The key's operations up to the first violation, without irrelevant reads, sorted by invocation time.
     pub operations: Vec<Operation>,
 }
 
 impl std::fmt::Display for Counterexample {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        writeln!(formatter, "key {}: no order of these operations explains their answers", self.key)?;
+        writeln!(formatter, "key {}: no order of these operations explains their responses", self.key)?;
         for operation in &self.operations {
             writeln!(formatter, "  {operation}")?;
         }
@@ -54,7 +49,7 @@ impl std::fmt::Display for Counterexample {
     }
 }
 
-/// Checks a history. Values that are written must differ within a key.
+/// Checks a history. The values written to one key must be unique.
 pub fn check(operations: &[Operation]) -> Verdict {
     let mut keys: BTreeMap<&str, Vec<Operation>> = BTreeMap::new();
     for operation in operations {
@@ -76,8 +71,8 @@ pub fn check(operations: &[Operation]) -> Verdict {
     Verdict::Linearizable
 }
 
-/// One key's operations, sorted by call. First as if writes without an answer whose value no one saw had never happened: that explains most
-/// histories, and keeps the search small. Only if it does not, they are tried.
+/// Checks the operations of one key, sorted by invocation time. The first pass assumes that unobserved writes without a response never took
+/// effect, which explains most histories and keeps the search small. They are included only if that pass fails.
 fn check_key(operations: &[Operation]) -> SearchOutcome {
     match search::search(&prepare::prepare(operations, UnobservedWrites::Dropped)) {
         SearchOutcome::Linearizable => SearchOutcome::Linearizable,

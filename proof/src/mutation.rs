@@ -1,8 +1,8 @@
-//! `make test-mutations`: a check that guards safety must go red when the code that it guards is broken.
+//! Mutation testing (`make test-mutations`): a test that guards a safety rule must fail when that rule is broken.
 //!
-//! In: one YAML file per mutant ([`mutant`]). Out: which were caught, by which test; failure when one was not. Mutants are built in a copy
-//! of the tracked files ([`copy`]), so neither the working tree nor what is built from it ever holds one. Absent: chance. A mutant is
-//! written by hand, says what it proves, and names the check that must see it.
+//! Mutants are not generated at random. Each is a YAML file ([`mutant`]) that states what it proves and names the check that must catch it.
+//! Mutants are built in a [`copy`] of the tracked files, so they never reach the working tree or its build artifacts. The run fails if any
+//! mutant survives.
 
 pub mod copy;
 pub mod mutant;

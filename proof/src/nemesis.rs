@@ -1,4 +1,4 @@
-//! What is done to a fleet, chosen by dice. Every fault is undone before it returns.
+//! Random fault injection into a fleet. Every fault is healed before the call that injects it returns.
 
 use std::time::Duration;
 
@@ -9,41 +9,39 @@ use crate::{
     rng::SeededRng,
 };
 
-/// One kind of harm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
     /// SIGKILL of the leader.
     KillLeader,
-    /// SIGKILL of another member.
+    /// SIGKILL of a follower.
     KillFollower,
     /// SIGKILL of all members at once.
     KillAll,
-    /// SIGSTOP of the leader for a while, SIGCONT.
+    /// SIGSTOP of the leader, then SIGCONT after a delay.
     FreezeLeader,
-    /// SIGSTOP of another member for a while, SIGCONT.
+    /// SIGSTOP of a follower, then SIGCONT after a delay.
     FreezeFollower,
-    /// Nothing passes between the leader and the others.
+    /// Partitions the leader from the other members.
     IsolateLeader,
-    /// Nothing passes between another member and the rest.
+    /// Partitions a follower from the other members.
     IsolateFollower,
-    /// The leader is not heard by the others.
+    /// Drops the leader's outgoing packets.
     MuteLeader,
-    /// The leader does not hear the others.
+    /// Drops the leader's incoming packets.
     DeafenLeader,
-    /// Leader and one follower do not see each other, and both see the third.
+    /// Partitions the leader from one follower. Both can still reach the third member.
     Bridge,
-    /// SIGTERM of the leader: it hands over and ends.
+    /// SIGTERM of the leader, which transfers leadership and exits.
     TerminateLeader,
-    /// Leadership is handed over.
+    /// Transfers leadership through the admin API.
     MoveLeadership,
-    /// A member is removed and added again, under a new id.
+    /// Removes a member and adds it again under a new id.
     RemoveAndAdd,
-    /// A member's data is gone for good; a new one takes its place.
+    /// Deletes a follower's data and replaces it with a new member.
     LoseVolume,
 }
 
 impl Fault {
-    /// All of them.
     pub const ALL: [Fault; 14] = [
         Fault::KillLeader,
         Fault::KillFollower,
@@ -61,15 +59,12 @@ impl Fault {
         Fault::LoseVolume,
     ];
 
-    /// One of them.
+    /// Picks a fault uniformly at random.
     pub fn random(rng: &mut SeededRng) -> Fault {
         Fault::ALL.get(rng.index(Fault::ALL.len())).copied().unwrap_or(Fault::KillLeader)
     }
 
-    /// Does it to a fleet of three, waits, and undoes it. The members are running again afterwards, not necessarily ready.
-    ///
-    /// # Errors
-    /// When no leader comes, or a member cannot be started.
+    /// Injects the fault into a fleet of three, waits, and heals it. Afterwards all members are running, but not necessarily ready.
     pub async fn inject(self, fleet: &mut Fleet, rng: &mut SeededRng) -> Result<()> {
         let leader = fleet.leader().await?;
         let others: Vec<usize> = (0..fleet.size()).filter(|index| *index != leader).collect();
@@ -77,7 +72,7 @@ impl Fault {
             .get(rng.index(others.len()))
             .copied()
             .context("a fleet of one has no follower")?;
-        // Short ones end before anybody notices, long ones after an election.
+        // Short faults end before they are detected, and long ones after an election.
         let duration = rng.between(Duration::from_millis(50), Duration::from_millis(2_200));
         let mute = |network: &Network| others.iter().try_for_each(|other| network.block(leader, *other));
         let deafen = |network: &Network| others.iter().try_for_each(|other| network.block(*other, leader));
@@ -96,15 +91,15 @@ impl Fault {
                 partition(fleet, duration, both).await?;
             }
             Fault::TerminateLeader => {
-                // Its end is awaited while the others go on; nothing here blocks them.
+                // This blocks until the member exits. The clients run on other threads meanwhile.
                 fleet.member(leader).terminate()?;
                 fleet.start_member(leader)?;
             }
             Fault::MoveLeadership => fleet.move_leadership().await?,
-            // Any member, the leader too.
+            // Any member, including the leader.
             Fault::RemoveAndAdd => fleet.remove_and_add(rng.index(3)).await?,
             Fault::LoseVolume => {
-                // A volume that goes while the others are behind is more than three members can bear.
+                // Three members cannot tolerate the loss of a volume while another member is behind.
                 fleet.wait_all_ready().await?;
                 fleet.lose_volume(follower).await?;
             }
@@ -114,7 +109,7 @@ impl Fault {
 }
 
 async fn restart(fleet: &mut Fleet, members: &[usize], after: Duration) -> Result<()> {
-    // All signals before the first wait: they die together.
+    // Signal all members before waiting for any, so that they die at the same time.
     members
         .iter()
         .try_for_each(|index| fleet.member(*index).process()?.signal("KILL"))?;

@@ -1,7 +1,8 @@
-//! The Rust client does what `clients/conformance` says, against a real member; `clients/tests/test_conformance.py` is the same for Python.
+//! Runs the scenarios in `clients/conformance` with the Rust client against a real member. `clients/tests/test_conformance.py` does the
+//! same for Python.
 //!
-//! In: the scenarios and the tenants that they expect. Out: every step's answer as JSON, compared with what the scenario wants. Absent: any
-//! expectation of its own, and root: the member is a plain process on free ports.
+//! Each step's response is converted to JSON and compared with the scenario. The tests do not need root, because the member is a plain
+//! process on free ports.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
@@ -25,7 +26,7 @@ use kvfleet_proof::harness;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value as Json, json};
 
-/// For the member to form its group, and for a call with all its repetitions.
+/// Timeout for the member to form its group, and for a request including its retries.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// covers row 37
@@ -74,7 +75,7 @@ fn an_unknown_code_keeps_its_status_text_and_retry_after() {
         });
         let error = error.await?;
         assert!(error.is_retryable() && error.to_string().ends_with("(new-rate-limited)"), "{error}");
-        // Each write after the first is refused, and may be repeated only because the problem says so.
+        // Each write after the first is rejected, and is retried only because the problem marks it as retryable.
         let slow = slow.with_retries(TIMEOUT);
         for _ in 0..2 {
             slow.put("a", "1", &PutOptions::default()).await?;
@@ -98,7 +99,7 @@ fn run_scenarios(route: Route) {
     let directory = std::env::temp_dir().join(format!("kvfleet-conformance-{route:?}-{}", std::process::id()));
     fs::create_dir_all(&directory).unwrap();
     harness::run(async {
-        // The member's five ports, then the two of nginx. The tests run at once, so they search from different offsets.
+        // Five ports for the member and two for nginx. The tests run concurrently, so they search from different offsets.
         let port = ports::find_free(7, route as u16 * 700)?;
         let mut member = Member::start(&scenarios.join("tenants.yaml"), &directory, port)?;
         let _proxy = match route {
@@ -159,7 +160,7 @@ async fn start_later_server(scenarios: &Path, directory: &Path, member_port: u16
     Ok(process)
 }
 
-/// A member alone, with tenants.
+/// A single-member cluster with the scenarios' tenants.
 struct Member {
     group: GroupConfig,
     port: u16,
@@ -227,7 +228,7 @@ async fn clear(client: &Client) -> Result<()> {
     }
 }
 
-/// With what was kept in place of `$name`, and repeated text written out.
+/// Replaces each `$name` with its variable, and expands `repeat` objects.
 fn substitute(input: &Json, variables: &BTreeMap<String, Json>) -> Json {
     match input {
         Json::Object(members) => match (members.get("repeat"), members.get("times")) {
@@ -243,13 +244,13 @@ fn substitute(input: &Json, variables: &BTreeMap<String, Json>) -> Json {
     }
 }
 
-/// Makes a step's call and compares its answer.
+/// Executes a step's call and checks its response.
 async fn run_step(client: &Client, step: &Json, variables: &mut BTreeMap<String, Json>) -> Result<()> {
     let step = step.as_object().context("a step")?;
     let unknown = step
         .keys()
         .find(|name| !["call", "with", "gives", "fails", "keep", "within", "key"].contains(&name.as_str()));
-    ensure!(unknown.is_none(), "a step has no {unknown:?}");
+    ensure!(unknown.is_none(), "unknown step field {unknown:?}");
     let mut args = StepArgs(step.get("with").and_then(Json::as_object).cloned().unwrap_or_default());
     let keyed = step.get("key").and_then(Json::as_str).map(|key| client.with_idempotency_key(key));
     let client = keyed.as_ref().unwrap_or(client);
@@ -257,16 +258,16 @@ async fn run_step(client: &Client, step: &Json, variables: &mut BTreeMap<String,
     assert!(args.0.is_empty(), "the Rust client does not take {:?}", args.0);
     let response = match (response, step.get("fails")) {
         (Ok(response), None) => response,
-        (Ok(response), Some(_)) => bail!("it did not fail: {response}"),
-        (Err(error), None) => return Err(error.context("it failed")),
+        (Ok(response), Some(_)) => bail!("expected a failure, got {response}"),
+        (Err(error), None) => return Err(error.context("unexpected failure")),
         (Err(error), Some(expected)) => {
-            let actual = error_json(error.downcast_ref().context("no error of the client")?);
-            ensure!(contains(&actual, expected), "it failed with {actual}");
+            let actual = error_json(error.downcast_ref().context("not a client error")?);
+            ensure!(contains(&actual, expected), "unexpected error {actual}");
             return Ok(());
         }
     };
     if let Some(expected) = step.get("gives") {
-        ensure!(contains(&response, expected), "it gave {response}");
+        ensure!(contains(&response, expected), "unexpected response {response}");
     }
     for (name, field) in step.get("keep").and_then(Json::as_object).into_iter().flatten() {
         variables.insert(name.clone(), response[field.as_str().unwrap()].clone());
@@ -274,7 +275,7 @@ async fn run_step(client: &Client, step: &Json, variables: &mut BTreeMap<String,
     Ok(())
 }
 
-/// Whether all that is wanted is in the answer; what is not there is `null`.
+/// Returns whether `response` contains everything in `expected`. A missing field equals `null`.
 fn contains(response: &Json, expected: &Json) -> bool {
     match (response, expected) {
         (Json::Object(_), Json::Object(expected)) => expected.iter().all(|(name, value)| contains(&response[name], value)),
@@ -299,7 +300,7 @@ fn error_json(error: &Error) -> Json {
     actual
 }
 
-/// The arguments of a call; each is taken out as it is used.
+/// Arguments of a call. Each is removed when it is used, so that unsupported ones are detected.
 struct StepArgs(Map<String, Json>);
 
 impl StepArgs {
@@ -324,7 +325,7 @@ impl StepArgs {
                 (None, Some(json)) => json.into(),
                 _ => panic!("neither bytes nor json"),
             },
-            other => panic!("{other} is no value"),
+            other => panic!("{other} is not a value"),
         })
     }
 
@@ -482,7 +483,7 @@ impl StepArgs {
     }
 }
 
-/// The answer of a call as the scenarios write it.
+/// Executes the call `name` and returns its response in the scenarios' JSON form.
 async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Json> {
     Ok(match name {
         "put" => {
@@ -577,7 +578,7 @@ async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Json> 
     })
 }
 
-/// Records that are given, or those of an export.
+/// Imports the listed records, or those of an export.
 async fn import(client: &Client, args: &mut StepArgs) -> Result<Imported> {
     let mut import = client.import_records(match args.take::<String>("on_conflict").as_deref() {
         None | Some("overwrite") => OnConflict::Overwrite,
@@ -605,9 +606,9 @@ async fn delete_range(client: &Client, args: &mut StepArgs) -> Result<Json> {
     Ok(json!({"deleted": result.deleted, "revision": result.revision}))
 }
 
-/// The first `take` changes.
+/// Returns the first `take` changes.
 async fn changes(client: &Client, args: &mut StepArgs) -> Result<Json> {
-    let count: usize = args.take("take").context("how many to take")?;
+    let count: usize = args.take("take").context("the number of changes to take")?;
     let mut changes = client.changes(ChangesOptions {
         since: args.take("since"),
         prefix: args.take("prefix"),
@@ -655,7 +656,7 @@ fn record(record: &Record) -> Json {
     })
 }
 
-/// A value: text if it is UTF-8.
+/// Returns a string for UTF-8, and a byte array otherwise.
 fn value_json(value: &[u8]) -> Json {
     std::str::from_utf8(value).map_or_else(|_| json!({ "bytes": value }), Json::from)
 }

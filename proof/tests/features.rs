@@ -1,4 +1,4 @@
-//! `docs/features.md` beside the tests: what the page says to work is shown by one, and none names a row that the page does not have.
+//! Checks `docs/features.md` against the tests: every working feature is covered by a test, and no test names an unknown row.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic; its helper functions are not seen as tests")]
 
@@ -21,7 +21,7 @@ fn every_working_feature_is_covered_by_a_test() {
     let untested: Vec<_> = works.filter(|number| !covered.contains(number)).collect();
     assert!(
         untested.is_empty(),
-        "docs/features.md says that {untested:?} work, and no test `covers` these rows"
+        "docs/features.md lists rows {untested:?} as working, but no test `covers` them"
     );
     let unknown: Vec<_> = covered.iter().filter(|number| !rows.contains_key(number)).collect();
     assert!(
@@ -39,22 +39,25 @@ fn every_feature_has_a_valid_state_and_existing_pages() {
             is_valid,
             "row {number}: `{state}` is neither `works`, `planned` nor `partly: what is missing`"
         );
-        assert!(state == "planned" || !pages.is_empty(), "row {number}: say where to read about it");
+        assert!(
+            state == "planned" || !pages.is_empty(),
+            "row {number}: add a link to the documentation"
+        );
         for link in pages.split("](").skip(1) {
             let file = link.split([')', '#']).next().unwrap();
-            assert!(root().join("docs").join(file).exists(), "row {number}: docs/{file} is not there");
+            assert!(root().join("docs").join(file).exists(), "row {number}: docs/{file} does not exist");
         }
     }
 }
 
 #[test]
 fn row_list_ends_after_its_last_number() {
-    // Written so that this file covers none of them.
+    // Split into pieces, so that this file does not count as covering these rows.
     let text = ["/// A test. covers row", " 11\n/// (covers row", "s 8, 9). Row 10."].concat();
     assert_eq!(covered_rows(&text).collect::<Vec<_>>(), [11, 8, 9]);
 }
 
-/// A row without a test counts as missing, whatever the page says.
+/// A row without a test counts as missing, regardless of its state.
 #[test]
 fn report_counts_tested_features_and_lists_the_rest() {
     let directory = std::env::temp_dir().join(format!("kvfleet-features-{}", std::process::id()));
@@ -66,6 +69,6 @@ fn report_counts_tested_features_and_lists_the_rest() {
     fs::remove_dir_all(&directory).unwrap();
     assert_eq!(
         output.unwrap(),
-        "1 / 3 features work, and a test shows each\n   2  write (no test names it)\n   3  fly (planned)\n"
+        "1 / 3 features work and are tested\n   2  write (not covered by a test)\n   3  fly (planned)\n"
     );
 }

@@ -1,11 +1,11 @@
-//! Booleans as languages, shells and YAML spell them: `true`, `True`, `1`, `yes`, `on`.
+//! Parses booleans in the spellings of programming languages, shells and YAML: `true`, `True`, `1`, `yes`, `on`.
 
 use crate::UnitError;
 
 /// Parses `text`, ignoring case.
 ///
 /// # Errors
-/// For any other text. An empty text is an error too: it is usually an unset variable.
+/// Fails for an unknown spelling, and for an empty text, which is usually an unset variable.
 pub fn parse(text: &str) -> Result<bool, UnitError> {
     let is_one_of = |words: [&str; 6]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
     if is_one_of(["true", "t", "yes", "y", "on", "1"]) {

@@ -1,4 +1,4 @@
-//! The number in front of a unit: `15`, `1.5` or `.5`.
+//! Exact arithmetic on the decimal number in front of a unit: `15`, `1.5` or `.5`.
 
 /// An unsigned decimal number, kept as digits so that scaling it is exact.
 pub(crate) struct Decimal<'a> {

@@ -1,7 +1,7 @@
-//! Durations: `75ms`, `1h30m`, `1.5h`, `7d`, `1w2d12h`.
+//! Parses and formats durations: `75ms`, `1h30m`, `1.5h`, `7d`, `1w2d12h`.
 //!
 //! A duration is a sum of unsigned decimal numbers with units. Weeks and days come first, once each, which lets the CEL rules of the custom
-//! resources parse the same syntax. A day is 24 hours. Months and years have no fixed length and are refused.
+//! resources parse the same syntax. A day is 24 hours. Months and years have no fixed length and are rejected.
 
 use std::time::Duration;
 
@@ -16,18 +16,15 @@ const LEADING_UNITS: [(&str, u64); 2] = [("w", 604_800_000), ("d", 86_400_000)];
 /// In milliseconds. `ms` must be tried before `m`.
 const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
 
-/// The length of time that `text` stands for.
+/// Parses a duration.
 ///
 /// # Errors
-/// When `text` is no duration, or one of more milliseconds than 64 bits hold.
+/// Fails if `text` is malformed, or if the milliseconds overflow 64 bits.
 pub fn parse(text: &str) -> Result<Duration, UnitError> {
     milliseconds(text).map(Duration::from_millis)
 }
 
-/// Parses `text` to milliseconds, rounded down. A duration above zero is at least 1 ms, because zero often means "never".
-///
-/// # Errors
-/// As [`parse`].
+/// Like [`parse`], but returns milliseconds, rounded down. A non-zero duration is at least 1 ms, because zero often means "never".
 pub fn milliseconds(text: &str) -> Result<u64, UnitError> {
     let error = |problem| UnitError {
         text: text.to_owned(),
@@ -41,7 +38,7 @@ pub fn milliseconds(text: &str) -> Result<u64, UnitError> {
     loop {
         let (number, tail) = Decimal::split(rest).ok_or_else(malformed)?;
         let strip = |(unit, factor): &(&str, u64)| Some((*factor, tail.strip_prefix(unit)?));
-        // The search consumes `leading`, so a week or a day is refused behind a smaller unit.
+        // The search consumes `leading`, so weeks and days are rejected after a smaller unit.
         let unit = leading.find_map(strip).or_else(|| UNITS.iter().find_map(strip));
         let (factor, after) = unit.ok_or_else(malformed)?;
         let part = number.times(factor * NANOS_PER_MILLI).ok_or_else(too_long)?;

@@ -17,12 +17,12 @@ pub enum EncodingError {
     },
 }
 
-/// Returns the text without its byte order mark.
+/// Decodes `bytes`, and returns the text without its byte order mark.
 ///
-/// Without a mark, UTF-16 and UTF-32 are recognised by the zero bytes of a first character that is ASCII.
+/// Without a mark, UTF-16 and UTF-32 are recognized by the zero bytes of an ASCII first character.
 ///
 /// # Errors
-/// [`EncodingError`] names the encoding.
+/// [`EncodingError`] names the unsupported encoding.
 pub fn decode(bytes: &[u8]) -> Result<String, EncodingError> {
     let text = match bytes {
         [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] | [1..=0x7F, 0, 0, 0, ..] | [0, 0, 0, 1..=0x7F, ..] => {

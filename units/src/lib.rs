@@ -1,6 +1,8 @@
-//! Durations, quantities, booleans and text files as people write them: in a custom resource, in `node.yaml`, on a command line or in a URL.
+//! Parsers for durations, quantities, booleans and text files, as users write them in a custom resource, in `node.yaml`, on a command line
+//! or in a URL.
 //!
-//! There is one parser for each, so that no place accepts what another refuses. Bounds and serde belong to the field that holds the value.
+//! Each format has one parser, so the same syntax is accepted everywhere. Bounds and serde support belong to the field that holds the
+//! value.
 
 pub mod boolean;
 mod decimal;
@@ -8,7 +10,7 @@ pub mod duration;
 pub mod encoding;
 pub mod quantity;
 
-/// The text stands for no value.
+/// The text is not a valid duration, quantity or boolean.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` {problem}")]
 pub struct UnitError {
@@ -17,7 +19,7 @@ pub struct UnitError {
 }
 
 impl UnitError {
-    /// What is wrong and what to write instead, as the end of a sentence that begins with the text.
+    /// Returns the problem and its remedy, as the rest of a sentence that begins with the invalid text.
     #[must_use]
     pub fn problem(&self) -> &'static str {
         self.problem

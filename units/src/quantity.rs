@@ -1,16 +1,16 @@
-//! Kubernetes quantities of bytes: `16Ki`, `1.5Gi`, `1e9`, `1048576`.
+//! Parses and formats Kubernetes quantities of bytes: `16Ki`, `1.5Gi`, `1e9`, `1048576`.
 //!
-//! A fraction needs a unit, and is rounded up to a whole byte as in Kubernetes. Signs and the milli suffix are refused.
+//! A fraction needs a unit, and is rounded up to a whole byte as in Kubernetes. Signs and the milli suffix are rejected.
 
 use crate::{UnitError, decimal::Decimal};
 
 const MALFORMED: &str = "is not a quantity: write a whole number of bytes, or a number with a unit, such as 65536, 64Ki, 500M or 1.5Gi";
 const TOO_LARGE: &str = "is too large: a quantity is at most 15Ei";
 
-/// The bytes that `text` stands for.
+/// Parses a quantity into bytes.
 ///
 /// # Errors
-/// When `text` is no non-negative quantity that fits 64 bits.
+/// Fails unless `text` is a non-negative quantity that fits in 64 bits.
 pub fn parse(text: &str) -> Result<u64, UnitError> {
     let error = |problem| UnitError {
         text: text.to_owned(),
@@ -48,7 +48,7 @@ pub fn parse(text: &str) -> Result<u64, UnitError> {
     u64::try_from(scaled.floor.saturating_add(u128::from(scaled.has_remainder))).map_err(|_| too_large())
 }
 
-/// Bytes with the largest binary unit that divides them: 1073741824 is `1Gi`.
+/// Formats bytes with the largest binary unit that divides them: 1073741824 is `1Gi`.
 #[must_use]
 pub fn format(bytes: u64) -> String {
     let units = [(60, "Ei"), (50, "Pi"), (40, "Ti"), (30, "Gi"), (20, "Mi"), (10, "Ki")];

@@ -1,4 +1,4 @@
-//! `kvbench`: one point of the benchmark, or all of it (`make bench`).
+//! `kvbench`: runs a single benchmark, or the whole suite (`make bench`).
 //!
 //!     cargo build --release -p kvfleet-node --bin kvnode && cargo build --release -p kvfleet-bench --bin kvbench
 //!     target/release/kvbench puts --connections 64 --seconds 5 --system kvfleet
@@ -36,71 +36,71 @@ enum Command {
     Puts(SingleArgs),
     /// Linearizable reads.
     Gets(SingleArgs),
-    /// Reads of what the asked member has.
+    /// Reads from the local state of the member (`consistency=any`).
     Any(SingleArgs),
-    /// Reads by the leader's lease (kvfleet).
+    /// Reads under the leader's lease (kvfleet).
     Leader(SingleArgs),
-    /// Writes that every member holds before they are acknowledged (kvfleet).
+    /// Writes that are acknowledged only once every member has them (kvfleet).
     PutsEverywhere(SingleArgs),
-    /// A hundred durable writes in each request.
+    /// Batches of 100 durable writes.
     Batches(SingleArgs),
-    /// PATCH of records that exist (kvfleet).
+    /// PATCH of existing records (kvfleet).
     Updates(SingleArgs),
-    /// One more on a counter (kvfleet).
+    /// Counter increments (kvfleet).
     Counts(SingleArgs),
-    /// A push, then a pop, on lists of 10 elements (kvfleet).
+    /// Alternating push and pop on lists of 10 elements (kvfleet).
     #[command(name = "lists-of-10")]
     ListsOf10(SingleArgs),
-    /// The same on lists of 1,000.
+    /// Alternating push and pop on lists of 1,000 elements (kvfleet).
     #[command(name = "lists-of-1000")]
     ListsOf1000(SingleArgs),
-    /// The same on lists of almost 100,000.
+    /// Alternating push and pop on lists of almost 100,000 elements (kvfleet).
     #[command(name = "lists-of-100000")]
     ListsOf100000(SingleArgs),
-    /// Deletions of records that exist, each once (kvfleet).
+    /// Deletes of existing records, once per record (kvfleet).
     Deletes(SingleArgs),
-    /// What tenants cost each other, a hot key, and moving a million records.
+    /// Interference between tenants, a hot key, and export and import of a million records.
     Neighbours(Neighbours),
-    /// `kvnode` programs against the first of them, in short turns.
+    /// Compare `kvnode` binaries with the first one, in short alternating rounds.
     Beside(CompareArgs),
-    /// What feeds of changes cost (kvfleet).
+    /// Overhead of change feeds (kvfleet).
     Feeds(Feeds),
     /// Time and memory of the migration from release 0.1.0.
     Migration(migration::MigrationOptions),
-    /// Everything, as `make bench`.
+    /// The whole suite, as run by `make bench`.
     All(All),
-    /// The handler that is the ceiling of reads.
+    /// Run the baseline HTTP server.
     #[command(name = bare::COMMAND, hide = true)]
     ServeBare { port: u16 },
 }
 
 #[derive(Args)]
 struct SingleArgs {
-    /// Connections, each with one request at a time.
+    /// Number of connections, each with one request in flight.
     #[arg(long, default_value_t = 64)]
     connections: usize,
-    /// Seconds that are counted.
+    /// Duration of the measurement in seconds.
     #[arg(long, default_value_t = 5)]
     seconds: u64,
-    /// Seconds of load before, not counted.
+    /// Duration of the warm-up in seconds.
     #[arg(long, default_value_t = 1)]
     warm_up: u64,
-    /// The system to load; it is started for the run.
+    /// System to start and measure.
     #[arg(long, value_enum, default_value = "kvfleet")]
     system: System,
-    /// Members of it.
+    /// Number of members.
     #[arg(long, default_value_t = 3)]
     members: usize,
-    /// kvfleet with a tenant that is a full cache: each put evicts.
+    /// Use a kvfleet tenant that is a full cache, so that each put evicts a record.
     #[arg(long, conflicts_with = "system")]
     full_cache: bool,
-    /// How often to measure, on the same members.
+    /// Number of measurements on the same cluster.
     #[arg(long, default_value_t = 1)]
     runs: u32,
-    /// Different keys.
+    /// Number of distinct keys.
     #[arg(long, default_value_t = 100_000)]
     keys: usize,
-    /// Threads of the load.
+    /// Number of load generator threads.
     #[arg(long, default_value_t = 2)]
     threads: usize,
     #[command(flatten)]
@@ -109,19 +109,19 @@ struct SingleArgs {
 
 #[derive(Args)]
 struct CompareArgs {
-    /// What is asked.
+    /// Operation to measure.
     #[arg(value_enum)]
     operation: Operation,
-    /// The programs; the others are compared with the first.
+    /// The `kvnode` binaries to compare. The first is the baseline.
     #[arg(required = true, num_args = 2..)]
     kvnodes: Vec<PathBuf>,
-    /// Connections, each with one request at a time.
+    /// Number of connections, each with one request in flight.
     #[arg(long, default_value_t = 64)]
     connections: usize,
-    /// Turns of 0.7 s for each program.
+    /// Number of rounds. Each loads every binary for 0.7 s.
     #[arg(long, default_value_t = 20)]
     turns: usize,
-    /// The disk under test; unless set, the one of this program.
+    /// Directory on the disk under test. Default: the directory of this binary.
     #[arg(long)]
     directory: Option<PathBuf>,
 }
@@ -148,13 +148,13 @@ struct All {
     plan: SuiteOptions,
     #[command(flatten)]
     programs: Launcher,
-    /// What `cargo bench --bench log` wrote.
+    /// JSON output of `cargo bench --bench log`.
     #[arg(long)]
     log: Option<PathBuf>,
-    /// What `cargo bench --bench reads` wrote.
+    /// JSON output of `cargo bench --bench reads`.
     #[arg(long)]
     point_reads: Option<PathBuf>,
-    /// Where the figures go, as JSON.
+    /// Path of the JSON report.
     #[arg(long, default_value = "target/bench.json")]
     output: PathBuf,
 }
@@ -236,7 +236,7 @@ fn compare(beside: CompareArgs) -> Result<()> {
     for result in compare::run(&launcher, &kvnodes, &workload, turns)? {
         let cpu = result.stats.members_cpu() * 1e3;
         println!(
-            "{}: {:.0}/s, p99 {:.1} ms, {cpu:.0} µs of CPU; of the first: rate {}, p99 {}, CPU {}",
+            "{}: {:.0}/s, p99 {:.1} ms, {cpu:.0} µs of CPU; relative to the first: rate {}, p99 {}, CPU {}",
             result.binary.display(),
             result.stats.rate,
             result.stats.p99_ms,
@@ -254,7 +254,7 @@ fn run_suite(all: &All) -> Result<()> {
             &fs::read(path).with_context(|| format!("cannot read {}", path.display()))?,
         )?)
     };
-    // Read first: a wrong path should not cost the run.
+    // Read the inputs first, so that a wrong path fails before the long run.
     let log = all.log.as_deref().map(read).transpose()?;
     let point_reads = all.point_reads.as_deref().map(read).transpose()?;
     let mut report = suite::run(&all.programs, &all.plan)?;

@@ -1,4 +1,4 @@
-//! Many records of one tenant expire in the same moment: what another tenant's puts notice, and when the bytes are back.
+//! Expires many records of one tenant at once. Measures the put latency of another tenant, and the time until the storage is released.
 
 use std::{
     thread,
@@ -16,11 +16,9 @@ use crate::{
     request::{Operation, Template},
 };
 
-/// Between two looks at what is used.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Longer than this no sweep should take.
 const SWEEP_TIMEOUT: Duration = Duration::from_secs(120);
-/// The load goes on in pieces until the bytes are back.
+/// The load runs in slices of this length until the storage is released.
 const LOAD_SLICE: Duration = Duration::from_secs(1);
 
 pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<()> {
@@ -29,7 +27,7 @@ pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<(
     let baseline = light_load(cluster, Operation::Puts, options, duration)?;
     print_stats("puts, nothing expires", &baseline, duration);
 
-    // A load of 64 connections writes several times as much as the few that were measured: this is enough, and checked.
+    // 64 connections write several times faster than the light load above, so this is enough time. It is checked below.
     let write_time = Duration::from_secs_f64(5.0 + options.expiring as f64 / 4_000.0);
     let expiry = SystemTime::now() + write_time;
     let at_ms = expiry.duration_since(UNIX_EPOCH)?.as_millis();
@@ -37,11 +35,11 @@ pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<(
         Template::expiring(tenant, options.expiring, at_ms)
     })?;
     let (written, ..) = load::run(&load, || Ok(()))?;
-    ensure!(written.errors.is_empty(), "writing what expires: {:?}", written.errors);
+    ensure!(written.errors.is_empty(), "writing the expiring records: {:?}", written.errors);
     cluster.wait_idle()?;
     ensure!(
         SystemTime::now() < expiry,
-        "this machine wrote {} records too slowly: they have expired already; ask for fewer (--expiring)",
+        "writing {} records took so long that they have already expired; lower --expiring",
         options.expiring
     );
     let port = cluster.address.port();
@@ -51,16 +49,22 @@ pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<(
     );
     let used = move || -> Result<u64> {
         let usage: Value = serde_json::from_slice(&send_request(port, request.as_bytes())?)?;
-        usage.pointer("/storage/used").and_then(Value::as_u64).context("no use in /usage")
+        usage
+            .pointer("/storage/used")
+            .and_then(Value::as_u64)
+            .context("the /usage response has no storage.used")
     };
     let before = used()?;
-    ensure!(before > 0, "nothing is there to expire");
+    ensure!(before > 0, "there are no records to expire");
     thread::sleep(expiry.duration_since(SystemTime::now()).unwrap_or_default());
 
     let started = Instant::now();
     let reclaim = thread::spawn(move || -> Result<Duration> {
         while used()? > 0 {
-            ensure!(started.elapsed() < SWEEP_TIMEOUT, "the bytes are not back after {SWEEP_TIMEOUT:?}");
+            ensure!(
+                started.elapsed() < SWEEP_TIMEOUT,
+                "the storage was not released within {SWEEP_TIMEOUT:?}"
+            );
             thread::sleep(POLL_INTERVAL);
         }
         Ok(started.elapsed())
@@ -74,7 +78,7 @@ pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<(
         &during,
         started.elapsed(),
     );
-    let reclaim = reclaim.join().map_err(|_| anyhow!("the look at what is used panicked"))??;
-    println!("{before} bytes were back in /usage after {:.2} s", reclaim.as_secs_f64());
+    let reclaim = reclaim.join().map_err(|_| anyhow!("the usage poller panicked"))??;
+    println!("{before} bytes were released in /usage after {:.2} s", reclaim.as_secs_f64());
     Ok(())
 }

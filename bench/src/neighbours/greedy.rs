@@ -1,4 +1,4 @@
-//! A tenant that sends more than it may: what another one notices of it.
+//! Measures the latency of one tenant while another exceeds its rate limit.
 
 use std::{thread, time::Duration};
 
@@ -13,7 +13,7 @@ use crate::{
     workload,
 };
 
-/// The greedy one begins earlier: its bucket is full, and so are its first requests.
+/// The greedy tenant starts earlier, because its token bucket starts full and admits its first requests.
 const HEAD_START: Duration = Duration::from_secs(4);
 
 pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<()> {
@@ -35,14 +35,14 @@ pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<(
         let greedy = thread::spawn(move || load::run(&greedy, || Ok(())));
         thread::sleep(HEAD_START);
         print_stats(
-            &format!("{title}, beside a tenant above its {GREEDY_RATE}/s"),
+            &format!("{title}, while another tenant exceeds its {GREEDY_RATE}/s"),
             &light_load(cluster, operation, options, duration)?,
             duration,
         );
         let (stats, ..) = greedy.join().map_err(|_| anyhow!("the greedy load panicked"))??;
-        print_stats("  what that tenant met", &stats, duration);
+        print_stats("  the greedy tenant", &stats, duration);
         if !stats.errors.contains_key("429") {
-            println!("  it never met its limit: this machine is too slow, or busy, for this comparison");
+            println!("  it never reached its rate limit: this machine is too slow or too busy for this comparison");
         }
         cluster.wait_idle()?;
     }

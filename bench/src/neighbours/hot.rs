@@ -1,4 +1,4 @@
-//! Gets of one key. The tenant's rate is counted for each, and never reached.
+//! Measures gets of a single key. Each counts against the tenant's rate limit, which is never reached.
 
 use anyhow::Result;
 
@@ -10,7 +10,7 @@ use crate::{
     workload::{self, RunStats, Workload},
 };
 
-/// The systems take turns.
+/// Each round measures both systems, one after the other.
 const ROUNDS: usize = 3;
 
 pub(super) fn run(launcher: &Launcher, options: &NeighbourOptions) -> Result<()> {

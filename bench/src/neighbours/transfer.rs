@@ -1,4 +1,4 @@
-//! An export into a file, and its import by another tenant of the same members: how fast, and how much more memory they have meanwhile.
+//! Exports a tenant to a file and imports it into another tenant of the same cluster. Measures throughput and memory growth.
 
 use std::{
     fs::File,
@@ -20,9 +20,8 @@ use crate::{
     workload,
 };
 
-/// Between two looks at the members' memory.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Heads and answers are shorter.
+/// Upper bound for the import's response, including its head.
 const MAX_RESPONSE_BYTES: u64 = 64 << 10;
 
 pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<()> {
@@ -31,7 +30,7 @@ pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<(
     let file = cluster.directory.path().join("export.ndjson");
     let (acme, other) = (cluster.token.clone(), token(cluster, OTHER)?);
     let address = cluster.address;
-    let connect = || TcpStream::connect(address).context("the leader takes no connection");
+    let connect = || TcpStream::connect(address).context("cannot connect to the leader");
     timed("export", options, &cluster.members, || export(connect()?, &acme, &file))?;
     cluster.wait_idle()?;
     timed("import", options, &cluster.members, || {
@@ -40,7 +39,7 @@ pub(super) fn run(cluster: &mut Cluster, options: &NeighbourOptions) -> Result<(
     Ok(())
 }
 
-/// Does it, and tells what it cost.
+/// Runs `work`, and prints its duration and the peak memory growth of any member.
 fn timed(label: &str, options: &NeighbourOptions, members: &[Process], work: impl FnOnce() -> Result<u64>) -> Result<()> {
     let resident = || -> Result<Vec<u64>> { members.iter().map(|member| Ok(member.usage()?.resident)).collect() };
     let (before, started, finished) = (resident()?, Instant::now(), AtomicBool::new(false));
@@ -59,12 +58,12 @@ fn timed(label: &str, options: &NeighbourOptions, members: &[Process], work: imp
         });
         let result = work();
         finished.store(true, Ordering::Relaxed);
-        let peak = poller.join().map_err(|_| anyhow::anyhow!("the look at the memory panicked"))??;
+        let peak = poller.join().map_err(|_| anyhow::anyhow!("the memory poller panicked"))??;
         anyhow::Ok((result?, peak))
     })?;
     let seconds = started.elapsed().as_secs_f64();
     println!(
-        "{label} of {} records: {seconds:.1} s, {:.0} records/s, {} MiB; the member that grew most had {} MiB more",
+        "{label} of {} records: {seconds:.1} s, {:.0} records/s, {} MiB; peak memory growth of a member: {} MiB",
         options.records,
         options.records as f64 / seconds,
         bytes >> 20,
@@ -73,7 +72,7 @@ fn timed(label: &str, options: &NeighbourOptions, members: &[Process], work: imp
     Ok(())
 }
 
-/// In HTTP/1.0 a body has no frames: it ends with its connection.
+/// Uses HTTP/1.0, so that the body is not chunked and ends with the connection.
 fn export(mut stream: TcpStream, token: &str, file: &Path) -> Result<u64> {
     write!(
         stream,
@@ -83,7 +82,7 @@ fn export(mut stream: TcpStream, token: &str, file: &Path) -> Result<u64> {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
-        response.read_exact(&mut byte).context("an answer without an end of its head")?;
+        response.read_exact(&mut byte).context("the response head is incomplete")?;
         head.extend_from_slice(&byte);
     }
     let head = String::from_utf8_lossy(&head);
@@ -93,7 +92,7 @@ fn export(mut stream: TcpStream, token: &str, file: &Path) -> Result<u64> {
     let mut last = String::new();
     lines.seek(SeekFrom::End(-i64::try_from(bytes.min(200))?))?;
     lines.read_to_string(&mut last)?;
-    ensure!(last.contains("\"end\":true"), "the export broke off: …{last}");
+    ensure!(last.contains("\"end\":true"), "the export is truncated: …{last}");
     Ok(bytes)
 }
 
@@ -105,7 +104,7 @@ fn import(mut stream: TcpStream, token: &str, file: &Path, records: usize) -> Re
         "POST /api/v1/tenants/{OTHER}/import HTTP/1.0\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\
          Content-Type: application/x-ndjson\r\nContent-Length: {bytes}\r\n\r\n"
     )?;
-    // A member that refuses stops reading: why is in its answer.
+    // A member that rejects the import stops reading. The reason is in its response.
     let sent = io::copy(&mut lines, &mut stream);
     let mut response = String::new();
     stream.take(MAX_RESPONSE_BYTES).read_to_string(&mut response)?;

@@ -1,4 +1,4 @@
-//! Calls of kvfleet's REST interface, as templates.
+//! Request templates for kvfleet's REST API.
 
 use std::sync::Arc;
 
@@ -6,22 +6,19 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 
 use super::{BATCH_SIZE, KEY_BYTES, Operation, Request, Slot, StringTable, Template, VALUE_BYTES, batch_body, key_names, random_values};
 
-/// Elements of a list that are pushed at once while it is made.
+/// Number of elements per push while a list is being created.
 pub const PUSH_BATCH: usize = 1_000;
-/// Bytes of each element.
 const ELEMENT_BYTES: usize = 16;
 
-/// Who asks.
+/// Name and bearer token of the tenant that sends the requests.
 #[derive(Clone, Copy, Debug)]
 pub struct TenantAuth<'a> {
-    /// In paths.
     pub name: &'a str,
-    /// What it shows.
     pub token: &'a str,
 }
 
 impl TenantAuth<'_> {
-    /// A call of one record: its key is filled in, and a value where the body has a place for one.
+    /// Builds a single-record request with a slot for the key. If `value` is set, the body is a slot for the value.
     fn request(&self, line: (&str, &str, &str), content_type: &str, body: &str, value: bool) -> Request {
         let (method, collection, query) = line;
         let TenantAuth { name, token } = self;
@@ -42,7 +39,7 @@ impl TenantAuth<'_> {
         }
     }
 
-    /// A call with JSON.
+    /// Builds a POST with a JSON body.
     fn json(&self, collection: &str, body: &str) -> Request {
         self.request(("POST", collection, ""), "application/json", body, false)
     }
@@ -66,7 +63,7 @@ fn push_body(elements: usize) -> String {
 }
 
 impl Template {
-    /// Calls of kvfleet's REST interface.
+    /// Builds a template for kvfleet's REST API.
     pub fn kvfleet(operation: Operation, tenant: &TenantAuth<'_>, keys: usize) -> Template {
         let (octets, value) = ("application/octet-stream", "v".repeat(VALUE_BYTES));
         let read = |query| tenant.request(("GET", "keys", query), "", "", false);
@@ -100,14 +97,14 @@ impl Template {
         Template::new(requests, operation.key_prefix(), keys, values, min_body_len)
     }
 
-    /// Pushes that make the lists of this operation, [`PUSH_BATCH`] elements at most at a time.
+    /// Builds pushes that create the lists of `operation`, with at most [`PUSH_BATCH`] elements each.
     pub fn list_setup(operation: Operation, tenant: &TenantAuth<'_>, lists: usize) -> Template {
         let elements = operation.list_len().unwrap_or_default().min(PUSH_BATCH);
         let requests = vec![tenant.json("lists", &push_body(elements))];
         Template::new(requests, operation.key_prefix(), lists, StringTable::new(random_values()), 0)
     }
 
-    /// Puts of records that expire at a moment, Unix milliseconds.
+    /// Builds puts of records that expire at `at_ms`, in Unix milliseconds.
     pub fn expiring(tenant: &TenantAuth<'_>, keys: usize, at_ms: u128) -> Template {
         let query = format!("?expires_at={at_ms}");
         let request = tenant.request(("PUT", "keys", &query), "application/octet-stream", &"v".repeat(VALUE_BYTES), true);

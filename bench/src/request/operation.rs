@@ -1,44 +1,43 @@
-//! What the load may ask, and what each operation needs and stores.
+//! The operations that can be benchmarked, with the data that each needs and stores.
 
 use super::{BATCH_SIZE, KEY_BYTES, VALUE_BYTES};
 
-/// Elements of all lists of one length together.
+/// Maximum total number of elements in all lists of one length.
 const TOTAL_ELEMENTS: usize = 1_000_000;
 
-/// What the load asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum Operation {
     /// Durable writes.
     Puts,
     /// Linearizable reads.
     Gets,
-    /// Reads of what the asked member has (etcd: `serializable`).
+    /// Reads from the local state of the member (etcd: `serializable`).
     Any,
-    /// `consistency=leader`.
+    /// Reads with `consistency=leader`.
     Leader,
     /// Writes with `ack=all`.
     PutsEverywhere,
-    /// [`BATCH_SIZE`] durable writes in one request, all or none (etcd: a transaction).
+    /// Atomic batches of 100 durable writes (etcd: a transaction).
     Batches,
-    /// Changes of records that exist.
+    /// Updates of existing records.
     Updates,
-    /// One more on a counter.
+    /// Counter increments.
     Counts,
-    /// Lists of 10 elements: one is added at the tail, then one taken at the head.
+    /// Lists of 10 elements: a push at the tail, then a pop at the head.
     #[value(name = "lists-of-10")]
     ListsOf10,
     /// Lists of 1,000 elements.
     #[value(name = "lists-of-1000")]
     ListsOf1000,
-    /// Lists of almost 100,000 elements, the most that a list may have.
+    /// Lists of almost 100,000 elements, the maximum length.
     #[value(name = "lists-of-100000")]
     ListsOf100000,
-    /// Deletions of records that exist, each once.
+    /// Deletes of existing records, once per record.
     Deletes,
 }
 
 impl Operation {
-    /// Each that has a price of its own, for one table.
+    /// Operations in the table of per-operation costs.
     pub const COST_TABLE: [Operation; 9] = [
         Operation::Gets,
         Operation::Puts,
@@ -51,7 +50,7 @@ impl Operation {
         Operation::Deletes,
     ];
 
-    /// As in tables.
+    /// Returns the label used in tables.
     pub fn title(self) -> &'static str {
         match self {
             Operation::Puts => "put",
@@ -69,38 +68,35 @@ impl Operation {
         }
     }
 
-    /// Whether it writes.
     pub fn is_write(self) -> bool {
         !matches!(self, Operation::Gets | Operation::Any | Operation::Leader)
     }
 
-    /// Whether etcd is asked for the like.
     pub fn supported_by_etcd(self) -> bool {
         matches!(self, Operation::Puts | Operation::Gets | Operation::Any | Operation::Batches)
     }
 
-    /// Whether the records must be there before, or it would be measured on absent ones. Those that are deleted are written for each run.
+    /// Returns whether the records must be written in advance. Deletes are excluded, because their records are written before each run.
     pub fn needs_records(self) -> bool {
         !self.is_write() || self == Operation::Updates
     }
 
-    /// How many elements its lists have.
     pub fn list_len(self) -> Option<usize> {
         match self {
             Operation::ListsOf10 => Some(10),
             Operation::ListsOf1000 => Some(1_000),
-            // A push and the pop that goes with it meet different lists: room for those that grow for a while.
+            // A push and its pop go to different lists, so leave headroom for lists that grow temporarily.
             Operation::ListsOf100000 => Some(99_000),
             _ => None,
         }
     }
 
-    /// On how many records it is measured, where others have so many keys: long lists are few.
+    /// Returns the number of records to use: `keys`, or fewer for long lists.
     pub fn record_count(self, keys: usize) -> usize {
         self.list_len().map_or(keys, |elements| keys.min(TOTAL_ELEMENTS / elements))
     }
 
-    /// Bytes of key and value that a request stores; none where that is not what it costs.
+    /// Returns the bytes of keys and values that one request stores, or `None` if write amplification is not meaningful.
     pub fn stored_bytes(self) -> Option<usize> {
         match self {
             Operation::Puts | Operation::PutsEverywhere | Operation::Updates => Some(KEY_BYTES + VALUE_BYTES),
@@ -109,7 +105,7 @@ impl Operation {
         }
     }
 
-    /// What its keys begin with: a counter is no list, and neither is a value.
+    /// Keeps counters, lists and plain values under separate keys.
     pub(super) fn key_prefix(self) -> char {
         match self {
             Operation::Counts => 'c',

@@ -1,10 +1,11 @@
-//! A tour of the client: put, get, create, a counter, a list, a batch, a transaction, the feed, an export and a scan. It deletes what it has written.
+//! A tour of the client: put, get, create, a counter, a list, a batch, a transaction, the change feed, an export and a scan. It deletes the
+//! records that it writes.
 //!
 //! ```sh
 //! KVFLEET_ENDPOINT=http://127.0.0.1:8080/api/v1/tenants/acme KVFLEET_TOKEN=… cargo run -p kvfleet-client --example tour
 //! ```
 //!
-//! Both are in the tenant's Secret. Without Kubernetes, `make run` prints them in a `curl` line.
+//! Both values are in the tenant's Secret. Without Kubernetes, `make run` prints them in a `curl` command.
 
 use std::{env, time::Duration};
 
@@ -20,9 +21,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(tour(&client.with_retries(Duration::from_secs(10))).await?)
 }
 
-/// Everything below `tour/`.
+/// Runs the tour. All its keys start with `tour/`.
 pub async fn tour(client: &Client) -> Result<(), Error> {
-    // A value is bytes, with a media type if you give one. This one is gone after an hour.
+    // A value is bytes with an optional media type. This record expires after an hour.
     let options = PutOptions {
         ttl: Some(Duration::from_secs(3_600)),
         content_type: Some("text/plain".to_owned()),
@@ -34,17 +35,17 @@ pub async fn tour(client: &Client) -> Result<(), Error> {
         println!("get: {}", String::from_utf8_lossy(&item.value));
     }
 
-    // Only one of many clients can create a key.
+    // If several clients create the same key, only one succeeds.
     match client.create("tour/order", json!({"state": "new"}), &PutOptions::default()).await {
         Ok(written) => println!("create: revision {}", written.revision),
-        Err(Error::Refused(problem)) if problem.status == 409 => println!("create: someone was faster"),
+        Err(Error::Refused(problem)) if problem.status == 409 => println!("create: the key already exists"),
         Err(error) => return Err(error),
     }
 
     let visits = client.add("tour/visits", 1).await?;
     println!("counter: {}", visits.value);
 
-    // A queue: the oldest job goes first.
+    // A queue: pop the oldest job first.
     client.push("tour/jobs", &["first", "second"]).await?;
     let head = ListOptions {
         end: End::Head,
@@ -52,7 +53,7 @@ pub async fn tour(client: &Client) -> Result<(), Error> {
     };
     println!("list: took {:?}", client.pop_with("tour/jobs", 1, &head).await?.values);
 
-    // All of these, or none.
+    // A batch is atomic: all operations succeed, or none.
     let batch = [
         Operation::put("tour/a", "1"),
         Operation::update("tour/greeting").meta("owner", "ann"),
@@ -60,7 +61,7 @@ pub async fn tour(client: &Client) -> Result<(), Error> {
     ];
     println!("batch: changed {:?}", client.batch(&batch).await?.updated);
 
-    // A lock that frees itself: who finds no record takes it.
+    // A lock with a TTL: a client acquires it if the record is absent.
     let lock = Transaction {
         checks: vec![Check::absent("tour/lock")],
         then: vec![Operation::put("tour/lock", "me").ttl(Duration::from_secs(30))],
@@ -68,7 +69,7 @@ pub async fn tour(client: &Client) -> Result<(), Error> {
     };
     println!("transaction: took the lock: {}", client.transaction(&lock).await?.succeeded);
 
-    // Everything that has happened since the first write: each change once, in order, also after a broken connection.
+    // Follow the changes since the first write. Each arrives once and in order, even across reconnects.
     let mut changes = client.changes(ChangesOptions {
         since: Some(written.revision),
         prefix: Some("tour/".to_owned()),
@@ -77,7 +78,7 @@ pub async fn tour(client: &Client) -> Result<(), Error> {
     let change = changes.next().await?;
     println!("changes: {} of {} at revision {}", change.kind, change.key, change.revision);
 
-    // All records one by one, and into a tenant: here the same one, where they stay as they are.
+    // Export the records and import them into a tenant. Here it is the same tenant, so all of them are skipped.
     let mut export = client.export_records(ExportOptions {
         prefix: Some("tour/".to_owned()),
         ..ExportOptions::default()
@@ -86,7 +87,7 @@ pub async fn tour(client: &Client) -> Result<(), Error> {
     import.copy(&mut export).await?;
     println!("import: left out {}", import.finish().await?.skipped);
 
-    // A page at a time, until there is no cursor.
+    // Scan page by page until there is no cursor.
     let mut scan = ScanOptions {
         prefix: Some("tour/".to_owned()),
         limit: Some(3),

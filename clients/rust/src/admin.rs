@@ -1,8 +1,8 @@
-//! The admin port of a member: what the operator sees of a group and does to it.
+//! Client for the admin port, through which the operator inspects and changes a group.
 //!
-//! In: the operator's certificate and the address of a member. Out: the answers of [`kvfleet_api::admin`]. A member is believed because of
-//! the identity in its certificate, never because of its address: pods move, and another cluster's pod may have taken the address over.
-//! A call that may have had an effect is never repeated behind the caller's back.
+//! Each method takes the address of a member and returns a type of [`kvfleet_api::admin`]. A member is authenticated by the identity in its
+//! certificate, never by its address: pods move, and a pod of another cluster may have taken over the address. A request that may have had
+//! an effect is never retried automatically.
 
 mod connections;
 #[cfg(test)]
@@ -34,24 +34,23 @@ use serde::{
 use self::connections::ConnectionPool;
 use crate::tls::TlsError;
 
-/// A member that is alive answers within a heartbeat or an election; one that is not must not hold up the others.
+/// A healthy member responds within a heartbeat or an election. An unresponsive one must not delay requests to the others.
 const TIMEOUT: Duration = Duration::from_secs(6);
 
-/// A new group of 0.2.0 is ready before it has raised its feature level, which it tries every 2 s.
+/// A new 0.2.0 group is ready before it has raised its feature level, which it attempts every 2 s.
 const LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const LEVEL_POLLS: u32 = 20;
 
-/// The body of a call that has none.
 const NO_BODY: Option<&()> = None;
 
-/// The operator's side of the connection, PEM.
+/// The operator's TLS credentials in PEM form.
 #[derive(Clone)]
 pub struct AdminTls {
-    /// `ca.crt`: the certificates that members' certificates may end at.
+    /// `ca.crt`: the CA certificates that members' certificates must chain to.
     pub ca_pem: Vec<u8>,
-    /// `tls.crt`: the operator's own chain.
+    /// `tls.crt`: the operator's certificate chain.
     pub cert_pem: Vec<u8>,
-    /// `tls.key`.
+    /// `tls.key`: the operator's private key.
     pub key_pem: Vec<u8>,
 }
 
@@ -61,28 +60,28 @@ impl std::fmt::Debug for AdminTls {
     }
 }
 
-/// What keeps a caller from writing after another has taken its place.
+/// Prevents an operator from writing after another instance has taken over.
 pub trait Fence: std::fmt::Debug + Send + Sync + 'static {
-    /// The epoch that a call carries.
+    /// Returns the epoch to send with each request.
     fn epoch(&self) -> u64;
-    /// How long a write that begins now may take; none: it must not be sent.
+    /// Returns the time available to a write that starts now, or `None` if it must not be sent.
     fn time_to_write(&self) -> Option<Duration>;
-    /// A member has answered that this is the highest epoch that it has seen.
+    /// Records the highest epoch that a member has seen, as reported in its response.
     fn observe(&self, epoch: u64);
 }
 
-/// Why a call gave no answer.
+/// Error of an admin request.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The member refused.
+    /// The member rejected the request.
     #[error("{} ({})", .0.detail, .0.code_text())]
     Refused(Box<Problem>),
-    /// The member could not be reached, or the connection broke: whether a write took effect is not known.
+    /// The member was unreachable, or the connection broke. A write may or may not have taken effect.
     #[error("the member at {address} cannot be reached")]
     Transport {
-        /// Its admin port.
+        /// The address of the admin port.
         address: SocketAddr,
-        /// What went wrong.
+        /// The underlying error.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// The write was stopped by the client's [`Fence`] or by the member's epoch, and had no effect.
@@ -91,12 +90,12 @@ pub enum Error {
     /// The certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// An answer that is none of the contract's.
-    #[error("the member at {address} gave an unexpected answer {status}: {body}")]
+    /// The response does not conform to the admin API.
+    #[error("the member at {address} sent an unexpected response {status}: {body}")]
     Unexpected {
-        /// Its admin port.
+        /// The address of the admin port.
         address: SocketAddr,
-        /// The status.
+        /// The HTTP status.
         status: u16,
         /// The beginning of the body.
         body: String,
@@ -104,7 +103,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The code of a refusal.
+    /// Returns the error code if the member rejected the request.
     pub fn code(&self) -> Option<Code> {
         match self {
             Error::Refused(problem) => Some(problem.code),
@@ -112,8 +111,8 @@ impl Error {
         }
     }
 
-    /// Whether the same call may succeed later, here or at another member. Every call of this client may be repeated: each names what it
-    /// is about by uid or generation.
+    /// Whether the same request may succeed later, on this member or another. Every request of this client is safe to retry, because it
+    /// identifies its target by uid or generation.
     pub fn is_retryable(&self) -> bool {
         match self {
             Error::Refused(problem) => problem.retryable,
@@ -133,10 +132,10 @@ pub struct AdminClient {
 }
 
 impl AdminClient {
-    /// A client that believes only members of `cluster_id`.
+    /// Creates a client that accepts only members of `cluster_id`.
     ///
     /// # Errors
-    /// [`Error::Tls`] when the certificates or the key cannot be used.
+    /// [`Error::Tls`] if the certificates or the key are invalid.
     pub fn new(material: &AdminTls, cluster_id: &str) -> Result<Self, Error> {
         let config = TlsMaterial::from_pem(&material.ca_pem, &material.cert_pem, &material.key_pem)
             .and_then(|material| material.client(cluster_id))
@@ -148,130 +147,108 @@ impl AdminClient {
         })
     }
 
-    /// The same client for the members of one shard: an address may have passed to a pod of another, whose certificate is as good.
+    /// Restricts the client to the members of one shard. An address may have passed to a pod of another shard, whose certificate is equally
+    /// valid.
     #[must_use]
     pub fn in_shard(mut self, shard: u32) -> Self {
         self.shard = Some(shard);
         self
     }
 
-    /// The same client, whose every call carries the fence's epoch and whose writes ask it first.
+    /// Sends the fence's epoch with every request, and checks the fence before every write.
     #[must_use]
     pub fn with_fence(mut self, fence: impl Fence) -> Self {
         self.fence = Some(Arc::new(fence));
         self
     }
 
-    /// What the member knows of itself and its group.
-    ///
-    /// # Errors
-    /// [`Error`]
+    /// Returns the member's view of itself and its group.
     pub async fn members(&self, address: SocketAddr) -> Result<MemberReport, Error> {
         self.call(address, Method::GET, path::admin::MEMBERS, NO_BODY).await
     }
 
-    /// Forms the group; repeated for the same formation it changes nothing.
+    /// Forms the group. Idempotent for the same formation.
     ///
     /// # Errors
-    /// [`Code::Conflict`] when the member is part of another formation.
+    /// [`Code::Conflict`] if the member is part of another formation.
     pub async fn initialize(&self, address: SocketAddr, formation: &Initialize) -> Result<(), Error> {
         let result = self.call::<IgnoredAny>(address, Method::POST, path::admin::INITIALIZE, Some(formation));
         result.await.map(drop)
     }
 
-    /// Makes this member the only voter of a new group; repeated for the same term it changes nothing.
+    /// Makes this member the only voter of a new group. Idempotent for the same term.
     ///
     /// # Errors
-    /// [`Code::Conflict`] when it is another member, or its group has a quorum.
+    /// [`Code::Conflict`] if the receiver is not the survivor, or its group has a quorum.
     pub async fn rebuild(&self, address: SocketAddr, rebuild: &Rebuild) -> Result<(), Error> {
         let result = self.call::<IgnoredAny>(address, Method::POST, path::admin::REBUILD, Some(rebuild));
         result.await.map(drop)
     }
 
-    /// Makes a blank member a learner. It votes once it is [promoted](AdminClient::promote).
+    /// Adds a blank member as a learner. It votes once it is [promoted](AdminClient::promote).
     ///
     /// # Errors
-    /// [`Code::Conflict`] with the rule that the change would break; retryable where time can help.
+    /// [`Code::Conflict`] with the rule that the change would violate. The error is retryable if waiting can help.
     pub async fn add_member(&self, address: SocketAddr, new: &NewMember) -> Result<MembersChanged, Error> {
         self.call(address, Method::POST, path::admin::MEMBERS, Some(new)).await
     }
 
-    /// Lets a learner vote.
-    ///
-    /// # Errors
-    /// As [`AdminClient::add_member`].
+    /// Promotes a learner to voter. Fails like [`AdminClient::add_member`].
     pub async fn promote(&self, address: SocketAddr, id: u64) -> Result<MembersChanged, Error> {
         self.call(address, Method::POST, &path::of(path::admin::PROMOTE, id), NO_BODY).await
     }
 
-    /// Takes a member out for good; one that is not there is out already.
-    ///
-    /// # Errors
-    /// As [`AdminClient::add_member`].
+    /// Removes a member permanently. Succeeds if the member is not in the group, and fails like [`AdminClient::add_member`].
     pub async fn remove_member(&self, address: SocketAddr, id: u64) -> Result<MembersChanged, Error> {
         self.call(address, Method::DELETE, &path::of(path::admin::MEMBER, id), NO_BODY)
             .await
     }
 
-    /// Lets a blank member take the place of a voter. While it catches up the answer is that it is not done; send it again, or follow it
-    /// with [`AdminClient::members`] of the leader.
+    /// Replaces a voter with a blank member. Fails like [`AdminClient::add_member`].
     ///
-    /// # Errors
-    /// As [`AdminClient::add_member`].
+    /// While the new member catches up, the response has `done: false`. Repeat the request, or poll [`AdminClient::members`] on the leader.
     pub async fn replace_member(&self, address: SocketAddr, old: u64, new: &NewMember) -> Result<MembersChanged, Error> {
         self.call(address, Method::POST, &path::of(path::admin::REPLACE, old), Some(new))
             .await
     }
 
-    /// Lets a quarantined member put its data aside and start as a new one, if its leader allows it.
+    /// Makes a quarantined member move its data aside and start as a new member, if its leader allows it.
     ///
     /// # Errors
-    /// [`Code::Conflict`] with the reason why not (yet).
+    /// [`Code::Conflict`] with the reason why that is not allowed, or not yet.
     pub async fn release(&self, address: SocketAddr) -> Result<Released, Error> {
         self.call(address, Method::POST, path::admin::RELEASE, NO_BODY).await
     }
 
-    /// Hands leadership to another voter; nothing to do on a follower.
+    /// Transfers leadership to another voter. Does nothing on a follower.
     ///
     /// # Errors
-    /// [`Code::Conflict`] when no other voter can take it.
+    /// [`Code::Conflict`] if no other voter can take over.
     pub async fn transfer_leadership(&self, address: SocketAddr) -> Result<(), Error> {
         let result = self.call::<IgnoredAny>(address, Method::POST, path::admin::TRANSFER, NO_BODY);
         result.await.map(drop)
     }
 
-    /// The same, to one of these voters. A member of an earlier version chooses among all voters.
-    ///
-    /// # Errors
-    /// [`Error`]
+    /// Transfers leadership to one of `voters`. A member of an earlier version chooses among all voters.
     pub async fn transfer_leadership_to(&self, address: SocketAddr, voters: &[u64]) -> Result<(), Error> {
         let voters: Vec<String> = voters.iter().map(u64::to_string).collect();
         let path = format!("{}?to={}", path::admin::TRANSFER, voters.join(","));
         self.call::<IgnoredAny>(address, Method::POST, &path, NO_BODY).await.map(drop)
     }
 
-    /// Takes the member out of service, or back into it.
-    ///
-    /// # Errors
-    /// [`Error`]
+    /// Fences the member, which takes it out of service, or unfences it.
     pub async fn put_fenced(&self, address: SocketAddr, fenced: Fenced) -> Result<(), Error> {
         self.call::<IgnoredAny>(address, Method::PUT, path::admin::FENCED, Some(&fenced))
             .await
             .map(drop)
     }
 
-    /// All tenants, released ones too.
-    ///
-    /// # Errors
-    /// [`Error`]
+    /// Returns all tenants, including released ones.
     pub async fn tenants(&self, address: SocketAddr) -> Result<Vec<TenantStatus>, Error> {
         self.call(address, Method::GET, path::admin::TENANTS, NO_BODY).await
     }
 
-    /// One tenant; none when the name is free.
-    ///
-    /// # Errors
-    /// [`Error`]
+    /// Returns a tenant, or `None` if there is no tenant with this name.
     pub async fn tenant(&self, address: SocketAddr, name: &str) -> Result<Option<TenantStatus>, Error> {
         match self.call(address, Method::GET, &path::of(path::admin::TENANT, name), NO_BODY).await {
             Err(Error::Refused(problem)) if problem.status == StatusCode::NOT_FOUND.as_u16() => Ok(None),
@@ -281,11 +258,11 @@ impl AdminClient {
 
     /// Creates a tenant or replaces its configuration, on a member of any release.
     ///
-    /// A group of 0.2.0 below feature level 3 enforces no rate limit and cannot store the default one. If its level is held, or does not rise within
-    /// 5 s, it gets [`RateLimit::DEFAULT_0_2`], as the returned status shows; put the tenant again after the level has risen.
+    /// A 0.2.0 group below feature level 3 enforces no rate limit and cannot store the default one. If its level is held, or does not rise
+    /// within 5 s, it gets [`RateLimit::DEFAULT_0_2`], as the returned status shows. Put the tenant again after the level has risen.
     ///
     /// # Errors
-    /// [`Code::TenantNameTaken`]; [`Code::Conflict`] when a generation is below the stored one.
+    /// [`Code::TenantNameTaken`], or [`Code::Conflict`] if a generation is lower than the stored one.
     pub async fn put_tenant(&self, address: SocketAddr, name: &str, config: &TenantConfig) -> Result<TenantStatus, Error> {
         let tenant = path::of(path::admin::TENANT, name);
         let problem = match self.call(address, Method::PUT, &tenant, Some(config)).await {
@@ -293,7 +270,7 @@ impl AdminClient {
             result => return result,
         };
         match problem.code {
-            // Only 0.1.0 lacks the first of the newer limits. Its body cannot be tried first: 0.2.0 would accept it, with a lower rate limit.
+            // Only 0.1.0 rejects this field. Its format cannot be tried first, because 0.2.0 would accept it with a lower rate limit.
             Code::InvalidBody if problem.detail.contains("unknown field `maxListLength`") => {
                 self.call(address, Method::PUT, &tenant, Some(&v0_1::tenant_request(config))).await
             }
@@ -318,10 +295,10 @@ impl AdminClient {
         self.call(address, Method::PUT, path, Some(&config)).await
     }
 
-    /// Releases a tenant or destroys its data; a tenant that is not there is no error.
+    /// Releases a tenant or deletes its data. Succeeds if the tenant does not exist.
     ///
     /// # Errors
-    /// [`Code::Conflict`] when the stored uid is another.
+    /// [`Code::Conflict`] if the stored uid is different.
     pub async fn delete_tenant(&self, address: SocketAddr, name: &str, uid: &str, mode: DeleteMode) -> Result<(), Error> {
         let mode = match mode {
             DeleteMode::Release => "release",
@@ -331,10 +308,7 @@ impl AdminClient {
         self.call::<IgnoredAny>(address, Method::DELETE, &path, NO_BODY).await.map(drop)
     }
 
-    /// The settings in force.
-    ///
-    /// # Errors
-    /// [`Error`]
+    /// Returns the settings in effect.
     pub async fn settings(&self, address: SocketAddr) -> Result<SettingsStatus, Error> {
         self.call(address, Method::GET, path::admin::SETTINGS, NO_BODY).await
     }
@@ -342,13 +316,13 @@ impl AdminClient {
     /// Replaces the settings of the shard, on a member of any release.
     ///
     /// # Errors
-    /// [`Code::Conflict`] when the generation is below the stored one.
+    /// [`Code::Conflict`] if the generation is lower than the stored one.
     pub async fn put_settings(&self, address: SocketAddr, settings: &Settings) -> Result<SettingsStatus, Error> {
         let body = v0_1::settings_request(settings);
         self.call(address, Method::PUT, path::admin::SETTINGS, Some(&body)).await
     }
 
-    /// An answer without a body is read as JSON's `null`.
+    /// Sends a request and decodes the response. An empty body is decoded as JSON `null`.
     async fn call<T: DeserializeOwned>(
         &self,
         address: SocketAddr,
@@ -393,7 +367,7 @@ impl AdminClient {
         };
         if !status.is_success() {
             let problem: Box<Problem> = serde_json::from_slice(&body).map_err(unexpected)?;
-            // Callers take a conflict for a statement about what they sent.
+            // A stale epoch gets its own error, because callers treat a conflict as a rejection of the request's content.
             let is_fenced = problem.pointer.as_deref() == Some(EPOCH_HEADER);
             return Err(if is_fenced { Error::Fenced } else { Error::Refused(problem) });
         }

@@ -1,10 +1,11 @@
-//! A tenant's keys over REST: a method for every call of the data port.
+//! REST client for a tenant's records, with a method for every endpoint of the data port.
 //!
-//! In: the `endpoint` and `token` of a credentials Secret. Out: typed answers, and the server's problem document when it refuses.
+//! Create a [`Client`] from the `endpoint` and `token` of a credentials Secret. Methods return typed responses, or the server's problem
+//! document if it rejects the request.
 //!
-//! Any member takes every call and finds the leader itself, so a client knows one address. A request is repeated only by a client that was
-//! told to ([`Client::with_retries`]), and then only where that cannot do anything twice. Otherwise [`Error::is_retryable`] says whether it
-//! helps to repeat a call, and [`Error::outcome`] whether a write took effect.
+//! Every member accepts every request and finds the leader itself, so a client needs only one address. Requests are retried only with
+//! [`Client::with_retries`], and only if a retry cannot apply anything twice. Otherwise [`Error::is_retryable`] reports whether a retry may
+//! help, and [`Error::outcome`] whether a write took effect.
 
 mod batch;
 mod changes;

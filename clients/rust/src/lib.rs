@@ -1,6 +1,7 @@
 //! Rust client for kvfleet.
 //!
-//! [`data`] talks REST to a cluster's data port with a tenant's token; [`admin`] talks to the members' admin ports with the operator's certificate. Absent by design: Kubernetes, and any knowledge of how a member works inside.
+//! [`data`] is a REST client for a cluster's data port, and uses a tenant's token. [`admin`] is a client for the members' admin ports, and
+//! uses the operator's certificate. The crate depends neither on Kubernetes nor on the internals of a member.
 
 pub mod admin;
 pub mod data;

@@ -1,14 +1,14 @@
-//! Why a connection cannot be made safe, and TLS for plain HTTP.
+//! The TLS error type, and a TLS configuration for clients that use only plain HTTP.
 
 use std::sync::Arc;
 
 use kvfleet_identity::MaterialError;
 use rustls::{ClientConfig, RootCertStore, crypto::ring};
 
-/// Why certificates cannot be used.
+/// Error in setting up TLS.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// The certificates and the key do not make a usable set.
+    /// The certificates or the key are invalid, or do not match.
     #[error(transparent)]
     Material(#[from] MaterialError),
 }
@@ -19,11 +19,11 @@ impl From<rustls::Error> for TlsError {
     }
 }
 
-/// TLS without any certificate to believe in: every `https` URL is refused. For an HTTP client of one's own that speaks plain HTTP: it wants
-/// a cryptography provider all the same.
+/// Returns a TLS configuration without trusted roots, which rejects every `https` URL. Use it for a custom HTTP client that only uses plain
+/// HTTP but still requires a cryptography provider.
 ///
 /// # Errors
-/// When the provider cannot be used.
+/// Fails if the provider cannot be used.
 pub fn without_trust() -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     Ok(builder

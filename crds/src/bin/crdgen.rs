@@ -1,7 +1,5 @@
-//! Prints the CustomResourceDefinitions, or writes and checks the files that are made from them.
-//!
-//! In: the schemas. Out: YAML on standard output, or with `--write` and `--check` the generated files below a checkout: the
-//! chart's templates, plain copies for `kubectl apply`, and the reference page. Absent: a cluster.
+//! Prints the CustomResourceDefinitions as YAML. With `--write` or `--check`, writes or verifies the generated files in a checkout: the
+//! chart's templates, plain copies for `kubectl apply`, and the reference page.
 
 use std::{env, fs, io, path::Path, process::ExitCode};
 
@@ -11,7 +9,6 @@ const USAGE: &str = "usage: crdgen                  print the definitions as YAM
        crdgen --write [DIR]    write the generated files below DIR, a checkout (default: here)
        crdgen --check [DIR]    fail if they differ from what would be written";
 
-/// Why nothing, or not everything, was done.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error("unknown arguments `{0}`\n{USAGE}")]

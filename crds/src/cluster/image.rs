@@ -1,4 +1,4 @@
-//! The image of the members.
+//! `spec.image`: the members' container image.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -9,14 +9,12 @@ use crate::rules::{self, Rules};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Image {
-    /// The repository, without a tag. Default: that of the operator's node image when the cluster is made. A
-    /// running cluster keeps its own.
+    /// The repository, without a tag. Default: taken from the operator's node image at creation. A running cluster keeps its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 255))]
     pub repository: Option<String>,
 
-    /// The tag. Default: that of the operator's node image when the cluster is made. A running cluster keeps
-    /// its own.
+    /// The tag. Default: taken from the operator's node image at creation. A running cluster keeps its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128), extend("x-kubernetes-validations" = rules::rule(
         "self.matches('^[a-zA-Z0-9_][a-zA-Z0-9._-]*$')",
@@ -24,7 +22,7 @@ pub struct Image {
     )))]
     pub tag: Option<String>,
 
-    /// The digest, `sha256:` and 64 hexadecimal digits. It decides what runs, whatever the tag says. Default: none.
+    /// The digest: `sha256:` and 64 hexadecimal digits. It takes precedence over the tag. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512), extend("x-kubernetes-validations" = rules::rule(
         "self.matches('^sha256:[0-9a-f]{64}$')",
@@ -32,19 +30,19 @@ pub struct Image {
     )))]
     pub digest: Option<String>,
 
-    /// When a node fetches the image. Default: the chart's `node.image.pullPolicy`, which is IfNotPresent.
+    /// The image pull policy. Default: the chart's `node.image.pullPolicy`, which is IfNotPresent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "PullPolicy")]
     pub pull_policy: Option<PullPolicy>,
 
-    /// Secrets of this namespace that hold the registry's credentials, beside the chart's `node.imagePullSecrets`. Default: none.
+    /// Secrets in this namespace with registry credentials, added to the chart's `node.imagePullSecrets`. Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub pull_secrets: Vec<PullSecret>,
 }
 
 impl Image {
-    /// Whether it says which version is to run, by tag or by digest.
+    /// Whether a tag or a digest is set.
     pub fn has_version(&self) -> bool {
         self.tag.is_some() || self.digest.is_some()
     }
@@ -53,7 +51,7 @@ impl Image {
 /// An optional registry with an optional port, and a path in lower case, as container runtimes parse it.
 const REPOSITORY: &str = "^([a-zA-Z0-9][-a-zA-Z0-9.]*(:[0-9]+)?/)?[a-z0-9]+(([./]|__?|-+)[a-z0-9]+)*";
 
-/// `repository: name:tag` is accepted beside a digest and without `tag`, because that makes a valid reference.
+/// `repository: name:tag` is accepted if `digest` is set and `tag` is not, because the result is a valid reference.
 pub(super) fn repository_rules() -> Rules {
     let is_pinned = "has(self.digest) && !has(self.tag)";
     let rule = format!(
@@ -65,14 +63,14 @@ pub(super) fn repository_rules() -> Rules {
     rules::at_field("repository", rules::ratcheted(&rule, message))
 }
 
-/// When a node fetches an image.
+/// An image pull policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum PullPolicy {
-    /// Each time a container starts.
+    /// Pull each time a container starts.
     Always,
-    /// When the node does not have it.
+    /// Pull if the node does not have the image.
     IfNotPresent,
-    /// Not at all: the image must be on the node.
+    /// Never pull. The image must be on the node.
     Never,
 }
 

@@ -1,4 +1,4 @@
-//! Labels and annotations that users put on what the operator makes.
+//! `spec.inheritedMetadata`: user-defined labels and annotations for the objects that the operator creates.
 
 use std::collections::BTreeMap;
 
@@ -35,8 +35,8 @@ pub(super) fn label_rules(field: &str) -> Rules {
         "self.all(key, !key.startsWith('kvfleet.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance', \
          'app.kubernetes.io/managed-by', 'controller-revision-hash', 'statefulset.kubernetes.io/pod-name', 'apps.kubernetes.io/pod-index']))",
         &format!(
-            "{field} may not set kvfleet.dev/ labels, those of a StatefulSet, or app.kubernetes.io/name, instance and managed-by: \
-             objects are found by them, so choose other keys"
+            "{field} may not set kvfleet.dev/ labels, StatefulSet labels, or app.kubernetes.io/name, instance and managed-by: selectors \
+             depend on them, so choose other keys"
         ),
     );
     let values = rules::rule(
@@ -54,7 +54,7 @@ fn annotation_rules() -> Rules {
     [key_rules("inheritedMetadata.annotations"), unreserved].concat()
 }
 
-/// With one malformed key the API server would refuse every object of the cluster.
+/// One malformed key would make the API server reject every object of the cluster.
 fn key_rules(field: &str) -> Rules {
     rules::rule(
         "self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))",

@@ -1,15 +1,15 @@
-//! How the members' metrics are collected.
+//! `spec.monitoring`: collection of the members' metrics.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How the members' metrics are collected.
+/// Collection of the members' metrics.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Monitoring {
-    /// Whether a PodMonitor is made, which needs the Prometheus Operator. Default false.
+    /// Whether to create a PodMonitor. Requires the Prometheus Operator. Default false.
     ///
-    /// A Prometheus in another namespace must be named in `networkPolicy.metricsFrom`.
+    /// A Prometheus in another namespace must be listed in `networkPolicy.metricsFrom`.
     #[serde(default)]
     pub pod_monitor: bool,
 }

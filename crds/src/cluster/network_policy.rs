@@ -1,32 +1,32 @@
-//! Who may connect to the members.
+//! `spec.networkPolicy`: network access to and from the members.
 
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Who may connect to the members.
+/// Network access to the members.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkPolicy {
-    /// Whether a NetworkPolicy is made. Default true.
+    /// Whether to create a NetworkPolicy. Default true.
     ///
-    /// It opens the peer and admin ports to members and the operator alone, and lets members connect only to each other, to DNS and to
-    /// the collector of `otlp`.
+    /// It opens the peer and admin ports only to members and the operator, and lets members connect only to each other, DNS and the `otlp`
+    /// collector.
     #[serde(default = "enabled")]
     pub enabled: bool,
 
-    /// Who may connect to the data port, as `from` in a NetworkPolicy. Default: the namespaces that may hold Tenants, or any
-    /// address when `service.type` is not ClusterIP.
+    /// Sources allowed on the data port, as `from` in a NetworkPolicy. Default: the namespaces that may hold Tenants, or any address if
+    /// `service.type` is not ClusterIP.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub data_from: Vec<NetworkPolicyPeer>,
 
-    /// Who may connect to the metrics port, as `from` in a NetworkPolicy. Default: the cluster's namespace.
+    /// Sources allowed on the metrics port, as `from` in a NetworkPolicy. Default: the cluster's namespace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub metrics_from: Vec<NetworkPolicyPeer>,
 
-    /// Where members may connect on the port of `otlp.endpoint`, as `to` in a NetworkPolicy. Default: any address.
+    /// Destinations allowed on the port of `otlp.endpoint`, as `to` in a NetworkPolicy. Default: any address.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub otlp_to: Vec<NetworkPolicyPeer>,

@@ -1,4 +1,4 @@
-//! The OpenTelemetry collector that members export to.
+//! `spec.otlp`: the OpenTelemetry collector that members export to.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,14 +10,14 @@ use crate::rules::{self, Rules};
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules::at_field("caSecretName", rules::rule(
     "self.endpoint.startsWith('https:') == has(self.caSecretName)",
-    "otlp.caSecretName is required with an https endpoint, because the image trusts no authority, and has no meaning with http",
+    "otlp.caSecretName is required with an https endpoint, because the image has no CA bundle, and has no meaning with http",
 ))))]
 pub struct Otlp {
     /// The base URL for OTLP over HTTP, with its port: `http://collector.monitoring:4318`. Required.
     #[schemars(length(max = 512), extend("x-kubernetes-validations" = endpoint_rules()))]
     pub endpoint: String,
 
-    /// A Secret in the cluster's namespace whose key `ca.crt` holds the authorities to trust, as PEM. Required with https.
+    /// A Secret in the cluster's namespace whose key `ca.crt` holds the trusted CA certificates, as PEM. Required with https.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), extend("x-kubernetes-validations" = secret_name_rules("otlp.caSecretName")))]
     pub ca_secret_name: Option<String>,
@@ -29,7 +29,7 @@ pub struct Otlp {
 }
 
 impl Otlp {
-    /// The port of `endpoint`. `None` only for an endpoint that the schema refuses.
+    /// Returns the port of `endpoint`, or `None` for an endpoint that the schema rejects.
     pub fn port(&self) -> Option<u16> {
         let authority = self.endpoint.split('/').nth(2)?;
         authority.rsplit_once(':')?.1.parse().ok()

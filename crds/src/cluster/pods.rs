@@ -1,4 +1,4 @@
-//! What each member's pod asks for.
+//! Resources, placement and security settings of the members' pods.
 
 use std::collections::BTreeMap;
 
@@ -8,25 +8,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules::{self, Rules};
 
-/// Processor and memory of one member.
+/// CPU and memory of one member.
 ///
-/// A type of our own, because a Pod's has `claims` as well, which nothing here would obey.
+/// Unlike a container's resources, it has no `claims` field, which the operator would ignore.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Resources {
-    /// What a member is guaranteed, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit, or without one 20m and 64Mi.
+    /// Guaranteed resources, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit if set, otherwise 20m and 64Mi.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "amounts_schema", extend("x-kubernetes-validations" = amount_rules("requests")))]
     pub requests: BTreeMap<String, Quantity>,
 
-    /// What a member may use at most, such as `memory: 1Gi`. Default: no bound.
+    /// Maximum resources, such as `memory: 1Gi`. Default: no limit.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "amounts_schema", extend("x-kubernetes-validations" = amount_rules("limits")))]
     pub limits: BTreeMap<String, Quantity>,
 }
 
 impl Resources {
-    /// The same, as a container takes it; none where nothing is asked for.
+    /// Converts to a container's resource requirements. Returns `None` if nothing is set.
     pub fn to_requirements(&self) -> Option<ResourceRequirements> {
         let non_empty = |amounts: &BTreeMap<String, Quantity>| (!amounts.is_empty()).then(|| amounts.clone());
         (*self != Self::default()).then(|| ResourceRequirements {
@@ -37,7 +37,7 @@ impl Resources {
     }
 }
 
-/// Amounts by resource name, as Kubernetes quantities.
+/// Schema of a map from resource name to Kubernetes quantity.
 fn amounts_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
@@ -48,7 +48,7 @@ fn amounts_schema(_: &mut SchemaGenerator) -> Schema {
 
 /// The smallest limit of memory or ephemeral storage with which a member can start, in MiB. A limit of 0 means none.
 pub const MIN_LIMIT_MIB: u64 = 8;
-/// More cores than any node has.
+/// Upper bound for CPU amounts, above the core count of any node.
 pub const MAX_CORES: u64 = 4_096;
 
 /// The rules of `resources.requests` or `resources.limits`. A malformed amount fails the first rule only. The API server's cost
@@ -83,7 +83,7 @@ fn amount_rules(part: &str) -> Rules {
     [well_formed, known_names, bytes("memory"), bytes("ephemeral-storage"), cpu].concat()
 }
 
-/// Kubernetes refuses a pod that requests more than its limit.
+/// Kubernetes rejects a pod whose request exceeds its limit.
 pub(super) fn resource_rules() -> Rules {
     let within_limit = |name: &str| {
         let [request, limit] = ["requests", "limits"].map(|part| format!("string(self.{part}['{name}'])"));
@@ -97,17 +97,17 @@ pub(super) fn resource_rules() -> Rules {
     ["cpu", "memory", "ephemeral-storage"].map(within_limit).concat()
 }
 
-/// How strictly the members of a shard are kept apart.
+/// The strictness of anti-affinity between the members of a shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Spread {
-    /// Members share a node when no other is left.
+    /// Members share a node if no other is available.
     #[default]
     Preferred,
     /// Members never share a node.
     Required,
 }
 
-/// Longer than a member takes to hand over, to drain its requests and to close its stores.
+/// Long enough for a member to transfer leadership, drain its requests and close its stores.
 pub(super) fn default_grace_seconds() -> i64 {
     45
 }
@@ -115,7 +115,7 @@ pub(super) fn default_grace_seconds() -> i64 {
 pub(super) fn non_root_rules(field: &str) -> Rules {
     rules::rule(
         "(!has(self.runAsNonRoot) || self.runAsNonRoot) && (!has(self.runAsUser) || self.runAsUser > 0)",
-        &format!("{field} may not run members as root: give a runAsUser above 0 or none, and leave runAsNonRoot out"),
+        &format!("{field} may not run members as root: set runAsUser above 0 or omit it, and omit runAsNonRoot"),
     )
 }
 

@@ -1,4 +1,4 @@
-//! The request to rebuild a group that has lost its quorum, and what became of it.
+//! `spec.rebuild`: a request to rebuild a group that has lost its quorum, and its status.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,26 +11,26 @@ pub struct Rebuild {
     #[serde(default)]
     pub shard: u32,
 
-    /// The pods that still hold data. All must answer; the one with the most advanced log is kept.
+    /// The pods that still hold data. All must respond; the one with the most advanced log is kept.
     #[schemars(length(min = 1, max = 7), inner(length(min = 1, max = 63)))]
     pub survivors: Vec<String>,
 
-    /// The value of `status.clusterId`. It confirms that writes which no survivor has are given up.
+    /// The value of `status.clusterId`. It confirms that writes which no survivor has will be lost.
     #[schemars(length(min = 1, max = 64))]
     pub acknowledge_data_loss: String,
 }
 
-/// What became of a request to rebuild.
+/// The status of a rebuild request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RebuildStatus {
-    /// The request that this is about.
+    /// The request being reported on.
     pub request: Rebuild,
 
     /// Accepted, Fencing, Rebuilding, Completed; or Refused or Ignored.
     pub phase: RebuildPhase,
 
-    /// What is happening, or why nothing is.
+    /// Progress, or the reason for none.
     pub message: String,
 
     /// The member that the group is rebuilt from. Absent until it is chosen.
@@ -42,27 +42,27 @@ pub struct RebuildStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RebuildSource {
-    /// Its pod.
+    /// The pod name.
     pub pod: String,
-    /// Its id in the old group: a decimal number.
+    /// The member id in the old group, in decimal.
     pub id: String,
     /// The first Raft term of the new group.
     pub term: u64,
 }
 
-/// How far a rebuild is.
+/// The phase of a rebuild.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RebuildPhase {
     /// The request was made during a loss of quorum. Nothing has been changed yet.
     Accepted,
-    /// The survivor is chosen, and the other members are being shut out.
+    /// The survivor is chosen, and the other members are being fenced off.
     Fencing,
-    /// The survivor is being told to start the new group.
+    /// The survivor is being instructed to start the new group.
     Rebuilding,
-    /// The new group runs.
+    /// The new group is running.
     Completed,
-    /// The request is wrong, or there is a quorum. It is never carried out.
+    /// The request is invalid, or the group has a quorum. It is never executed.
     Refused,
-    /// The request was in the manifest when the KvCluster was created. It is never carried out.
+    /// The request was in the manifest when the KvCluster was created. It is never executed.
     Ignored,
 }

@@ -1,4 +1,4 @@
-//! When members may be restarted, and how far a rolling restart has come.
+//! The maintenance window and the status of rolling restarts.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -10,12 +10,11 @@ use crate::{duration::Duration, rules};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Window {
-    /// When it opens, in cron syntax: minute, hour, day of the month, month, day of the week. `0 2 * * SAT`
-    /// is 02:00 each Saturday.
+    /// The start time in cron syntax: minute, hour, day of month, month, day of week. `0 2 * * SAT` is 02:00 each Saturday.
     #[schemars(length(max = 128), extend("x-kubernetes-validations" = schedule_rules()))]
     pub schedule: String,
 
-    /// How long it stays open, from 1m to 168h.
+    /// The window's length, from 1m to 168h.
     #[schemars(extend("x-kubernetes-validations" = rules::duration("maintenance.window.duration", "1m", "168h")))]
     pub duration: Duration,
 
@@ -66,16 +65,16 @@ fn schedule_rules() -> rules::Rules {
 pub struct WindowStatus {
     /// Whether members may be restarted now.
     pub open: bool,
-    /// When the window opens next. Absent while it is open, and if it never opens, which the conditions then report.
+    /// The next opening time. Absent while the window is open, or if it never opens, which the conditions then report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_opening: Option<Time>,
 }
 
-/// What the operator needs to continue a rollout after its own restart.
+/// The state that lets a rollout continue after an operator restart.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rollout {
-    /// The last pod template with which all members were ready. It is put back when a newer one fails.
+    /// The last pod template with which all members were ready. It is restored if a newer one fails.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_good: Option<Template>,
 
@@ -83,17 +82,16 @@ pub struct Rollout {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarting: Option<RestartStatus>,
 
-    /// Why the rollout has stopped.
+    /// Details of a stuck rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stuck: Option<StuckStatus>,
 
-    /// The last four images that all members ran, oldest first. One that cannot read the data any more is not
-    /// rolled out.
+    /// The last four images that all members ran, oldest first. One that can no longer read the data is not rolled out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<KnownImage>,
 }
 
-/// What a pod template is built from.
+/// The inputs of a pod template.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Template {
@@ -103,7 +101,7 @@ pub struct Template {
     pub image: String,
     /// The image's pull policy.
     pub pull_policy: String,
-    /// The fields of the spec that shape a pod and differ from their defaults, as JSON.
+    /// The spec fields that affect a pod and differ from their defaults, as JSON.
     pub fields: String,
 }
 
@@ -113,12 +111,12 @@ pub struct Template {
 pub struct RestartStatus {
     /// The pod's name.
     pub pod: String,
-    /// The uid of the pod that is evicted. Absent once that pod is gone.
+    /// The uid of the pod being evicted. Absent once it is deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uid: Option<String>,
-    /// The hash of the template that it is to return on.
+    /// The hash of the new pod's template.
     pub hash: String,
-    /// When the restart was decided; once the old pod is gone, when that was seen.
+    /// The time when the restart began or, later, when the old pod was deleted.
     pub since: Time,
 }
 
@@ -126,26 +124,26 @@ pub struct RestartStatus {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StuckStatus {
-    /// The generation of the spec that failed. Any later one is tried again.
+    /// The generation of the spec that failed. Any later one is retried.
     pub generation: i64,
     /// The hash of the template that failed.
     pub hash: String,
-    /// The pod that did not come up. Absent when the image was refused before any restart.
+    /// The pod that failed to start. Absent if the image was rejected before any restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<String>,
-    /// What went wrong.
+    /// The error.
     pub cause: String,
-    /// When it stopped.
+    /// The time it stopped.
     pub since: Time,
 }
 
-/// What an image's program has reported of itself.
+/// The capabilities that an image's binary has reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KnownImage {
     /// The image.
     pub image: String,
-    /// The highest feature level that it knows; 0 for release 0.1.0, which has none.
+    /// The highest supported feature level; 0 for release 0.1.0, which has none.
     pub highest_level: u32,
     /// The format version of its data directories.
     pub format: u32,

@@ -1,4 +1,4 @@
-//! The Service that clients use.
+//! `spec.service`: the client Service.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,8 @@ use crate::rules::{self, Rules};
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = service_rules()))]
 pub struct Service {
-    /// How the Service is reached: ClusterIP from inside the Kubernetes cluster only, NodePort on every node, LoadBalancer
-    /// through the provider's balancer. Default ClusterIP.
+    /// The Service type: ClusterIP (inside the Kubernetes cluster only), NodePort (on every node) or LoadBalancer (the provider's load
+    /// balancer). Default ClusterIP.
     #[serde(default, rename = "type")]
     pub type_: ServiceType,
 
@@ -32,12 +32,12 @@ pub struct Service {
     ))]
     pub labels: BTreeMap<String, String>,
 
-    /// Which implementation makes the load balancer. Fixed while the type is LoadBalancer. Default: the provider's.
+    /// The load balancer implementation. Immutable while the type is LoadBalancer. Default: the provider's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 317))]
     pub load_balancer_class: Option<String>,
 
-    /// The networks that the load balancer lets in, such as `10.0.0.0/8`. Default: all.
+    /// The networks that the load balancer allows, such as `10.0.0.0/8`. Default: all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 49)), extend("x-kubernetes-validations" = rules::rule(
         "self.all(range, range.matches('^[0-9a-fA-F:.]+/[0-9]{1,3}$'))",
@@ -45,23 +45,24 @@ pub struct Service {
     )))]
     pub load_balancer_source_ranges: Vec<String>,
 
-    /// Local keeps the address of a client from outside, Cluster lets every node take its traffic. Default Cluster.
+    /// Local preserves an external client's address; Cluster lets every node accept its traffic. Default Cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "ExternalTrafficPolicy")]
     pub external_traffic_policy: Option<ExternalTrafficPolicy>,
 
-    /// Whether the Service, and that of the primary, have addresses of one IP family or of both. Default SingleStack.
+    /// Whether the client and primary Services have addresses of one IP family or both. Default SingleStack.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "IpFamilyPolicy")]
     pub ip_family_policy: Option<IpFamilyPolicy>,
 
-    /// The IP families of these Services, in order. Delete both Services after a change of the first. Default: those of the Kubernetes cluster.
+    /// The IP families of these Services, in order. Delete both Services after changing the first. Default: the Kubernetes cluster's
+    /// families.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 2), inner(length(max = 4)))]
     pub ip_families: Vec<IpFamily>,
 }
 
-/// What Kubernetes would refuse of the Service is refused of the KvCluster.
+/// Rejects in the KvCluster any setting that Kubernetes would reject in the Service.
 fn service_rules() -> Rules {
     [
         rules::rule(
@@ -87,7 +88,7 @@ fn service_rules() -> Rules {
     .concat()
 }
 
-/// How a Service is reached.
+/// The type of a Service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ServiceType {
     /// From inside the Kubernetes cluster only.
@@ -99,7 +100,7 @@ pub enum ServiceType {
     LoadBalancer,
 }
 
-/// Which nodes take traffic from outside.
+/// The nodes that accept external traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ExternalTrafficPolicy {
     /// Every node.
@@ -108,14 +109,14 @@ pub enum ExternalTrafficPolicy {
     Local,
 }
 
-/// How many IP families a Service has.
+/// The number of IP families of a Service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum IpFamilyPolicy {
     /// One.
     SingleStack,
-    /// Both, where the Kubernetes cluster has them.
+    /// Both, if the Kubernetes cluster has them.
     PreferDualStack,
-    /// Both, or the Service is refused.
+    /// Both, or the Service is rejected.
     RequireDualStack,
 }
 

@@ -1,4 +1,4 @@
-//! What the operator has observed of a cluster.
+//! The status of a KvCluster.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
@@ -8,7 +8,7 @@ use super::rollout::{Rollout, WindowStatus};
 use super::{rebuild::RebuildStatus, trust::TrustStatus};
 use crate::quantity::Quantity;
 
-/// What the operator has observed of the cluster. It holds no figure that moves with traffic.
+/// The observed state of the cluster. It holds no values that change with traffic.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KvClusterStatus {
@@ -21,19 +21,19 @@ pub struct KvClusterStatus {
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 
-    /// The identity of the cluster, a UUID made once. A member of another cluster is refused.
+    /// The cluster's identity, a UUID generated once. Members of other clusters are rejected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
 
-    /// How many member pods a shard has. Where shards differ, the number furthest from `spec.replicas`.
+    /// The number of pods per shard. If shards differ, the number furthest from `spec.replicas`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replicas: Option<i32>,
 
-    /// How many member pods are ready, in the shard that has the fewest.
+    /// The number of ready pods in the shard that has the fewest.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready_replicas: Option<i32>,
 
-    /// Ready and wanted members of all shards together, for people: `2/3`.
+    /// Ready and desired members of all shards, for display: `2/3`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready_members: Option<String>,
 
@@ -66,7 +66,7 @@ pub struct KvClusterStatus {
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["index"]))]
     pub shards: Vec<ShardStatus>,
 
-    /// How many tenants are placed on this cluster.
+    /// The number of tenants on this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tenants: Option<u32>,
 }
@@ -78,16 +78,16 @@ pub struct ShardStatus {
     /// The number of the shard, from 0.
     pub index: u32,
 
-    /// How far the Raft group is: Pending, Intended (its members are chosen) or Formed. A group is formed only
-    /// once, unless its data was in memory and all of it is lost.
+    /// The state of the Raft group: Pending, Intended (its members are chosen) or Formed. A group is formed only once, unless its data was
+    /// in memory and all of it is lost.
     #[serde(default)]
     pub formation: Formation,
 
-    /// The id of the member that forms the group: a decimal number.
+    /// The id of the member that forms the group, in decimal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap_id: Option<String>,
 
-    /// What became of `spec.rebuild`. Absent without that field.
+    /// The status of `spec.rebuild`. Absent without that field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<RebuildStatus>,
 
@@ -95,40 +95,40 @@ pub struct ShardStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary: Option<String>,
 
-    /// The Raft term that was last seen.
+    /// The last observed Raft term.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
 
-    /// The feature level of the group: what its members may use. It never falls.
+    /// The group's feature level, which limits the features in use. It never falls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<u32>,
 
-    /// The highest feature level that all members know. Absent unless a member knows more than `level`.
+    /// The highest feature level that all members support. Absent unless one supports more than `level`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub supported_level: Option<u32>,
 
-    /// The image that most of the ready members run, or ran last. A cluster that names no image keeps it.
+    /// The image that most ready members run, or last ran. A cluster that specifies no image keeps it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
 
-    /// How many tenants are placed on it. Only in a cluster of several shards.
+    /// The number of tenants on this shard. Set only with several shards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenants: Option<u32>,
 
-    /// The conditions of this shard alone. Only in a cluster of several shards.
+    /// The conditions of this shard. Set only with several shards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 
-    /// How many pods the StatefulSet has while the members run. A set that is scaled by hand is put back to it.
+    /// The StatefulSet's replica count while the members run. Manual scaling is reverted to this value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<u32>,
 
-    /// The highest value of `pods` so far; absent until it falls. `whenScaled` deletes no claim beyond it.
+    /// The highest value of `pods` so far; absent until `pods` falls. `whenScaled` deletes no PVC beyond it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub most_pods: Option<u32>,
 
-    /// The last good pod template, and how far a rolling restart has come.
+    /// The last good pod template, and the progress of a rolling restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,
 
@@ -139,7 +139,7 @@ pub struct ShardStatus {
 }
 
 impl ShardStatus {
-    /// A shard of which nothing is known but how far its group has come.
+    /// Creates a status with only the index and the formation state set.
     pub fn new(index: u32, formation: Formation) -> Self {
         ShardStatus {
             index,
@@ -149,15 +149,15 @@ impl ShardStatus {
     }
 }
 
-/// How far a Raft group has come.
+/// The formation state of a Raft group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Formation {
-    /// Its members are not chosen yet.
+    /// The members are not chosen yet.
     #[default]
     Pending,
-    /// Its members are chosen and recorded; one is being told to form the group.
+    /// The members are chosen and recorded; one is being instructed to form the group.
     Intended,
-    /// The group runs, and is not formed again while anything may be left of its data.
+    /// The group is running. It is not formed again while any of its data may remain.
     Formed,
 }
 
@@ -165,10 +165,10 @@ pub enum Formation {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
-    /// The pod it runs in.
+    /// The pod name.
     pub pod: String,
 
-    /// Its id, made with its data: a decimal number. Absent until the member has answered.
+    /// The member id, in decimal, created with its data. Absent until it has responded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
 
@@ -183,25 +183,24 @@ pub struct MemberStatus {
     /// Whether it serves.
     pub ready: bool,
 
-    /// How much its volume holds, in steps of 1% of the volume's size. Absent until the member is part of a
-    /// group.
+    /// Space used on the volume, in steps of 1% of its size. Absent until the member is part of a group.
     ///
-    /// It is updated when it has changed by 5% of the size, or by 1% above 80%.
+    /// It is updated after a change of 5% of the size, or of 1% above 80%.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_used: Option<Quantity>,
 
-    /// How much is free on its volume above the member's reserve, in the same steps. At 0 it takes no more data.
+    /// Free space on the volume above the member's reserve, in the same steps. At 0 it accepts no more data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_room: Option<Quantity>,
 }
 
-/// What a member does in its group.
+/// A member's role in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum MemberRole {
-    /// It leads: writes pass through it.
+    /// The Raft leader, which orders all writes.
     Primary,
-    /// It follows, and votes.
+    /// A voting follower.
     Follower,
-    /// It follows, and does not vote.
+    /// A non-voting follower.
     Learner,
 }

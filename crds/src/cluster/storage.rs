@@ -1,4 +1,4 @@
-//! Where members keep their data.
+//! `spec.storage`: the storage engine, volume size, expansion and retention.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,15 +8,15 @@ use crate::{
     rules::{self, Rules},
 };
 
-/// Where members keep their data.
+/// The members' data storage.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = storage_rules()))]
 pub struct Storage {
-    /// Where data is kept: `file`, a volume for each member, or `memory`, which is lost with the member's pod. It cannot change. Default file.
+    /// The storage engine: `file` (a volume per member) or `memory` (lost with the member's pod). It cannot change. Default file.
     ///
-    /// With `memory` a member whose pod is deleted comes back empty and gets its data from the others. When all pods go at once, the data is
-    /// lost: the cluster begins again, empty, with a Warning event `DataLost`.
+    /// With `memory`, a member whose pod is deleted restarts empty and copies its data from the others. If all pods stop at once, the data
+    /// is lost: the cluster restarts empty, with a Warning event `DataLost`.
     #[serde(default)]
     #[schemars(extend("x-kubernetes-validations" = rules::transition(
         "self == oldSelf", "storage.engine may not change: create another cluster with the engine you want"
@@ -25,9 +25,9 @@ pub struct Storage {
 
     /// The size of each member's volume, at least 64Mi: a quantity such as `10Gi`. Required.
     ///
-    /// A larger size expands the volumes while the members run. It cannot shrink, except back to `status.volumeSize` after an expansion that
-    /// did not happen. With `engine: memory` it cannot change, is at least 1Gi and counts as memory of the pod: where
-    /// `resources` name no memory, the pod requests the size and 512Mi.
+    /// A larger size expands the volumes while the members run. It cannot shrink, except back to `status.volumeSize` after an expansion
+    /// that did not happen. With `engine: memory` it cannot change, is at least 1Gi and counts as pod memory: if `resources` sets no
+    /// memory, the pod requests the size plus 512Mi.
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("storage.size", "64Mi", "1Pi")))]
     pub size: Quantity,
 
@@ -41,13 +41,13 @@ pub struct Storage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_grow: Option<AutoGrow>,
 
-    /// What becomes of the volumes.
+    /// Volume retention policy.
     #[serde(default)]
     pub retention: Retention,
 }
 
 impl Storage {
-    /// Whether data lives in the memory of its pods, and no volume outlives one.
+    /// Whether data is stored in the pods' memory instead of persistent volumes.
     pub fn is_in_memory(&self) -> bool {
         self.engine == StorageEngine::Memory
     }
@@ -70,7 +70,7 @@ fn storage_rules() -> Rules {
         memory_rule(
             "retention",
             "self.retention.whenDeleted != 'Delete'",
-            "storage.retention has no meaning with storage.engine memory, whose data always goes with the pods: leave it out",
+            "storage.retention has no meaning with storage.engine memory, whose data is always lost with the pods: leave it out",
         ),
         memory_rule(
             "size",
@@ -105,7 +105,7 @@ fn storage_rules() -> Rules {
     .concat()
 }
 
-/// A rule of the whole object, because it reads status: a size that the volumes never reached can be taken back.
+/// A rule on the whole object, because it reads the status: an increase that never took effect on the volumes may be reverted.
 pub(super) fn no_shrink_rule() -> Rules {
     let at_least = |other: &str| format!("quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.{other}))) >= 0");
     let rule = format!(
@@ -114,25 +114,25 @@ pub(super) fn no_shrink_rule() -> Rules {
         at_least("spec.storage.size"),
         at_least("status.volumeSize")
     );
-    let message = "storage.size may not shrink: a volume cannot be made smaller, so set it to the present size (status.volumeSize) or more";
+    let message = "storage.size may not shrink: a volume cannot be made smaller, so set it to the current size (status.volumeSize) or more";
     rules::at_field("spec.storage.size", rules::transition(&rule, message))
 }
 
-/// When and how far volumes are expanded without an edit.
+/// Automatic volume expansion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AutoGrow {
-    /// How full a volume is when it is expanded, in percent, from 10 to 90. The member's reserve counts as used. Default 80.
+    /// The volume usage that triggers expansion, in percent, from 10 to 90. The member's reserve counts as used. Default 80.
     #[serde(default = "default_at_percent")]
     #[schemars(range(min = 10, max = 90))]
     pub at_percent: u32,
 
-    /// How much is added each time, in percent of the volume's file system, from 15 to 400. Default 20.
+    /// The size of each step, in percent of the volume's file system, from 15 to 400. Default 20.
     #[serde(default = "default_by_percent")]
     #[schemars(range(min = 15, max = 400))]
     pub by_percent: u32,
 
-    /// The size at which it stops: a quantity, at least `storage.size`. Required.
+    /// The maximum size: a quantity, at least `storage.size`. Required.
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("storage.autoGrow.max", "64Mi", "1Pi")))]
     pub max: Quantity,
 }
@@ -145,7 +145,7 @@ fn default_by_percent() -> u32 {
     20
 }
 
-/// What data is kept in.
+/// The storage engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum StorageEngine {
@@ -156,39 +156,39 @@ pub enum StorageEngine {
     Memory,
 }
 
-/// What becomes of the volumes.
+/// Volume retention policy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Retention {
-    /// What happens to the volumes when the KvCluster is deleted. Default Retain.
+    /// The policy for the volumes when the KvCluster is deleted. Default Retain.
     ///
-    /// Retain keeps them, and a new KvCluster of the same name finds its data again. Delete destroys them.
+    /// Retain keeps them, and a new KvCluster of the same name recovers the data. Delete destroys them.
     #[serde(default)]
     pub when_deleted: WhenDeleted,
 
-    /// What happens to the volume of a member that has left because `replicas` was lowered: Retain or Delete. Default Retain.
+    /// The policy for the volume of a member that is removed by lowering `replicas`: Retain or Delete. Default Retain.
     ///
     /// Delete removes it only after the member has left its group, and while all remaining members are caught up.
     #[serde(default)]
     pub when_scaled: WhenScaled,
 }
 
-/// What happens to the volume of a member that was scaled away.
+/// The policy for the volume of a member that is removed by a scale-down.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum WhenScaled {
-    /// The volume stays, with data that gets out of date.
+    /// Keep the volume. Its data becomes stale.
     #[default]
     Retain,
-    /// The volume goes.
+    /// Delete the volume.
     Delete,
 }
 
-/// What happens to the volumes when the KvCluster is deleted.
+/// The policy for the volumes when the KvCluster is deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum WhenDeleted {
-    /// The volumes and the data stay.
+    /// Keep the volumes and their data.
     #[default]
     Retain,
-    /// The volumes and the data go.
+    /// Delete the volumes and their data.
     Delete,
 }

@@ -1,4 +1,4 @@
-//! What a cluster grants its tenants.
+//! `spec.tenancy`: the allowed namespaces, and the defaults and ceilings for Tenants.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use schemars::JsonSchema;
@@ -6,29 +6,28 @@ use serde::{Deserialize, Serialize};
 
 use crate::{rules, tenant::TenantPolicy};
 
-/// What a cluster grants its tenants.
+/// A cluster's policy for its tenants.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Tenancy {
-    /// Which other namespaces may hold Tenants of this cluster. Its own namespace always may. Default: no other.
+    /// Other namespaces that may hold Tenants of this cluster. Its own namespace always may. Default: none.
     ///
-    /// The Tenants of a namespace that is no longer allowed are suspended. Their data is kept.
+    /// If a namespace stops being allowed, its Tenants are suspended. Their data is kept.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub allowed_namespaces: AllowedNamespaces,
 
-    /// Values for the fields that a Tenant leaves out. A default above its ceiling counts as the ceiling.
+    /// Values for the fields that a Tenant omits. A default above its ceiling counts as the ceiling.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub defaults: TenantPolicy,
 
-    /// The highest values that a Tenant may ask for.
+    /// The highest values that a Tenant may request.
     ///
-    /// A Tenant that asks for more gets `Accepted=False, reason=ExceedsCeiling`. Its last accepted
-    /// configuration stays in force.
+    /// A Tenant that requests more gets `Accepted=False, reason=ExceedsCeiling`. Its last accepted configuration stays in effect.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub ceilings: TenantPolicy,
 }
 
-/// Which namespaces may hold Tenants of a cluster, beside its own.
+/// The namespaces that may hold Tenants of a cluster, in addition to its own.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = selector_rules()))]
@@ -39,13 +38,13 @@ pub struct AllowedNamespaces {
 
     /// The labels of the allowed namespaces, with `from: Selector`. An empty selector matches every namespace.
     ///
-    /// An operator that is installed with `watchNamespaces` cannot read these labels, and refuses `from: Selector`.
+    /// An operator installed with `watchNamespaces` cannot read these labels, and rejects `from: Selector`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "LabelSelector")]
     pub selector: Option<LabelSelector>,
 }
 
-/// How the allowed namespaces are chosen.
+/// The method of selecting the allowed namespaces.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum FromNamespaces {
     /// Only the cluster's own.
@@ -63,7 +62,7 @@ fn selector_rules() -> rules::Rules {
             "self.from != 'Selector' || has(self.selector)",
             "tenancy.allowedNamespaces.selector is required with from: Selector: name the labels of the namespaces, or use from: All",
         ),
-        // It would look like a restriction and be none.
+        // The selector would look like a restriction but have no effect.
         rules::rule(
             "self.from != 'All' || !has(self.selector) || !(has(self.selector.matchLabels) || has(self.selector.matchExpressions))",
             "tenancy.allowedNamespaces.selector restricts nothing with from: All: use from: Selector, or remove the selector",

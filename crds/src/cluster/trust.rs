@@ -1,4 +1,4 @@
-//! The certificates of the peer and admin ports, as status shows them.
+//! `status.trust`: the certificates of the peer and admin ports.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -8,14 +8,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrustStatus {
-    /// When the certificate authority expires. It is replaced after two thirds of its life.
+    /// The expiry of the certificate authority. It is replaced after two thirds of its lifetime.
     pub authority_expires_at: Time,
 
-    /// When the members' or the operator's certificate expires, whichever is first. They are renewed after a
-    /// third of their life.
+    /// The earliest expiry of the members' and the operator's certificates. They are renewed after a third of their lifetime.
     pub certificates_expire_at: Time,
 
-    /// What a rotation of the authority is waiting for. Absent while none runs.
+    /// The step that a CA rotation is waiting for. Absent if none is running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation: Option<String>,
 }

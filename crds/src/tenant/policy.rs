@@ -1,32 +1,32 @@
-//! Quota, limits and expiry: what a Tenant asks for, and what a KvCluster gives and bounds.
+//! Quota, limits, expiry and rate limits. A Tenant requests them, and a KvCluster sets their defaults and ceilings.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{duration::Duration, quantity::Quantity, rules};
 
-/// What applies to a tenant. All of it is optional.
+/// Tenant settings. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantPolicy {
-    /// How much a tenant may store.
+    /// A tenant's storage quota.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub quota: TenantQuota,
 
-    /// Limits of single records and batches.
+    /// Per-record and per-batch limits.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub limits: TenantLimits,
 
-    /// When records expire.
+    /// Record expiry.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub ttl: TenantTtl,
 
-    /// How much a tenant may send.
+    /// A tenant's rate limits.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub rate_limit: TenantRateLimit,
 }
 
-/// How much a tenant may store.
+/// A tenant's storage quota.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantQuota {
@@ -41,7 +41,7 @@ pub struct TenantQuota {
     pub keys: Option<u64>,
 }
 
-/// Limits of single records and batches.
+/// Per-record and per-batch limits.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantLimits {
@@ -58,59 +58,58 @@ pub struct TenantLimits {
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("limits.maxValueSize", "0", "8Mi")))]
     pub max_value_size: Option<Quantity>,
 
-    /// The most metadata of one record in bytes, names and values together, from 0 to 8Ki. Default: the
-    /// cluster's, or else 1Ki.
+    /// The maximum metadata bytes per record, counting names and values, from 0 to 8Ki. Default: the cluster's, or else 1Ki.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("limits.maxMetadataSize", "0", "8Ki")))]
     pub max_metadata_size: Option<Quantity>,
 
-    /// The most elements of a list, from 1 to 100000. Their bytes are bounded by maxValueSize. Default: the cluster's, or else 10000.
+    /// The maximum list length, from 1 to 100000. maxValueSize limits the total bytes. Default: the cluster's, or else 10000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100_000))]
     pub max_list_length: Option<u64>,
 
-    /// How many requests for changes (`GET /changes`) may be open at each member, from 1 to 1000. Default: the cluster's, or else 100.
+    /// The maximum number of open `GET /changes` requests per member, from 1 to 1000. Default: the cluster's, or else 100.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000))]
     pub max_feeds: Option<u64>,
 
-    /// The most bytes that the values of one batch may have together, from 0 to 16Mi: a quantity such as `8Mi`. Default: the
-    /// cluster's, or else 4Mi.
+    /// The maximum total size of the values in a batch, from 0 to 16Mi: a quantity such as `8Mi`. Default: the cluster's, or else 4Mi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("limits.maxBatchSize", "0", "16Mi")))]
     pub max_batch_size: Option<Quantity>,
 
-    /// The most operations of one batch, and conditions and operations of one transaction, from 1 to 10000. Default: the
-    /// cluster's, or else 1000.
+    /// The maximum operations per batch, or conditions plus operations per transaction, from 1 to 10000. Default: the cluster's, or else
+    /// 1000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 10_000))]
     pub max_batch_operations: Option<u64>,
 }
 
-/// How much a tenant may send. Above it, requests are answered with 429.
+/// A tenant's rate limits. Requests above them fail with 429.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantRateLimit {
-    /// Requests per second on average, through all members together, from 1 to 1000000. Default: the cluster's, or else 1000000.
+    /// Average requests per second across all members, from 1 to 1000000. Default: the cluster's, or else 1000000.
     ///
-    /// A batch counts as one. Reads with `consistency=any` or `bounded` count on each member by themselves.
+    /// A batch counts as one. Reads with `consistency=any` or `bounded` are counted per member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000))]
     pub requests_per_second: Option<u64>,
 
-    /// How many requests may come at once after a pause, from 1 to 1000000. Default: the cluster's, or else twice requestsPerSecond, up to 1000000.
+    /// The maximum burst of requests after an idle period, from 1 to 1000000. Default: the cluster's, or else twice requestsPerSecond, up
+    /// to 1000000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000))]
     pub burst: Option<u64>,
 
-    /// Bytes of request and answer bodies per second, both directions together, from 1Ki to 1Ti: a quantity such as `10Mi`.
-    /// Default: the cluster's, or else no limit.
+    /// Bytes of request and response bodies per second, combined, from 1Ki to 1Ti: a quantity such as `10Mi`. Default: the cluster's, or
+    /// else no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("rateLimit.bytesPerSecond", "1Ki", "1Ti")))]
     pub bytes_per_second: Option<Quantity>,
 }
 
-/// When records expire.
+/// Record expiry.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules::duration_order(
@@ -119,16 +118,14 @@ pub struct TenantRateLimit {
     "ttl.default must not be longer than ttl.max: lower the one or raise the other",
 )))]
 pub struct TenantTtl {
-    /// How long a record lives if its write sets no expiry, from 1s to 87600h (ten years). Default: the
-    /// cluster's, or else no expiry.
+    /// The TTL of a record whose write sets no expiry, from 1s to 87600h (ten years). Default: the cluster's, or else no expiry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Duration", extend("x-kubernetes-validations" = rules::duration("ttl.default", "1s", "87600h")))]
     pub default: Option<Duration>,
 
-    /// The longest life that a write may ask for, from 1s to 87600h (ten years). Default: the cluster's, or
-    /// else no limit.
+    /// The highest TTL that a write may set, from 1s to 87600h (ten years). Default: the cluster's, or else no limit.
     ///
-    /// With it, every record expires.
+    /// If set, every record expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Duration", extend("x-kubernetes-validations" = rules::duration("ttl.max", "1s", "87600h")))]
     pub max: Option<Duration>,

@@ -1,4 +1,4 @@
-//! What the operator has observed of a tenant.
+//! The status of a Tenant.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::quantity::Quantity;
 
-/// What the operator has observed of the tenant. It holds no figure that moves with traffic.
+/// The observed state of the tenant. It holds no values that change with traffic.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TenantStatus {
@@ -40,12 +40,12 @@ pub struct TenantStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub applied_revision: Option<u64>,
 
-    /// The quota that the cluster holds for the tenant, with defaults resolved.
+    /// The quota stored in the cluster, with defaults resolved.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "ResolvedQuota")]
     pub quota: Option<ResolvedQuota>,
 
-    /// What the tenant uses.
+    /// The tenant's usage.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "TenantUsage")]
     pub usage: Option<TenantUsage>,
@@ -83,10 +83,10 @@ pub struct CredentialsStatus {
     /// The token's generation. It rises with each rotation.
     pub generation: u64,
 
-    /// When the Secret got this token. `credentials.rotateEvery` counts from here.
+    /// The time the token was written. `credentials.rotateEvery` counts from here.
     pub written_at: Time,
 
-    /// When the operator revokes the previous token. Absent when only the current token is valid.
+    /// The time the previous token is revoked. Absent if only the current token is valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_valid_until: Option<Time>,
 }
@@ -102,8 +102,7 @@ pub struct ResolvedClusterRef {
     pub namespace: String,
 }
 
-/// What a tenant uses. Written in steps of 1% of the quota, at most every 30 seconds: exact figures are at the tenant's
-/// `/usage`.
+/// A tenant's usage, in steps of 1% of the quota and updated at most every 30 seconds. The tenant's `/usage` has exact values.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantUsage {

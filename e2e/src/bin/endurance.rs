@@ -1,7 +1,7 @@
-//! `make bench-endurance`: what the operator writes while a converged cluster is under load, and what clients notice while the API server is
-//! stopped.
+//! `make bench-endurance`: measures the operator's writes while a converged cluster is under load, and the effect of an API server outage
+//! on clients.
 //!
-//! Each prints its figures and fails above its bar. The passing of time is the subject of both, so they sleep.
+//! Each benchmark prints its results and fails if it exceeds its limit. Both test behaviour over time, so they sleep.
 
 use std::{
     thread::sleep,
@@ -20,14 +20,14 @@ use kvfleet_e2e::{
 };
 
 const CLUSTER: &str = "kvcluster/prod";
-/// Writes a second. The probe keeps each in memory and reads it back.
+/// Writes per second. Kept low because the probe holds every write in memory and reads it back.
 const RATE: u32 = 100;
 const READ_BACK_RATE: u32 = 1_000_000;
 
 #[derive(Parser)]
 struct Arguments {
     bars: Vec<Benchmark>,
-    /// How long each lasts.
+    /// Duration of each benchmark, in seconds.
     #[arg(long, default_value_t = 600)]
     seconds: u64,
 }
@@ -66,18 +66,18 @@ fn writes(duration: Duration) -> Result<()> {
     report.assert_consistent();
     let (usage, puts) = (usage.len(), report.acknowledged);
     println!(
-        "in {duration:?} with {puts} puts the tenant's usage was written {usage} times, the volumes' {changes} times (bar: {allowed} each)"
+        "in {duration:?} with {puts} puts the tenant's usage was written {usage} times, the volumes' {changes} times (limit: {allowed} each)"
     );
     ensure!(
         others == vec!["patch kvclusters prod"; changes],
         "more than usage was written: {others:?}"
     );
-    ensure!(usage > 0, "usage has moved, and status does not say so");
-    ensure!(usage.max(changes) <= allowed, "above the bar");
+    ensure!(usage > 0, "usage changed, but status was not updated");
+    ensure!(usage.max(changes) <= allowed, "limit exceeded");
     Ok(())
 }
 
-/// How often status gave other figures for what the volumes hold.
+/// Counts how often the volume statistics in status change during `duration`.
 fn count_volume_changes(namespace: &Namespace, duration: Duration) -> Result<usize> {
     let read_stats = || namespace.field(CLUSTER, ".status.shards[0].members[*]['storageUsed','storageRoom']");
     let (start, mut samples) = (Instant::now(), vec![read_stats()?]);
@@ -89,7 +89,7 @@ fn count_volume_changes(namespace: &Namespace, duration: Duration) -> Result<usi
     Ok(samples.len() - 1)
 }
 
-/// Half way through, the primary is killed.
+/// Stops the API server for `duration`, and kills the primary halfway through.
 fn outage(duration: Duration) -> Result<()> {
     let namespace = Namespace::new("outage")?;
     let (probe, acme) = probe::deploy(&namespace, "prod", 3, "")?;
@@ -106,7 +106,7 @@ fn outage(duration: Duration) -> Result<()> {
     sleep(duration / 2);
     drop(stopped);
     wait::until_true("the API server is back", TIMEOUT, || Ok(responds("/readyz")))?;
-    // kube-proxy backs off for up to a minute, and until it is current no pod reaches the API server.
+    // kube-proxy backs off for up to a minute, and no pod can reach the API server until it has resynced.
     let service = kubectl::run(&["--namespace=default", "get", "service/kubernetes", "-o=jsonpath={.spec.clusterIP}"])?;
     let url = format!("http://{service}:443");
     let (_, routed) = wait::until("a pod reaches it", TIMEOUT, || probe.http("GET", &url, &[]).map(Some))?;
@@ -117,20 +117,20 @@ fn outage(duration: Duration) -> Result<()> {
     namespace.set_rate("acme", 2 * RATE)?;
     namespace.ready(CLUSTER)?;
     let took = back.elapsed();
-    println!("edits of both kinds are in force after {took:.1?} more (bar: 30 s)");
-    ensure!(term()? > first_term, "status does not tell of the election");
+    println!("KvCluster and Tenant edits applied after another {took:.1?} (limit: 30 s)");
+    ensure!(term()? > first_term, "status does not report the election");
     namespace.set_rate("acme", READ_BACK_RATE)?;
     let report = load.report()?;
     println!("with a killed primary: {report:?}");
     report.assert_consistent();
     ensure!(report.largest_gap_ms < 5_000.0, "writes stopped for longer than an election takes");
     let after = containers(&namespace, &primary)?;
-    ensure!(after == before, "something was restarted: {before:?} became {after:?}");
-    ensure!(took <= Duration::from_secs(30), "above the bar");
+    ensure!(after == before, "a container was restarted: {before:?} became {after:?}");
+    ensure!(took <= Duration::from_secs(30), "limit exceeded");
     Ok(())
 }
 
-/// The ids of the containers of the operator, and of all members but one.
+/// Returns the container ids of the operator, and of all members other than `except`.
 fn containers(namespace: &Namespace, except: &str) -> Result<[String; 2]> {
     let ids = "-o=jsonpath={.items[*].status.containerStatuses[*].containerID}";
     let others = format!("--field-selector=metadata.name!={except}");
@@ -144,7 +144,7 @@ fn responds(path: &str) -> bool {
     kubectl::run(&["--request-timeout=2s", "get", "--raw", path]).is_ok()
 }
 
-/// The kubelet ends the API server when its manifest is taken away. It is put back with this value's end, also after a failure.
+/// Stops the API server by moving its static pod manifest away. Restores it on drop, also after a failure.
 struct StoppedApiServer {
     node: String,
 }
@@ -163,7 +163,7 @@ impl StoppedApiServer {
 impl Drop for StoppedApiServer {
     fn drop(&mut self) {
         if let Err(error) = on_node(&self.node, "cd /etc/kubernetes && mv kube-apiserver.yaml manifests") {
-            eprintln!("the API server is not back: {error:#}");
+            eprintln!("cannot restore the API server: {error:#}");
         }
     }
 }

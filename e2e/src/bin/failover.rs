@@ -1,7 +1,7 @@
-//! `make bench-failover`: how long writes stop when the primary's pod is deleted, and when its process is killed.
+//! `make bench-failover`: measures the write outage when the primary's pod is deleted, and when its process is killed.
 //!
-//! Each run writes from a pod through the Service on several connections, takes the primary away, and notes the largest gap between two
-//! acknowledged writes. Afterwards every acknowledged write is read back: a figure that costs data is none.
+//! Each run writes from a pod through the Service on several connections, stops the primary, and records the largest gap between two
+//! acknowledged writes. It then reads every acknowledged write back, because a fast failover must not lose data.
 
 use anyhow::{Context, Result};
 use clap::Parser;
@@ -14,10 +14,10 @@ use kvfleet_e2e::{
 
 #[derive(Parser)]
 struct Arguments {
-    /// Runs of each kind.
+    /// Number of runs per scenario.
     #[arg(long, default_value_t = 20)]
     runs: u32,
-    /// Connections that write side by side.
+    /// Number of concurrent writers.
     #[arg(long, default_value_t = 16)]
     workers: u32,
     /// Seconds of load per run.
@@ -54,7 +54,7 @@ fn main() -> Result<()> {
             gaps.push(report.largest_gap_ms);
             lost += report.lost.len();
             eprintln!("{scenario} {run}: {report:?}");
-            // The next run begins with three members that are ready.
+            // The next run must start with three ready members.
             wait::until_true("the member is back", TIMEOUT, || {
                 let back = killed || namespace.pod_field(&old, ".metadata.uid")? != uid;
                 let ready = namespace.pod_field(&old, ".status.containerStatuses[0].ready")? == "true";

@@ -1,4 +1,4 @@
-//! `kvprobe`: the tests' hands inside the cluster. It waits in a pod, and `kubectl exec` runs its other commands there.
+//! `kvprobe`: the in-cluster client of the e2e tests. It idles in a pod, and tests run its other commands with `kubectl exec`.
 
 use std::{
     collections::BTreeMap,
@@ -21,25 +21,25 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Waits for SIGTERM: the pod's main process.
+    /// Waits for SIGTERM. Runs as the pod's main process.
     Idle,
-    /// Makes one HTTP request, as soon as there is someone to connect to, and prints {status, headers, body} as JSON.
+    /// Sends one HTTP request, retrying until it connects, and prints {status, headers, body} as JSON.
     Http {
-        /// The method.
+        /// The HTTP method.
         method: String,
-        /// The whole URL.
+        /// The full URL.
         url: String,
         /// A header, `name: value`.
         #[arg(short = 'H', long = "header")]
         headers: Vec<String>,
-        /// The body.
+        /// The request body.
         #[arg(long)]
         body: Option<String>,
-        /// A body of this many bytes instead.
+        /// Send a generated body of this many bytes.
         #[arg(long, conflicts_with = "body")]
         body_size: Option<usize>,
     },
-    /// Writes under load, reads everything back, and prints the report as JSON. Prints `started` at the first acknowledgement.
+    /// Generates write load, reads everything back, and prints the report as JSON. Prints `started` once writes are being acknowledged.
     Load {
         /// The tenant's URL.
         #[arg(long)]
@@ -50,13 +50,13 @@ enum Command {
         /// A file that holds the token.
         #[arg(long)]
         token_file: Option<PathBuf>,
-        /// Keys begin with this.
+        /// The key prefix.
         #[arg(long, default_value = "load")]
         prefix: String,
-        /// Writers side by side.
+        /// Number of concurrent writers.
         #[arg(long, default_value_t = 8)]
         workers: u32,
-        /// Seconds. 0: until standard input ends.
+        /// Duration in seconds. 0 runs until standard input is closed.
         #[arg(long, default_value_t = 10)]
         seconds: u64,
     },
@@ -104,7 +104,7 @@ async fn wait_for_end(seconds: u64) {
 
 async fn http(method: &str, url: &str, headers: &[String], body: Option<String>, body_size: Option<usize>) -> Result<()> {
     let client = reqwest::Client::builder()
-        // Before the node's proxy knows a Service, its packets go nowhere: that is noticed soon, and the next attempt may find it.
+        // Packets are dropped until kube-proxy has programmed the Service. A short timeout allows an early retry.
         .connect_timeout(Duration::from_secs(1))
         .timeout(Duration::from_secs(30))
         .tls_backend_preconfigured(without_trust()?)
@@ -116,7 +116,7 @@ async fn http(method: &str, url: &str, headers: &[String], body: Option<String>,
     }
     let body = body_size.map(|size| vec![b'x'; size]).or(body.map(String::into_bytes));
     let request = request.body(body.unwrap_or_default()).build()?;
-    // A Service takes a second or two to reach the node's proxy. What was never connected was never asked, so it may be asked again.
+    // A new Service takes a second or two to reach kube-proxy. A request that never connected was not sent, so retrying is safe.
     let deadline = Instant::now() + Duration::from_secs(20);
     let response = loop {
         let attempt = request.try_clone().context("the request cannot be repeated")?;

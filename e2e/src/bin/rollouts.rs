@@ -1,7 +1,7 @@
-//! `make bench-rollouts`: how long a cluster takes to form, and what rolling restarts cost its clients.
+//! `make bench-rollouts`: measures cluster formation time and the effect of rolling restarts on clients.
 //!
 //! Each run writes from a pod through the Service while all three members restart, and reads every acknowledged write back. The clients do
-//! not retry: a request that fails is one that an application would have to send again.
+//! not retry, so each failed request is one that an application would have to resend.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use kvfleet_e2e::{
     probe::{Credentials, Probe, UNTIL_ENDED},
 };
 
-/// The load fills the machine. With the requests of idle pods, members and probe would be the last to get the processor.
+/// The load saturates the machine. With the CPU requests of idle pods, the members and the probe would be starved.
 const MEMBER_REQUESTS: &str = "  resources: {requests: {cpu: 250m}}";
 const PROBE_REQUESTS: &str =
     "apiVersion: v1\nkind: LimitRange\nmetadata: {name: probe}\nspec: {limits: [{type: Container, defaultRequest: {cpu: 200m}}]}";
@@ -21,13 +21,13 @@ const PROBE_REQUESTS: &str =
 #[derive(Parser)]
 
 struct Arguments {
-    /// Clusters that are made, one after the other.
+    /// Number of clusters to create, one at a time.
     #[arg(long, default_value_t = 9)]
     formations: u32,
-    /// Rolling restarts.
+    /// Number of rolling restarts.
     #[arg(long, default_value_t = 20)]
     runs: u32,
-    /// Connections that write side by side.
+    /// Number of concurrent writers.
     #[arg(long, default_value_t = 4)]
     workers: u32,
 }
@@ -40,7 +40,7 @@ fn main() -> Result<()> {
         .collect::<Result<Vec<_>>>()?;
     times.sort();
     let ready = *times.get(times.len() / 2).context("no formations")?;
-    println!("KvCluster of 3 Ready after a median of {ready:.1?} (bar: 8 s): {times:.1?}");
+    println!("KvCluster of 3 Ready after a median of {ready:.1?} (limit: 8 s): {times:.1?}");
     namespace.apply(PROBE_REQUESTS)?;
     let probe = Probe::start(&namespace)?;
     namespace.apply(&manifest::cluster_with("bench", 3, MEMBER_REQUESTS))?;
@@ -56,7 +56,7 @@ fn main() -> Result<()> {
         namespace.ready("kvcluster/bench")?;
         load.end();
         let pods = namespace.kubectl(&["get", "pods", "-o", "name", "-l", &format!("run={run}")])?;
-        ensure!(pods.lines().count() == 3, "Ready, and only these were restarted: {pods}");
+        ensure!(pods.lines().count() == 3, "Ready, but only these pods were restarted: {pods}");
         let report = load.report()?;
         eprintln!("run {run}: {report:?}");
         report.assert_consistent();
@@ -69,15 +69,12 @@ fn main() -> Result<()> {
     let p99 = gaps.get(gaps.len() * 99 / 100).context("no runs")?;
     let retried = 100.0 * failed as f64 / requests as f64;
     println!("{runs} rolling restarts, {requests} writes, no acknowledged one lost");
-    println!("largest gap of a run: median {median:.0} ms, p99 {p99:.0} ms (bar: 300 ms); to be retried: {retried:.3}% (bar: 0.1%)");
-    ensure!(
-        ready <= Duration::from_secs(8) && *p99 <= 300.0 && retried <= 0.1,
-        "a bar is missed"
-    );
+    println!("largest gap per run: median {median:.0} ms, p99 {p99:.0} ms (limit: 300 ms); failed requests: {retried:.3}% (limit: 0.1%)");
+    ensure!(ready <= Duration::from_secs(8) && *p99 <= 300.0 && retried <= 0.1, "limit exceeded");
     Ok(())
 }
 
-/// From before `kubectl apply` until `kubectl wait` ends: a watch, because polling would take the processor from what is measured.
+/// Measures the time from `kubectl apply` to Ready. Uses a watch, because polling would take CPU from the cluster.
 fn time_formation(namespace: &Namespace, number: u32) -> Result<Duration> {
     let (name, start) = (format!("new{number}"), Instant::now());
     namespace.apply(&manifest::cluster(&name, 3))?;

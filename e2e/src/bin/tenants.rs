@@ -1,6 +1,6 @@
-//! `make bench-tenants`: many Tenants at once, edits beside a cluster without quorum, and namespaces that are deleted with all in them.
+//! `make bench-tenants`: measures bulk Tenant creation, edits while another cluster has no quorum, and deletion of populated namespaces.
 //!
-//! Each prints its figure and fails above its bar. Members are real.
+//! Each benchmark runs real members, prints its result and fails if it exceeds its limit.
 
 use std::{
     process::Command,
@@ -21,7 +21,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 #[derive(Parser)]
 struct Arguments {
     bars: Vec<Benchmark>,
-    /// The share of the full numbers of objects and edits, for a trial.
+    /// Percentage of the full number of objects and edits, for a trial run.
     #[arg(long, default_value_t = 100)]
     percent: usize,
 }
@@ -30,9 +30,9 @@ struct Arguments {
 enum Benchmark {
     Thousand,
     Edits,
-    /// 25 namespaces, with the operator.
+    /// Delete 25 namespaces while the operator runs.
     Namespaces,
-    /// 25 more, after `helm uninstall`. It installs the chart again.
+    /// Delete 25 namespaces after `helm uninstall`, then reinstall the chart.
     Uninstalled,
 }
 
@@ -56,7 +56,7 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// Through several kubectl processes, because each limits its own rate.
+/// Applies `count` Tenants through several kubectl processes, because each one is rate-limited.
 fn apply_tenants(namespace: &Namespace, count: usize, extra: &str) -> Result<()> {
     let all: Vec<String> = (0..count)
         .map(|number| manifest::tenant(&format!("t{number}"), "prod", extra))
@@ -75,11 +75,11 @@ fn in_parallel<T: Send>(parts: impl Iterator<Item = T>, work: impl Fn(T) -> Resu
 }
 
 fn await_tenants(namespace: &Namespace, count: usize, reason: &str) -> Result<Duration> {
-    wait::until_true(&format!("{count} Tenants say {reason}"), TIMEOUT, || {
+    wait::until_true(&format!("{count} Tenants report {reason}"), TIMEOUT, || {
         let table = namespace.kubectl(&["get", "tenants", "--no-headers", "-o", "wide"])?;
         let all = table.split_whitespace().filter(|word| *word == reason).count() == count;
         if !all {
-            // Long lists without a pause would take the processor from what is measured.
+            // Listing without a pause would take CPU from the cluster under test.
             thread::sleep(Duration::from_secs(1));
         }
         Ok(all)
@@ -100,21 +100,21 @@ fn create_tenants(count: usize) -> Result<()> {
     let applied = start.elapsed();
     await_tenants(&namespace, count, "Ready")?;
     let took = start.elapsed();
-    println!("{count} Tenants Ready {took:.1?} after the first was applied (applying took {applied:.1?}); bar: 60 s");
-    ensure!(took <= MINUTE, "above the bar");
-    // So that their deletion is not a part of the next figure.
+    println!("{count} Tenants Ready {took:.1?} after the first was applied (applying took {applied:.1?}); limit: 60 s");
+    ensure!(took <= MINUTE, "limit exceeded");
+    // Wait for the deletion, so that it does not affect the next measurement.
     kubectl::run(&["delete", "namespace", &namespace.name, "--timeout=240s"]).map(drop)
 }
 
-/// From before kubectl starts until Ready is read for the new generation, which says that every member enforces it.
+/// Measures each edit from the start of kubectl until the new generation is Ready, which means that every member enforces it.
 fn edits(waiting: usize, count: usize) -> Result<()> {
     let (lost, healthy) = (create_cluster("lost")?, Namespace::new("edits")?);
     let (probe, acme) = probe::deploy(&healthy, "prod", 3, "")?;
     apply_tenants(&lost, waiting, "")?;
     await_tenants(&lost, waiting, "Ready")?;
-    // The quota keeps the pods from coming back. The edits begin while the operator finds that out.
+    // The quota keeps the pods from being recreated. The edits start while the operator is still detecting the outage.
     lost.kubectl(&["create", "quota", "none", "--hard=pods=0"])?;
-    wait::until_true("the quota holds", MINUTE, || {
+    wait::until_true("the quota is enforced", MINUTE, || {
         Ok(lost.field("quota/none", ".status.hard.pods")? == "0")
     })?;
     lost.kubectl(&["delete", "pod", "prod-s0-0", "prod-s0-1", "--wait=false"])?;
@@ -130,7 +130,7 @@ fn edits(waiting: usize, count: usize) -> Result<()> {
             let usage = probe.tenant(&member, "GET", "usage", &[])?.json()?;
             ensure!(
                 usage.pointer("/keys/provisioned") == Some(&keys.into()),
-                "Ready, but a member says {usage}"
+                "Ready, but a member reports {usage}"
             );
         }
         others.join().ok().context("kubectl's thread panicked")?
@@ -139,12 +139,12 @@ fn edits(waiting: usize, count: usize) -> Result<()> {
     times.sort();
     let percentile = |percent: usize| times.get((count * percent).div_ceil(100).saturating_sub(1)).context("no edits");
     let (median, p99) = (percentile(50)?, percentile(99)?);
-    println!("{count} edits beside {waiting} Tenants without quorum: median {median:.2?}, p99 {p99:.2?}; bar: 2 s");
-    ensure!(*p99 <= Duration::from_secs(2), "above the bar");
+    println!("{count} edits beside {waiting} Tenants without quorum: median {median:.2?}, p99 {p99:.2?}; limit: 2 s");
+    ensure!(*p99 <= Duration::from_secs(2), "limit exceeded");
     Ok(())
 }
 
-/// Each namespace has a cluster, a Tenant of either deletion policy, and a Tenant of the next namespace's cluster.
+/// Creates namespaces that each hold a cluster, one Tenant per deletion policy, and a Tenant of the next namespace's cluster.
 fn create_namespaces(count: usize) -> Result<Vec<Namespace>> {
     let namespaces = (0..count).map(|_| Namespace::new("doomed")).collect::<Result<Vec<_>>>()?;
     for (namespace, next) in namespaces.iter().zip(namespaces.iter().cycle().skip(1)) {
@@ -182,8 +182,8 @@ fn delete_namespaces(namespaces: &[Namespace]) -> Result<()> {
     arguments.extend(namespaces.iter().map(|namespace| namespace.name.as_str()));
     kubectl::run(&arguments)?;
     let took = start.elapsed();
-    println!("{} namespaces gone after {took:.1?}; bar: 60 s", namespaces.len());
-    ensure!(took <= MINUTE, "above the bar");
+    println!("{} namespaces deleted after {took:.1?}; limit: 60 s", namespaces.len());
+    ensure!(took <= MINUTE, "limit exceeded");
     Ok(())
 }
 

@@ -1,6 +1,6 @@
-//! The upgrade of chart, operator and members from the release in `KVFLEET_RELEASE` to this version: `make test-upgrade-cluster`.
+//! Upgrades the chart, operator and members from the release in `KVFLEET_RELEASE` to this version: `make test-upgrade-cluster`.
 //!
-//! A program of its own, because it replaces the operator and the definitions.
+//! This is a separate test binary because it replaces the operator and the CRDs.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 mod rolling;
@@ -13,7 +13,7 @@ use kvfleet_e2e::chart;
 #[test]
 fn a_release_is_upgraded() -> Result<()> {
     let release = std::env::var("KVFLEET_RELEASE").context("KVFLEET_RELEASE names no release: run `make test-upgrade-cluster`")?;
-    // Dropped last: a namespace that fails prints the log of the operator that failed.
+    // Dropped last, so that a failing test prints the log of the operator that failed.
     let _restore = chart::RestoreGuard;
     steps::install(&release)?;
     match release.as_str() {

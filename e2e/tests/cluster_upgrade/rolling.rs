@@ -1,4 +1,4 @@
-//! A rolling upgrade and its rollback, while clients write. Two clusters go through it side by side, so that each operator meets the
+//! A rolling upgrade and rollback under write load. Two clusters take the steps in different orders, so that each operator version manages
 //! members of each version.
 
 use std::time::{Duration, Instant};
@@ -30,7 +30,7 @@ pub fn upgrade_and_roll_back(release: &str) -> Result<()> {
     for namespace in both {
         let probe = Probe::start(namespace)?;
         await_image(namespace, 3, release)?;
-        // Not from the start: the group first rises to the highest level of its version, as one in use has.
+        // Set after formation, so that the group first reaches the highest feature level of its version, like a cluster in production.
         namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"holdLevel":true}}}"#)?;
         namespace.ready(CLUSTER)?;
         namespace.ready("tenant/acme")?;

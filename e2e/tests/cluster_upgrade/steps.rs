@@ -1,4 +1,4 @@
-//! The steps that both kinds of upgrade take. Each namespace holds the KvCluster `store` and the Tenant `acme`.
+//! Steps shared by both upgrade tests. Each namespace holds the KvCluster `store` and the Tenant `acme`.
 
 use anyhow::Result;
 use kvfleet_e2e::{
@@ -26,19 +26,19 @@ pub fn install(release: &str) -> Result<()> {
     chart::await_rollout()
 }
 
-/// Each member's pod, and how often its process was started again.
+/// Returns the pod uids and the restart counts of all members.
 pub fn pod_restarts(namespace: &Namespace) -> Result<[String; 2]> {
     let field = |field| namespace.field_of_pods(MEMBERS, field);
     Ok([field(".metadata.uid")?, field(".status.containerStatuses[0].restartCount")?])
 }
 
-/// Changes the operator. The new one obeys an edit of each kind, and has then restarted no member and changed no token.
+/// Replaces the operator. Checks that the new one applies a KvCluster and a Tenant edit without restarting a member or changing a token.
 pub fn change_operator(namespaces: &[&Namespace], round: u32, change: impl FnOnce() -> Result<()>) -> Result<()> {
     let state = |namespace: &Namespace| anyhow::Ok((pod_restarts(namespace)?, Credentials::of(namespace, "acme")?.token));
     let before: Vec<_> = namespaces.iter().map(|namespace| state(namespace)).collect();
     change()?;
     for (namespace, before) in namespaces.iter().zip(before) {
-        // Ready for a generation that the operator before never saw: this one has no step left to take.
+        // Ready for a generation that the previous operator never saw shows that the new one has converged.
         namespace.patch(CLUSTER, &json!({"spec": {"limits": {"scanItems": 500 + round}}}).to_string())?;
         namespace.patch("tenant/acme", &json!({"spec": {"quota": {"keys": 900_000 + round}}}).to_string())?;
         namespace.ready(CLUSTER)?;

@@ -1,4 +1,4 @@
-//! The upgrade from 0.1.0, for which all members stop: a cluster of three by a hibernation, and a single member by a restart.
+//! The upgrade from 0.1.0, which stops all members: a three-member cluster hibernates, and a single member restarts.
 
 use std::time::Instant;
 
@@ -14,10 +14,10 @@ use crate::steps::{CLUSTER, MEMBERS, all_run_image, await_image, change_operator
 
 pub const RELEASE: &str = "0.1.0";
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/kvfleet");
-/// Without `rateLimit`, which the definitions of 0.1.0 refuse.
+/// Omits `rateLimit`, which the CRDs of 0.1.0 reject.
 const TENANT: &str = "apiVersion: kvfleet.dev/v1alpha1\nkind: Tenant\nmetadata: {name: acme}\nspec: {clusterRef: {name: store}}\n";
 
-/// An application that keeps its first token, and remembers each acknowledged record.
+/// A client that keeps its first token and remembers each acknowledged record.
 struct Application<'a> {
     probe: Probe<'a>,
     credentials: Credentials,
@@ -35,7 +35,7 @@ impl<'a> Application<'a> {
         })
     }
 
-    /// Some values are above 1,024 bytes, which the migration stores apart from their header.
+    /// Writes eight records. Some values exceed 1,024 bytes, so that the migration stores them separately from their header.
     fn write(&mut self, prefix: &str) -> Result<()> {
         for number in 0..8 {
             let key = format!("{prefix}-{number}");
@@ -87,7 +87,7 @@ pub fn upgrade_with_full_stop() -> Result<()> {
         chart::helm(&["upgrade", "kvfleet", CHART, "--reuse-values", "--force-conflicts", tags])?;
         chart::await_rollout()
     })?;
-    log_step("the new operator obeys edits, and has restarted no member");
+    log_step("the new operator applies edits, and has restarted no member");
 
     let before = pod_restarts(&three)?;
     three.patch(CLUSTER, r#"{"spec":{"podLabels":{"restarted":"yes"}}}"#)?;
@@ -117,12 +117,12 @@ pub fn upgrade_with_full_stop() -> Result<()> {
     Ok(())
 }
 
-/// Status and an event give the steps, and a deleted pod returns on the release's image.
+/// Checks that status and an event explain the upgrade steps, and that a deleted pod is recreated with the release's image.
 fn assert_new_image_is_held_back(namespace: &Namespace) -> Result<()> {
     let before = pod_restarts(namespace)?;
     set_tag(namespace, "dev")?;
     await_reason(namespace, "Ready", "StopRequired")?;
-    wait::until_true("an event gives the steps", TIMEOUT, || {
+    wait::until_true("an event lists the upgrade steps", TIMEOUT, || {
         let events = namespace.kubectl(&["get", "events", "--field-selector=reason=StopRequired"])?;
         Ok(events.contains("spec.maintenance.hibernated"))
     })?;

@@ -1,4 +1,4 @@
-//! A KvCluster and a Tenant that are deleted with `--cascade=orphan` and applied again.
+//! Adoption of orphans after a KvCluster and a Tenant are deleted with `--cascade=orphan` and applied again.
 
 use anyhow::Result;
 use kvfleet_e2e::{

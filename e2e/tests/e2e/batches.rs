@@ -1,17 +1,17 @@
-//! Batches as large as a tenant may send them.
+//! Batches at and above a tenant's size limits.
 
 use anyhow::Result;
 use kvfleet_client::data::{Client, Error, Operation};
 use kvfleet_e2e::{namespace::Namespace, port_forward::PortForward, probe};
 use serde_json::json;
 
-/// Of the values of one batch, and so many of them: what a tenant has unless it is configured.
+/// A tenant's default batch limits: total value bytes and number of operations.
 const MAX_BYTES: usize = 4 << 20;
 const MAX_OPS: usize = 1_000;
-/// What `operations` writes into the first values, so that each record can be told from the others.
+/// Digits of the index at the start of each value, which makes the records distinguishable.
 const INDEX_WIDTH: usize = 4;
 
-/// Puts whose values have so many bytes together.
+/// Returns `count` puts whose values total `bytes`.
 fn operations(prefix: &str, count: usize, bytes: usize) -> Vec<Operation> {
     let value = |number: usize| {
         let length = bytes / count + usize::from(number < bytes % count);
@@ -29,7 +29,7 @@ fn assert_too_large(result: Result<impl std::fmt::Debug, Error>) {
     }
 }
 
-/// Exactly at the limits a batch is written whole, on every member; a byte or an operation more, and nothing is.
+/// A batch exactly at the limits is written in full on every member. With one more byte or operation, nothing is written.
 /// covers rows 6, 19
 #[test]
 fn batch_at_the_limit_is_written_and_larger_batch_is_rejected() -> Result<()> {
@@ -42,7 +42,7 @@ fn batch_at_the_limit_is_written_and_larger_batch_is_rejected() -> Result<()> {
     runtime.block_on(async {
         assert_too_large(client.batch(&operations("above", MAX_OPS, MAX_BYTES + 1)).await);
         assert_too_large(client.batch(&operations("many", MAX_OPS + 1, 8 * MAX_OPS)).await);
-        assert_eq!(client.usage().await?.keys.used, 0, "nothing of a refused batch is written");
+        assert_eq!(client.usage().await?.keys.used, 0, "a rejected batch writes nothing");
         let response = client.batch(&operations("full", MAX_OPS, MAX_BYTES)).await?;
         assert_eq!(response.updated.len(), MAX_OPS);
         anyhow::Ok(())

@@ -1,4 +1,4 @@
-//! The certificate authority is replaced while clients write.
+//! CA rotation under write load.
 
 use std::process::Command;
 
@@ -11,7 +11,7 @@ use serde_json::json;
 
 const CLUSTER: &str = "kvcluster/trusted";
 
-/// On request, and then because its Secret is lost: no restart, no failed write.
+/// Rotates the CA on request, and then by deleting its Secret. No member restarts and no write fails.
 /// covers row 140
 #[test]
 fn ca_is_rotated_under_load() -> Result<()> {
@@ -32,7 +32,7 @@ fn ca_is_rotated_under_load() -> Result<()> {
                 &json!({ "spec": { "maintenance": { "trustRotatedAt": now.trim() } } }).to_string(),
             )?;
         }
-        let took = wait::until_true("only a new authority is trusted", TIMEOUT, || {
+        let took = wait::until_true("only the new CA is trusted", TIMEOUT, || {
             let new = &namespace.secret("trusted-ca")?["tls.crt"];
             Ok(*new != old && namespace.secret("trusted-peer-tls")?["ca.crt"] == *new && namespace.condition(CLUSTER, "Ready", "True")?)
         })?;
@@ -45,7 +45,7 @@ fn ca_is_rotated_under_load() -> Result<()> {
     assert_eq!(containers()?, before, "no member was restarted");
     assert_ne!(namespace.field(CLUSTER, ".status.trust.certificatesExpireAt")?, "");
 
-    // Open connections outlive a rotation: only new ones show that the members accept each other.
+    // Open connections outlive a rotation, so only new ones show that the members trust each other.
     namespace.kubectl(&["delete", "pod", "trusted-s0-1"])?;
     wait::until_true("the restarted member reads", TIMEOUT, || {
         Ok(probe.key(&acme.at_pod(&namespace, "trusted-s0-1")?, "GET", "absent", &[])?.status == 404)

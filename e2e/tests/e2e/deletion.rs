@@ -1,4 +1,4 @@
-//! (k) What goes and what stays when a KvCluster is deleted.
+//! Resources that are deleted or retained with a KvCluster.
 
 use anyhow::Result;
 use kvfleet_e2e::{
@@ -8,8 +8,8 @@ use kvfleet_e2e::{
     wait,
 };
 
-/// The KvCluster goes, and its volumes and the keys of their data stay; applied again, it has its data back, which a token from before opens;
-/// the keys go with the last volume; the namespace terminates with everything in it.
+/// Deleting a KvCluster retains its volumes and its CA and signing keys. When it is applied again, it serves its data to an old token. The
+/// keys are deleted with the last volume, and the namespace terminates.
 /// covers rows 17, 73
 #[test]
 fn volumes_outlive_the_cluster_and_the_namespace_terminates() -> Result<()> {
@@ -26,29 +26,27 @@ fn volumes_outlive_the_cluster_and_the_namespace_terminates() -> Result<()> {
         Ok::<_, anyhow::Error>(remaining)
     };
     let keys = ["secret/deletion-ca", "secret/deletion-jwt"];
-    wait::until_true(
-        "pods, Services and the other Secrets are gone",
-        TIMEOUT,
-        || Ok(remaining()? == keys),
-    )?;
+    wait::until_true("pods, Services and the other Secrets are deleted", TIMEOUT, || {
+        Ok(remaining()? == keys)
+    })?;
     let claims = namespace.kubectl(&["get", "persistentvolumeclaims", "-o", "name"])?;
     assert_eq!(claims.lines().count(), 3, "the volumes stay: {claims}");
 
-    // The Tenant is still there, so its data is: the same KvCluster serves it again.
+    // The Tenant still exists, so its data was retained and the recreated KvCluster serves it.
     namespace.apply(&manifest::cluster("deletion", 3))?;
     namespace.ready("kvcluster/deletion")?;
     namespace.ready("tenant/acme")?;
     assert_eq!(
         probe.key(&acme, "GET", "kept", &[])?.body,
         "x",
-        "the old volumes were found again, and the token from before opens them"
+        "the old volumes are reused, and the old token is still valid"
     );
     assert_eq!(Credentials::of(&namespace, "acme")?.token, acme.token);
 
     namespace.kubectl(&["delete", "tenant", "acme", "--timeout=60s"])?;
     namespace.kubectl(&["delete", "kvcluster", "deletion", "--timeout=60s"])?;
     namespace.kubectl(&["delete", "persistentvolumeclaims", "--all", "--timeout=120s"])?;
-    wait::until_true("the keys go with the last volume", TIMEOUT, || Ok(remaining()?.is_empty()))?;
+    wait::until_true("the keys are deleted with the last volume", TIMEOUT, || Ok(remaining()?.is_empty()))?;
 
     kubectl::run(&["delete", "namespace", &namespace.name, "--timeout=240s"])?;
     Ok(())

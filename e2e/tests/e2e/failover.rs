@@ -1,4 +1,4 @@
-//! Members that die, one and all: nothing that was acknowledged is missing.
+//! Failure of one member or of all members loses no acknowledged write.
 
 use std::time::Duration;
 
@@ -8,15 +8,13 @@ use kvfleet_e2e::{
     probe, wait,
 };
 
-/// Waits until status names another primary.
 fn await_new_primary(namespace: &Namespace, cluster: &str, old: &str) -> Result<String> {
     wait::measured("another primary in status", Duration::from_secs(20), || {
         Ok(Some(namespace.primary(cluster)?).filter(|new| new != old))
     })
 }
 
-/// (f) The primary's pod is deleted under load: it hands leadership over, writes go on, nothing acknowledged is missing, and status and the
-/// role label follow.
+/// Deletes the primary's pod under load. It transfers leadership, writes continue, and status and the role label are updated.
 /// covers rows 55, 66
 #[test]
 fn deleted_primary_loses_no_writes() -> Result<()> {
@@ -27,7 +25,7 @@ fn deleted_primary_loses_no_writes() -> Result<()> {
     let mut load = probe.load(&acme, "handover", 16, probe::UNTIL_ENDED)?;
     namespace.kubectl(&["delete", "pod", &old, "--wait=false"])?;
     let new = await_new_primary(&namespace, "handover", &old)?;
-    wait::measured_true("the role label follows", Duration::from_secs(20), || {
+    wait::measured_true("the role label is updated", Duration::from_secs(20), || {
         Ok(namespace.field_of_pods("kvfleet.dev/role=primary", ".metadata.name")? == new)
     })?;
     // The load also covers the drain and the exit of the old pod.
@@ -42,7 +40,7 @@ fn deleted_primary_loses_no_writes() -> Result<()> {
     Ok(())
 }
 
-/// The primary's process is killed with SIGKILL under load: the others elect, nothing acknowledged is missing, and the member comes back.
+/// Kills the primary with SIGKILL under load. The others elect a new leader, and the member restarts.
 /// covers rows 15, 66
 #[test]
 fn killed_primary_loses_no_writes() -> Result<()> {
@@ -63,7 +61,6 @@ fn killed_primary_loses_no_writes() -> Result<()> {
     Ok(())
 }
 
-/// (g) All pods are deleted at once: the data is back with them.
 /// covers rows 17, 73
 #[test]
 fn data_survives_deletion_of_all_pods() -> Result<()> {
@@ -92,9 +89,6 @@ fn data_survives_deletion_of_all_pods() -> Result<()> {
         assert_eq!((read.status, read.body), (200, number.to_string()));
     }
     let new_id = namespace.field("kvcluster/restart", ".status.clusterId")?;
-    assert!(
-        !cluster_id.is_empty() && new_id == cluster_id,
-        "it is the same group, not one formed again"
-    );
+    assert!(!cluster_id.is_empty() && new_id == cluster_id, "the group must not be formed again");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What tools that wait for resources make of ours. Helm's `--wait` is kstatus, the library that Flux uses too.
+//! Compatibility with tools that wait for resources. Helm's `--wait` uses kstatus, as Flux does.
 
 use std::process::{Command, Output};
 

@@ -1,4 +1,4 @@
-//! A cluster is stopped and started again while clients write.
+//! Hibernation and resumption under write load.
 
 use anyhow::Result;
 use kvfleet_e2e::{
@@ -8,7 +8,7 @@ use kvfleet_e2e::{
 
 const CLUSTER: &str = "kvcluster/sleepy";
 
-/// The same members wake on the same claims, with every acknowledged write and with certificates made in the meantime.
+/// Members resume with their ids and claims, with every acknowledged write and with certificates that were reissued meanwhile.
 /// covers row 141
 #[test]
 fn hibernated_cluster_resumes_with_its_members_and_data() -> Result<()> {
@@ -27,7 +27,7 @@ fn hibernated_cluster_resumes_with_its_members_and_data() -> Result<()> {
     namespace.patch("secret/sleepy-peer-tls", r#"{"stringData":{"tls.crt":"unusable"}}"#)?;
 
     namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":false}}}"#)?;
-    wait::until_true("awake", TIMEOUT, || {
+    wait::until_true("the cluster has resumed", TIMEOUT, || {
         assert_ne!(namespace.reason(CLUSTER, "Degraded")?, "FormationLost");
         namespace.condition(CLUSTER, "Ready", "True")
     })?;

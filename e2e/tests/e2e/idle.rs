@@ -1,4 +1,4 @@
-//! The operator is silent when nothing changes.
+//! The operator writes nothing while nothing changes.
 
 use std::time::Duration;
 
@@ -6,9 +6,9 @@ use anyhow::Result;
 use kvfleet_e2e::{manifest, namespace::Namespace, operator::writes};
 use serde_json::Value;
 
-/// How long nothing may be written.
+/// Total time without writes that the test requires.
 const QUIET_PERIOD: Duration = Duration::from_secs(300);
-/// Between two looks.
+/// Interval between two checks.
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// The API server's audit log holds no write by the operator to a converged cluster's namespace for five minutes.
@@ -19,13 +19,16 @@ fn a_converged_cluster_causes_no_writes() -> Result<()> {
     namespace.ready("kvcluster/idle")?;
     namespace.ready("tenant/acme")?;
     namespace.await_settled("idle", 1)?;
-    // On a busy machine a cluster may elect, or a probe fail, while no one touches it. Then something has changed, and is written at once or a
-    // little later: that minute and the next are no quiet ones, and do not count.
+    // On a busy machine, an election or a failed probe can happen at any time. The operator reports it at once or slightly later, so writes
+    // are allowed in that minute and the next. Minutes with writes do not count as quiet.
     let (mut quiet, mut state, mut before, mut was_changed) = (Duration::ZERO, state(&namespace)?, writes(&namespace.name, None)?, false);
-    // The writes of the formation are there: the log is the right one, and it would show a write.
-    assert!(!before.is_empty(), "the audit log shows none of the writes that made the cluster");
+    // The writes from formation show that the audit log works.
+    assert!(
+        !before.is_empty(),
+        "the audit log shows none of the writes that created the cluster"
+    );
     for _ in 0..15 {
-        // The passing of time is the subject here.
+        // This test is about elapsed time, so it sleeps.
         std::thread::sleep(MINUTE);
         let (now, after) = (self::state(&namespace)?, writes(&namespace.name, None)?);
         let new_writes = after.get(before.len()..).unwrap_or_default();
@@ -45,7 +48,7 @@ fn a_converged_cluster_causes_no_writes() -> Result<()> {
     anyhow::bail!("only {quiet:?} without an election or a failed probe in a quarter of an hour: the machine is too busy for this test")
 }
 
-/// What changes without the operator: the term, and since when the kubelet has found each pod ready or not.
+/// Returns the state that changes independently of the operator: the term, and each pod's last readiness transition.
 fn state(namespace: &Namespace) -> Result<(String, Vec<Value>)> {
     let pods = namespace.json(&["get", "pods"])?;
     let conditions = pods["items"]

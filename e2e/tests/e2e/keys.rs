@@ -1,4 +1,4 @@
-//! Two manifests in, keys in and out.
+//! Basic key operations on a new KvCluster and Tenant.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use kvfleet_e2e::{
     time_limit, wait,
 };
 
-/// (a) Both manifests become Ready; put, get and delete work through the Service from another pod and from outside.
+/// Both resources become Ready. Put, get and delete work through the Service, from another pod and from outside the cluster.
 /// covers rows 2, 3, 9, 10, 28, 51, 56, 72, 78, 79, 82, 96, 97, 99, 105
 #[test]
 fn tenant_serves_put_get_and_delete() -> Result<()> {
@@ -55,7 +55,7 @@ fn tenant_serves_put_get_and_delete() -> Result<()> {
     Ok(())
 }
 
-/// (b) and (d): a write to every pod's address succeeds, every pod reads what any pod wrote, and a record that expires is gone everywhere.
+/// Every pod accepts writes and reads what any pod wrote. An expired record is absent on all of them.
 /// covers rows 12, 68, 69, 104, 106
 #[test]
 fn every_member_serves_every_request() -> Result<()> {
@@ -74,7 +74,7 @@ fn every_member_serves_every_request() -> Result<()> {
             assert_eq!(probe.key(reader, "GET", &key, &[])?.body, key, "a read right after the write");
         }
     }
-    // The same key of another tenant is another record.
+    // Each tenant has its own key space.
     let other = Credentials::of(&namespace, "other")?;
     assert_eq!(probe.key(&other, "GET", "from/0", &[])?.status, 404);
     assert_eq!(probe.key(&other, "PUT", "from/0", &["--body", "mine"])?.status, 201);
@@ -82,15 +82,15 @@ fn every_member_serves_every_request() -> Result<()> {
 
     assert_eq!(probe.tenant(&acme, "PUT", "keys/brief?ttl=5s", &["--body", "x"])?.status, 201);
     let expires = probe.key(&acme, "GET", "brief", &[])?;
-    assert_eq!(expires.status, 200, "it lives for five seconds");
+    assert_eq!(expires.status, 200, "the record has a TTL of five seconds");
     assert!(expires.headers.contains_key("kv-expires"), "{expires:?}");
     for (number, member) in members.iter().enumerate() {
-        let what = format!("the record is gone from member {number}");
+        let what = format!("the record has expired on member {number}");
         wait::measured_true(&what, Duration::from_secs(10), || {
             Ok(probe.key(member, "GET", "brief", &[])?.status == 404)
         })?;
     }
-    // Its bytes come back to the quota by themselves.
+    // Expiry frees the record's quota.
     wait::measured_true("the quota is free again", Duration::from_secs(10), || {
         let usage = probe.tenant(&acme, "GET", "usage", &[])?.json()?;
         Ok(usage["keys"]["used"] == 3 && usage["storage"]["used"] == 36)
@@ -98,7 +98,7 @@ fn every_member_serves_every_request() -> Result<()> {
     Ok(())
 }
 
-/// A scan answers a prefix in bytewise order, page by page, on every member.
+/// A paginated prefix scan returns keys in bytewise order.
 /// covers rows 59, 123
 #[test]
 fn a_prefix_is_scanned_in_order() -> Result<()> {

@@ -1,4 +1,4 @@
-//! Every limit refuses with its documented status and code, and then nothing is written; an edit is in force without a restart.
+//! Each limit rejects a request with its documented status and code, and writes nothing. Edits take effect without a restart.
 
 use std::time::Duration;
 
@@ -18,7 +18,6 @@ fn used(probe: &Probe, tenant: &Credentials) -> Result<(Option<u64>, Option<u64>
     Ok((usage["storage"]["used"].as_u64(), usage["keys"]["used"].as_u64()))
 }
 
-/// (c) and (e).
 /// covers rows 7, 8, 9, 10, 11, 35, 89
 #[test]
 fn limits_are_enforced_and_editable() -> Result<()> {
@@ -44,13 +43,13 @@ fn limits_are_enforced_and_editable() -> Result<()> {
     ];
     for (path, size, status, code) in cases {
         let response = put(&path, size)?;
-        println!("{path} is refused with {code}");
+        println!("{path} is rejected with {code}");
         response.assert_rejected(status, code);
         assert_eq!(response.headers["content-type"], "application/problem+json");
     }
-    assert_eq!(used(&probe, &acme)?, before, "a refused write writes nothing");
+    assert_eq!(used(&probe, &acme)?, before, "a rejected write changes nothing");
 
-    // Exactly full fits; one byte more does not; what does not grow still passes.
+    // A write may fill the quota exactly, but not exceed it. A write that does not increase usage still succeeds.
     for key in ["a", "b", "c"] {
         assert_eq!(put(&format!("keys/{key}"), 16 * 1024)?.status, 201);
     }
@@ -64,7 +63,7 @@ fn limits_are_enforced_and_editable() -> Result<()> {
     assert!(key.status == 403 && exceeded, "{key:?}");
     assert_eq!(put("keys/a", 16 * 1024)?.status, 204);
 
-    // An edit is in force on every member, and no pod restarts.
+    // An edit takes effect on every member, and no pod restarts.
     let containers = || namespace.field_of_pods("app.kubernetes.io/name=kvnode", ".status.containerStatuses[*].containerID");
     let running = containers()?;
     namespace.patch("tenant/acme", r#"{"spec":{"quota":{"storage":"128Ki","keys":6}}}"#)?;
@@ -75,7 +74,7 @@ fn limits_are_enforced_and_editable() -> Result<()> {
         let usage = probe.tenant(&member, "GET", "usage", &[])?.json()?;
         assert_eq!(usage["keys"]["provisioned"], 6, "member {number}");
     }
-    // Below the use: reads and deletes go on, growth is refused, nothing is deleted.
+    // With a quota below the usage, reads and deletes still work, growth is rejected, and nothing is deleted.
     namespace.patch("tenant/acme", r#"{"spec":{"quota":{"storage":"1Ki"}}}"#)?;
     wait::measured_true("the lower quota", EDIT_LIMIT, || {
         Ok(put("keys/a?ttl=1h", 16 * 1024 - 1)?.status == 204 && put("keys/f", 1)?.status == 403)

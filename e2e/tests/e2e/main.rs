@@ -1,4 +1,4 @@
-//! What a user does with a cluster, one topic per file. These tests run side by side, each in a namespace of its own.
+//! End-to-end tests, one topic per file. They run in parallel, each in its own namespace.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 mod adoption;

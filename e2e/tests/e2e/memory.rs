@@ -1,4 +1,4 @@
-//! A cluster whose data is in the memory of its pods: what survives the loss of one, and what is told when all are lost.
+//! Clusters with the memory engine: data survives the loss of one pod, and the loss of all pods is reported.
 
 use anyhow::{Context, Result};
 use kvfleet_e2e::{
@@ -19,8 +19,8 @@ fn deploy(namespace: &Namespace) -> Result<(Probe<'_>, Credentials)> {
     Ok((probe, Credentials::of(namespace, "acme")?))
 }
 
-/// All three pods are deleted, one after the other, under load; the next goes when Kubernetes calls the one before ready, as a drain does it.
-/// Each comes back as another member, and nothing that was acknowledged is missing.
+/// Deletes all three pods under load, each once the previous one is ready, as a drain does. Each returns as a new member, and no
+/// acknowledged write is lost.
 /// covers rows 38, 58
 #[test]
 fn deleting_pods_one_at_a_time_loses_no_data() -> Result<()> {
@@ -64,14 +64,14 @@ fn losing_all_pods_reports_data_loss_and_forms_a_new_group() -> Result<()> {
     assert_eq!(probe.key(&acme, "PUT", "gone", &["--body", "x"])?.status, 201);
     let before = namespace.voters(CLUSTER)?;
     let pods = "app.kubernetes.io/name=kvnode";
-    // Ended at once: members that close down in turn would still replace one another.
+    // Kill them together. Members that shut down one after another would still replace each other.
     namespace.kubectl(&["delete", "pods", "-l", pods, "--grace-period=1", "--wait=false"])?;
     let selector = "reason=DataLost,type=Warning";
     let (event, took) = wait::until("a Warning event DataLost", TIMEOUT, || {
         let events = namespace.json(&["get", "events", "--field-selector", selector])?;
         Ok(events.pointer("/items/0").cloned())
     })?;
-    println!("told after {took:?}: {}", event["message"]);
+    println!("reported after {took:?}: {}", event["message"]);
     assert_eq!(event.pointer("/involvedObject/name").context("an object")?, CLUSTER);
     let (after, _) = wait::until("three new members vote", TIMEOUT, || {
         let ready = namespace.condition(&format!("kvcluster/{CLUSTER}"), "Ready", "True")?;
@@ -80,8 +80,8 @@ fn losing_all_pods_reports_data_loss_and_forms_a_new_group() -> Result<()> {
         Ok(Some(voters).filter(|_| ready && are_new))
     })?;
     println!("{before:?} {after:?}");
-    // The tenant is put again, with credentials of its own: those of the lost one open nothing.
-    let (acme, _) = wait::until("the tenant takes a write", TIMEOUT, || {
+    // The tenant is recreated with new credentials, and the old ones are invalid.
+    let (acme, _) = wait::until("the tenant accepts a write", TIMEOUT, || {
         let acme = Credentials::of(&namespace, "acme")?;
         Ok((probe.key(&acme, "PUT", "new", &["--body", "y"])?.status == 201).then_some(acme))
     })?;

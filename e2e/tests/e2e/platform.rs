@@ -1,4 +1,4 @@
-//! A cluster fits its platform: assigned user ids, inherited metadata, required spread.
+//! Platform integration: assigned user ids, inherited metadata and required spread.
 
 use anyhow::Result;
 use kvfleet_e2e::{
@@ -31,7 +31,7 @@ fn member_uses_assigned_uid_and_inherits_labels_without_a_restart() -> Result<()
     assert_eq!(namespace.field("statefulset/fit-s0", ".spec.template.metadata.labels.team")?, "b");
     assert_eq!(namespace.pod_field("fit-s0-0", ".metadata.uid")?, pod);
 
-    // Under an account of the user's: the operator's own goes when no pod needs it.
+    // With a user-supplied ServiceAccount, the operator deletes its own once no pod uses it.
     namespace.patch(CLUSTER, r#"{"spec":{"serviceAccountName":"default"}}"#)?;
     namespace.ready(CLUSTER)?;
     assert_eq!(namespace.pod_field("fit-s0-0", ".spec.serviceAccountName")?, "default");
@@ -43,13 +43,18 @@ fn member_uses_assigned_uid_and_inherits_labels_without_a_restart() -> Result<()
 #[test]
 fn required_spread_never_puts_two_members_on_a_node() -> Result<()> {
     let namespace = Namespace::new("spread")?;
-    // The last is a worker where there are any.
+    // The last node is a worker, if the cluster has any.
     let node = kubectl::run(&["get", "nodes", "-o", "jsonpath={.items[-1:].metadata.name}"])?;
     let fields = format!("  spread: Required\n  nodeSelector: {{kubernetes.io/hostname: {node}}}");
     namespace.apply(&manifest::cluster_with("fit", 3, &fields))?;
-    wait::until_true("one member has the node, and status says why the others have none", TIMEOUT, || {
-        let message = namespace.field(CLUSTER, ".status.conditions[?(@.type==\"Degraded\")].message")?;
-        Ok(message.contains("anti-affinity") && namespace.field_of_pods("app.kubernetes.io/name=kvnode", ".spec.nodeName")?.trim() == node)
-    })?;
+    wait::until_true(
+        "one member is scheduled, and status explains why the others are not",
+        TIMEOUT,
+        || {
+            let message = namespace.field(CLUSTER, ".status.conditions[?(@.type==\"Degraded\")].message")?;
+            Ok(message.contains("anti-affinity")
+                && namespace.field_of_pods("app.kubernetes.io/name=kvnode", ".spec.nodeName")?.trim() == node)
+        },
+    )?;
     Ok(())
 }

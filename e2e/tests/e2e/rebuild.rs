@@ -1,4 +1,4 @@
-//! A group that has lost its majority is rebuilt from a survivor, once.
+//! A group that has lost its quorum is rebuilt from a survivor, exactly once.
 
 use anyhow::Result;
 use kvfleet_e2e::{
@@ -14,15 +14,14 @@ fn followers(namespace: &Namespace) -> Result<Vec<String>> {
     Ok(namespace.voters("phoenix")?.into_keys().filter(|pod| *pod != primary).collect())
 }
 
-/// The primary survives, so the oracle may ask for every acknowledged write. Both followers return with their data: a majority of the old
-/// group.
+/// The primary survives, so every acknowledged write must too. Both followers return with their data, and are a majority of the old group.
 /// covers row 142
 #[test]
 fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
     let namespace = Namespace::new("rebuild")?;
     let (probe, acme) = probe::deploy(&namespace, "phoenix", 3, "")?;
     let mut load = probe.load(&acme, "phoenix", 2, probe::UNTIL_ENDED)?;
-    // Paused, because the operator would put the pods' image right.
+    // Pause, or the operator would restore the pods' image.
     namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"paused":true}}}"#)?;
     namespace.await_reason(CLUSTER, "Progressing", "Paused", TIMEOUT)?;
     let (survivor, lost) = (namespace.primary("phoenix")?, followers(&namespace)?);
@@ -74,6 +73,6 @@ fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
         namespace.kubectl(&["delete", "--wait=false", &format!("pvc/data-{pod}"), &format!("pod/{pod}")])?;
     }
     namespace.await_reason(CLUSTER, "Degraded", "FormationLost", TIMEOUT)?;
-    assert_eq!(record()?, completed, "the field that was left in the manifest did nothing");
+    assert_eq!(record()?, completed, "a leftover spec.rebuild must not start a second rebuild");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Members are restarted one after the other: by request, under load, and for an image that does not exist.
+//! Rolling restarts: on request, under load, and with an image that does not exist.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -9,7 +9,7 @@ use kvfleet_e2e::{
     probe, wait,
 };
 
-/// What `jsonpath` says of each pod of a cluster of three.
+/// Returns the value at `jsonpath` for each pod of a three-member cluster.
 fn pod_fields(namespace: &Namespace, cluster: &str, jsonpath: &str) -> Result<BTreeMap<String, String>> {
     let pods = (0..3).map(|ordinal| format!("{cluster}-s0-{ordinal}"));
     pods.map(|pod| {
@@ -19,7 +19,7 @@ fn pod_fields(namespace: &Namespace, cluster: &str, jsonpath: &str) -> Result<BT
     .collect()
 }
 
-/// All three restart on request while clients write, the primary last; no acknowledged write is missing.
+/// All three members restart on request under write load, the primary last. No acknowledged write is lost.
 /// covers row 125
 #[test]
 fn members_restart_on_request() -> Result<()> {
@@ -33,8 +33,8 @@ fn members_restart_on_request() -> Result<()> {
     let now = String::from_utf8(now.stdout)?;
     let edit = format!(r#"{{"spec":{{"maintenance":{{"restartedAt":"{}"}}}}}}"#, now.trim());
     namespace.patch("kvcluster/rolled", &edit)?;
-    let (_, took) = wait::until("three other pods, and Ready", TIMEOUT, || {
-        // One of them may not be there at the moment.
+    let (_, took) = wait::until("three new pods, and Ready", TIMEOUT, || {
+        // A pod may be missing while it is recreated.
         let Ok(after) = pod_fields(&namespace, "rolled", ".metadata.uid") else {
             return Ok(None);
         };
@@ -44,7 +44,7 @@ fn members_restart_on_request() -> Result<()> {
     println!("three members restarted in {took:?}");
     let created = pod_fields(&namespace, "rolled", ".metadata.creationTimestamp")?;
     let last = created.values().max().context("three pods")?;
-    assert_eq!(created.get(&primary), Some(last), "the primary goes last: {created:?}");
+    assert_eq!(created.get(&primary), Some(last), "the primary restarts last: {created:?}");
 
     load.end();
     let report = load.report()?;
@@ -53,7 +53,8 @@ fn members_restart_on_request() -> Result<()> {
     Ok(())
 }
 
-/// An image that does not exist reaches one member. The others serve; the field is taken back, and that member heals without a person.
+/// A nonexistent image is rolled out to only one member, and the others keep serving. Reverting the field repairs that member
+/// automatically.
 /// covers row 126
 #[test]
 fn a_wrong_image_stops_at_one_member() -> Result<()> {
@@ -72,19 +73,23 @@ fn a_wrong_image_stops_at_one_member() -> Result<()> {
         .await_reason("kvcluster/revert", "Degraded", "RolloutStuck", TIMEOUT)?
         .message;
     assert!(stuck.contains(":nope") && stuck.contains("cannot be pulled"), "{stuck}");
-    assert_eq!(template()?, image, "a pod that is lost now returns on the image that works");
+    assert_eq!(
+        template()?,
+        image,
+        "a pod that is lost now must be recreated with the working image"
+    );
     assert!(namespace.condition("kvcluster/revert", "Available", "True")?);
     let meanwhile = pod_fields(&namespace, "revert", ".metadata.uid")?;
     let changed: Vec<_> = meanwhile.iter().filter(|(pod, uid)| before.get(*pod) != Some(uid)).collect();
     assert_eq!(changed.len(), 1, "{before:?} {meanwhile:?}");
 
     namespace.patch("kvcluster/revert", r#"{"spec":{"image":null}}"#)?;
-    let (_, took) = wait::until("all run what ran before", Duration::from_secs(30), || {
+    let (_, took) = wait::until("all members run the previous image", Duration::from_secs(30), || {
         namespace
             .condition("kvcluster/revert", "Ready", "True")
             .map(|ready| ready.then_some(()))
     })?;
-    println!("healed in {took:?}");
+    println!("recovered in {took:?}");
     assert_eq!(template()?, image);
     let after = pod_fields(&namespace, "revert", ".metadata.uid")?;
     let untouched = before.iter().filter(|(pod, uid)| after.get(*pod) == Some(uid)).count();
@@ -94,7 +99,7 @@ fn a_wrong_image_stops_at_one_member() -> Result<()> {
     Ok(())
 }
 
-/// Whatever is done to the StatefulSet by hand is taken back, and a pod that it did not touch keeps running.
+/// Manual changes to the StatefulSet are reverted, and an unaffected pod keeps running.
 /// covers row 130
 #[test]
 fn stateful_set_edits_are_reverted() -> Result<()> {
@@ -122,7 +127,7 @@ fn stateful_set_edits_are_reverted() -> Result<()> {
     Ok(())
 }
 
-/// The primary is fenced: another member leads, and the pod stays as it is, out of service, until the field is removed.
+/// Fences the primary. Another member takes over, and the pod stays unchanged and out of service until the field is removed.
 /// covers row 128
 #[test]
 fn a_fenced_member_votes_and_does_not_serve() -> Result<()> {
@@ -144,6 +149,10 @@ fn a_fenced_member_votes_and_does_not_serve() -> Result<()> {
 
     namespace.patch(cluster, r#"{"spec":{"podLabels":null,"maintenance":{"fencedMembers":null}}}"#)?;
     namespace.ready(cluster)?;
-    assert_eq!(pod_fields(&namespace, "fenced", ".metadata.uid")?, before, "the rollout has waited");
+    assert_eq!(
+        pod_fields(&namespace, "fenced", ".metadata.uid")?,
+        before,
+        "no pod is restarted while a member is fenced"
+    );
     Ok(())
 }

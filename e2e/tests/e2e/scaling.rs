@@ -1,4 +1,4 @@
-//! Members come and go while clients write: nothing that was acknowledged is missing, and no one comes back under an id that has left.
+//! Membership changes under write load. No acknowledged write is lost, and no removed member id is reused.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result};
 use kvfleet_e2e::{namespace::Namespace, probe, wait};
 
-/// Long enough for five members on a busy machine, one after the other.
+/// Long enough to start five members in sequence on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(240);
 
 fn scale(namespace: &Namespace, cluster: &str, replicas: usize) -> Result<BTreeMap<String, String>> {
@@ -23,7 +23,7 @@ fn scale(namespace: &Namespace, cluster: &str, replicas: usize) -> Result<BTreeM
     Ok(voters)
 }
 
-/// 3 → 5 → 3 → 5 under load: no acknowledged write is missing; the volumes of members that went stay, and their ids do not come back.
+/// Scales 3 → 5 → 3 → 5 under load. The volumes of removed members are retained, and their ids are not reused.
 /// covers rows 67, 70, 113
 #[test]
 fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
@@ -36,7 +36,7 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
     assert!(three.iter().all(|(pod, id)| five.get(pod) == Some(id)), "{three:?} {five:?}");
     let shrunk = scale(&namespace, "scaled", 3)?;
     assert_eq!(shrunk, three);
-    wait::until_true("two pods go", TIMEOUT, || {
+    wait::until_true("two pods are deleted", TIMEOUT, || {
         let pods = namespace.kubectl(&["get", "pods", "-l", "app.kubernetes.io/name=kvnode", "-o", "name"])?;
         Ok(pods.lines().count() == 3)
     })?;
@@ -45,7 +45,7 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
     let grown = scale(&namespace, "scaled", 5)?;
     for ordinal in [3, 4] {
         let pod = format!("scaled-s0-{ordinal}");
-        assert_ne!(grown[&pod], five[&pod], "{pod} came back under an id that has left");
+        assert_ne!(grown[&pod], five[&pod], "{pod} reused the id of a removed member");
     }
 
     load.end();
@@ -56,7 +56,7 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
     Ok(())
 }
 
-/// A claim and its pod are deleted under load: the pod comes back with an empty volume, and takes its own place as a new member.
+/// Deletes a claim and its pod under load. The pod returns with an empty volume and joins as a new member.
 /// covers row 113
 #[test]
 fn a_member_that_lost_its_volume_is_replaced() -> Result<()> {
@@ -69,14 +69,14 @@ fn a_member_that_lost_its_volume_is_replaced() -> Result<()> {
 
     namespace.kubectl(&["delete", "pvc", &format!("data-{lost}"), "--wait=false"])?;
     namespace.kubectl(&["delete", "pod", &lost, "--wait=false"])?;
-    let (after, took) = wait::until("the member is another one", TIMEOUT, || {
+    let (after, took) = wait::until("the member is replaced", TIMEOUT, || {
         let voters = namespace.voters("volume")?;
         let replaced = voters.len() == 3 && voters.get(&lost).is_some_and(|id| *id != before[&lost]);
         Ok(Some(voters).filter(|_| replaced))
     })?;
     println!("replaced after {took:?}");
     for (pod, id) in before.iter().filter(|(pod, _)| **pod != lost) {
-        assert_eq!(&after[pod], id, "{pod} is who it was");
+        assert_eq!(&after[pod], id, "{pod} keeps its id");
     }
     namespace.ready("kvcluster/volume")?;
     load.end();
@@ -84,7 +84,7 @@ fn a_member_that_lost_its_volume_is_replaced() -> Result<()> {
     println!("a volume lost under load: {report:?}");
     report.assert_consistent();
 
-    // The new one counts: with the first primary gone, the two others hold everything.
+    // The new member counts towards the quorum: without the original primary, the other two hold all data.
     namespace.kubectl(&["delete", "pod", &primary])?;
     namespace.ready("kvcluster/volume")?;
     Ok(())

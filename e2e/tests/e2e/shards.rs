@@ -1,4 +1,4 @@
-//! A cluster gets a second shard while clients write.
+//! Adding a second shard under write load.
 
 use anyhow::Result;
 use kvfleet_e2e::{
@@ -7,7 +7,7 @@ use kvfleet_e2e::{
     probe::{self, Credentials},
 };
 
-/// 1 → 2 shards under load: nothing is lost or restarted, a new tenant goes to the new shard, and every pod answers for both tenants.
+/// Scales from one shard to two. Nothing is lost or restarted, a new tenant is placed on the new shard, and every pod serves both tenants.
 /// covers row 137
 #[test]
 fn shard_is_added_under_load_and_every_pod_serves_every_tenant() -> Result<()> {
@@ -33,7 +33,7 @@ fn shard_is_added_under_load_and_every_pod_serves_every_tenant() -> Result<()> {
     load.report()?.assert_consistent();
     assert_eq!(untouched()?, before);
 
-    // Both have the id 1, each on its shard.
+    // Both tenants have the id 1, each on its own shard.
     let second = Credentials::of(&namespace, "second")?;
     for pod in (0..6).map(|number| format!("wide-s{}-{}", number / 3, number % 3)) {
         for (name, tenant) in [("acme", &acme), ("second", &second)] {
@@ -43,12 +43,12 @@ fn shard_is_added_under_load_and_every_pod_serves_every_tenant() -> Result<()> {
         }
     }
 
-    // The member that a pod forwards to goes. `kubectl delete` returns when it has exited.
+    // Delete the member that the pod forwards to. `kubectl delete` returns when it has exited.
     let mut load = probe.load(&second.at_pod(&namespace, "wide-s0-1")?, "forwarded", 4, probe::UNTIL_ENDED)?;
     namespace.kubectl(&["delete", "pod", "wide-s1-1"])?;
     load.end();
     let report = load.report()?;
-    println!("forwarded while a member went: {report:?}");
+    println!("forwarded during a member shutdown: {report:?}");
     report.assert_consistent();
     Ok(())
 }

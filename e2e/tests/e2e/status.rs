@@ -1,4 +1,4 @@
-//! What status says while something is in the way: of a spec that cannot be applied, of pods that cannot run, of members that cannot be asked.
+//! Status reporting for specs that cannot be applied, pods that cannot run, and members that cannot be reached.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use kvfleet_e2e::{
 /// Benchmark limit for a problem to appear in status.
 const STATUS_LIMIT: Duration = Duration::from_secs(15);
 
-/// A spec whose pods cannot run is told in words, and put right it is followed at once: pods that never ran are made again.
-/// `reason` is what Kubernetes itself says first: a busy kubelet may take its time before it has tried.
+/// Checks that status explains why the pods cannot run, and that a fix applies at once because pods that never ran are recreated. First
+/// waits for Kubernetes to report `reason`, since a busy kubelet can be slow to try.
 fn assert_reported_and_fixed(name: &str, field: &str, reason: &str, expected: &str, fix: &str) -> Result<()> {
     let namespace = Namespace::new(name)?;
     namespace.apply(&manifest::cluster_with(name, 3, field))?;
@@ -46,7 +46,7 @@ fn unschedulable_pods_are_reported_and_fixable() -> Result<()> {
     )
 }
 
-/// Of a storage class and an account that are not there, the claim's and the StatefulSet's own controllers know.
+/// A missing StorageClass or ServiceAccount is reported by the claim's and the StatefulSet's controllers, not on a pod.
 #[test]
 fn missing_storage_class_and_service_account_are_reported() -> Result<()> {
     let namespace = Namespace::new("absent")?;
@@ -59,7 +59,7 @@ fn missing_storage_class_and_service_account_are_reported() -> Result<()> {
     Ok(())
 }
 
-/// A quota that wants limits on pods: the StatefulSet's controller is refused, and its words are told. With limits the pods come by themselves.
+/// A ResourceQuota that requires limits rejects the StatefulSet's pods, and status quotes the error. With limits set, the pods are created.
 #[test]
 fn pod_quota_is_reported_and_respected() -> Result<()> {
     let namespace = Namespace::new("quota")?;
@@ -68,13 +68,13 @@ fn pod_quota_is_reported_and_respected() -> Result<()> {
     let condition = namespace.await_reason("kvcluster/quota", "Degraded", "PodBlocked", STATUS_LIMIT)?;
     assert!(condition.message.contains("limits.cpu"), "{condition:?}");
     namespace.patch("kvcluster/quota", r#"{"spec": {"resources": {"limits": {"cpu": "1"}}}}"#)?;
-    // Its controller tries again after a pause that has grown meanwhile.
+    // The StatefulSet controller retries after a backoff, which has grown by now.
     namespace.kubectl(&["delete", "quota", "q"])?;
     namespace.ready("kvcluster/quota")?;
     Ok(())
 }
 
-/// Ready is never said of a generation that a quota keeps from being applied, and a Tenant whose Secret is refused says so.
+/// A generation that a quota blocks is never Ready, and a Tenant reports a Secret that the quota rejects.
 #[test]
 fn object_blocked_by_a_quota_is_not_ready() -> Result<()> {
     let namespace = Namespace::new("refused")?;
@@ -82,8 +82,8 @@ fn object_blocked_by_a_quota_is_not_ready() -> Result<()> {
     namespace.ready("kvcluster/refused")?;
     let quota = |name: &str, limit: &str| {
         namespace.kubectl(&["create", "quota", name, &format!("--hard={limit}")])?;
-        // Until its controller has counted, the API server refuses with other words.
-        wait::until_true("the quota counts", TIMEOUT, || {
+        // Until the quota controller has computed the usage, the API server rejects with a different message.
+        wait::until_true("the quota usage is computed", TIMEOUT, || {
             Ok(!namespace.field(&format!("quota/{name}"), ".status.used")?.is_empty())
         })
     };
@@ -110,7 +110,8 @@ fn object_blocked_by_a_quota_is_not_ready() -> Result<()> {
     Ok(())
 }
 
-/// The operator's key is spoilt and its right on Secrets taken away: it goes on with what it has, puts both right, and status does not move.
+/// Corrupts the operator's TLS key and removes its permission on Secrets. The operator keeps using its cached credentials and repairs both,
+/// and `Available` does not change.
 #[test]
 fn broken_operator_credentials_do_not_affect_availability() -> Result<()> {
     let namespace = Namespace::new("way")?;
@@ -119,22 +120,22 @@ fn broken_operator_credentials_do_not_affect_availability() -> Result<()> {
     let last_change = ".status.conditions[?(@.type==\"Available\")].lastTransitionTime";
     let before = namespace.field("kvcluster/way", last_change)?;
     namespace.kubectl(&["delete", "rolebinding", "kvfleet-clusters"])?;
-    wait::until_true("the right is given again", TIMEOUT, || {
+    wait::until_true("the RoleBinding is restored", TIMEOUT, || {
         Ok(namespace.kubectl(&["get", "rolebinding", "kvfleet-clusters"]).is_ok())
     })?;
     namespace.patch("secret/way-operator-tls", r#"{"stringData": {"tls.key": "x"}}"#)?;
-    wait::until_true("the key is put right", TIMEOUT, || {
+    wait::until_true("the key is repaired", TIMEOUT, || {
         let secret = namespace.secret("way-operator-tls")?;
         Ok(secret.get("tls.key").is_some_and(|key| key != "x"))
     })?;
-    // A status of after that: a generation that is seen.
+    // Bump the generation to get a status that was written after the repair.
     namespace.patch("kvcluster/way", r#"{"spec": {"logging": {"level": "debug"}}}"#)?;
     namespace.await_condition("kvcluster/way", "Available", "True")?;
-    assert_eq!(namespace.field("kvcluster/way", last_change)?, before, "Available has not moved");
+    assert_eq!(namespace.field("kvcluster/way", last_change)?, before, "Available has not changed");
     Ok(())
 }
 
-/// During a pause nothing of a Tenant is changed or destroyed, and all of it follows afterwards.
+/// While a cluster is paused, its Tenants are neither changed nor destroyed. Pending changes apply afterwards.
 #[test]
 fn a_paused_cluster_destroys_nothing() -> Result<()> {
     let namespace = Namespace::new("paused")?;
@@ -145,13 +146,13 @@ fn a_paused_cluster_destroys_nothing() -> Result<()> {
     assert_eq!(condition.status, "Unknown");
     namespace.kubectl(&["delete", "tenant", "acme", "--wait=false"])?;
     namespace.await_reason("tenant/acme", "Ready", "Deleting", STATUS_LIMIT)?;
-    assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x", "its data is there");
+    assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x", "the data still exists");
     namespace.patch("kvcluster/paused", r#"{"spec": {"maintenance": {"paused": false}}}"#)?;
-    wait::until_true("the Tenant is gone", TIMEOUT, || {
+    wait::until_true("the Tenant is deleted", TIMEOUT, || {
         Ok(namespace.kubectl(&["get", "tenant", "acme"]).is_err())
     })?;
     let after = probe.key(&acme, "GET", "kept", &[])?;
-    assert_ne!(after.status, 200, "its data went with it");
+    assert_ne!(after.status, 200, "the data is deleted with the Tenant");
     namespace.ready("kvcluster/paused").context("the pause is over")?;
     Ok(())
 }

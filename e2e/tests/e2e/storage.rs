@@ -1,4 +1,4 @@
-//! Volumes grow, and lost ones are replaced without a person. kind's volumes have no resizer, so the tests write what one would.
+//! Volume expansion and automatic replacement of lost volumes. kind has no volume resizer, so the tests simulate one.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ const CLUSTER: &str = "kvcluster/disk";
 const FIRST_CLAIM: &str = "pvc/data-disk-s0-0";
 const REQUEST: &str = ".spec.resources.requests.storage";
 
-/// Applies an object outside of namespaces, which has the namespace's name and goes with it.
+/// Applies a cluster-scoped object that is named after the namespace and garbage-collected with it.
 fn apply_cluster_scoped(namespace: &Namespace, mut object: Value) -> Result<()> {
     let uid = namespace.field(&format!("namespace/{}", namespace.name), ".metadata.uid")?;
     let owner = json!({ "apiVersion": "v1", "kind": "Namespace", "name": namespace.name, "uid": uid });
@@ -32,7 +32,7 @@ fn set_storage(namespace: &Namespace, storage: &Value) -> Result<()> {
     namespace.patch(CLUSTER, &json!({ "spec": { "storage": storage } }).to_string())
 }
 
-/// Plays the storage driver, once the first claim asks for this size and status says that it waits.
+/// Simulates the storage driver: completes the resize once the first claim requests `size` and status reports `Resizing`.
 fn resize(namespace: &Namespace, size: &str) -> Result<()> {
     await_field(namespace, FIRST_CLAIM, REQUEST, size)?;
     namespace.await_reason(CLUSTER, "Ready", "Resizing", TIMEOUT)?;
@@ -42,8 +42,8 @@ fn resize(namespace: &Namespace, size: &str) -> Result<()> {
     namespace.ready(CLUSTER).map(drop)
 }
 
-/// A class that cannot expand is named and the size can be taken back; then the volume grows by an edit and by itself, without a restart;
-/// new members get the grown size, and their volumes go with them.
+/// A class without expansion is reported, and the size can be reverted. The volume then grows by an edit and automatically, without a
+/// restart. New members get the grown size, and their volumes are deleted on scale-down.
 /// covers row 131
 #[test]
 fn volumes_grow_without_a_restart() -> Result<()> {
@@ -71,7 +71,7 @@ fn volumes_grow_without_a_restart() -> Result<()> {
     let shrunk = set_storage(&namespace, &json!({ "size": "64Mi" }));
     assert!(shrunk.is_err_and(|error| error.to_string().contains("may not shrink")));
 
-    // The log's first segments alone take a tenth of so small a volume.
+    // The first log segments alone fill a tenth of such a small volume.
     set_storage(
         &namespace,
         &json!({ "autoGrow": { "atPercent": 10, "byPercent": 100, "max": "100Mi" } }),
@@ -89,7 +89,7 @@ fn volumes_grow_without_a_restart() -> Result<()> {
     Ok(())
 }
 
-/// Under load: first the primary's pod and claim are deleted, which is timed; then the two other claims at once, while their pods run.
+/// Under load, deletes the primary's pod and claim and times the recovery. Then deletes the other two claims at once, while their pods run.
 /// covers row 132
 #[test]
 fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
@@ -110,10 +110,7 @@ fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
     namespace.kubectl(&["delete", &format!("pvc/data-{primary}"), &format!("pod/{primary}"), "--wait=false"])?;
     namespace.await_condition(CLUSTER, "Degraded", "True")?;
     replaced(1)?;
-    println!(
-        "pod and volume lost: full redundancy after {:.1?} (the bar is 30 s)",
-        start.elapsed()
-    );
+    println!("pod and volume lost: full redundancy after {:.1?} (limit: 30 s)", start.elapsed());
 
     for pod in before.keys().filter(|pod| **pod != primary) {
         namespace.kubectl(&["delete", &format!("pvc/data-{pod}"), "--wait=false"])?;
@@ -128,7 +125,7 @@ fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
     Ok(())
 }
 
-/// The cluster grows into a claim of its own that is bound to a disk of a node that does not exist.
+/// Scales up onto an existing claim of the cluster that is bound to a local volume on a nonexistent node.
 /// covers row 133
 #[test]
 fn volume_on_a_deleted_node_is_replaced() -> Result<()> {

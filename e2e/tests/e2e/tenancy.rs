@@ -1,4 +1,4 @@
-//! Consent across namespaces, rotation and revocation of tokens, and what stays in force when a Tenant is rejected later.
+//! Cross-namespace consent, token rotation and revocation, and the settings that stay enforced when an accepted Tenant is later rejected.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn consent_is_given_and_withdrawn_by_a_label() -> Result<()> {
     let allowed = "  tenancy: {allowedNamespaces: {from: Selector, selector: {matchLabels: {kv: allowed}}}}";
     storage.apply(&manifest::cluster_with("prod", 1, allowed))?;
     let tenant = manifest::remote_tenant("acme", &storage.name, "prod", "  deletionPolicy: Delete");
-    // The older of the two, which would go first.
+    // Created first, so it would win the name if its namespace were allowed.
     other.apply(&tenant)?;
     let condition = other.await_reason("tenant/acme", "Accepted", "NamespaceNotAllowed", EDIT_LIMIT)?;
     assert!(condition.message.contains("tenancy.allowedNamespaces"), "{condition:?}");
@@ -30,7 +30,7 @@ fn consent_is_given_and_withdrawn_by_a_label() -> Result<()> {
     apps.ready("tenant/acme")?;
     assert_eq!(apps.field("tenant/acme", ".status.clusterRef.namespace")?, storage.name);
     let acme = Credentials::of(&apps, "acme")?;
-    wait::until_true("the Service leads to the member", EDIT_LIMIT, || {
+    wait::until_true("the Service routes to the member", EDIT_LIMIT, || {
         Ok(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status < 300)
     })?;
     assert!(Credentials::of(&other, "acme").is_err());
@@ -43,7 +43,7 @@ fn consent_is_given_and_withdrawn_by_a_label() -> Result<()> {
     println!("suspended {took:?} after consent was withdrawn");
     apps.await_reason("tenant/acme", "Ready", "NamespaceNotAllowed", EDIT_LIMIT)?;
 
-    // The name and the data of a suspended tenant are not to be had, and a rival's deletion does not destroy them.
+    // Another Tenant cannot take the name or data of a suspended tenant, and deleting it does not destroy them.
     label(&other, "kv=allowed")?;
     let condition = other.await_reason("tenant/acme", "Accepted", "TenantNameTaken", EDIT_LIMIT)?;
     assert!(!condition.message.contains(&apps.name), "{condition:?}");
@@ -77,7 +77,7 @@ fn tokens_rotate_with_an_overlap_and_are_revoked_without() -> Result<()> {
         wait::until("a new token", TIMEOUT, new).map(|(new, _)| new)
     };
     let edit = |spec: &str| namespace.patch("tenant/acme", &format!(r#"{{"spec":{spec}}}"#));
-    wait::until_true("the Service leads to the member", EDIT_LIMIT, || {
+    wait::until_true("the Service routes to the member", EDIT_LIMIT, || {
         Ok(probe.key(&first, "PUT", "kept", &["--body-size", "2000"])?.status < 300)
     })?;
     assert_eq!(namespace.field("tenant/acme", ".status.quota.storage")?, "1Gi");
@@ -91,7 +91,7 @@ fn tokens_rotate_with_an_overlap_and_are_revoked_without() -> Result<()> {
     assert_eq!(status(&second)?, 200);
     assert_eq!(namespace.field("tenant/acme", ".status.usage.storagePercent")?, "195");
 
-    // A leak can be stopped also while the Tenant is above a ceiling.
+    // A leaked token can be revoked even while the Tenant exceeds a ceiling.
     namespace.patch("kvcluster/prod", r#"{"spec":{"tenancy":{"ceilings":{"quota":{"storage":"512"}}}}}"#)?;
     namespace.await_reason("tenant/acme", "Accepted", "ExceedsCeiling", EDIT_LIMIT)?;
     edit(r#"{"credentials":{"minGeneration":3}}"#)?;

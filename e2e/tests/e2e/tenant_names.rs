@@ -1,4 +1,4 @@
-//! Whose a tenant's name is when Tenants come and go.
+//! Ownership of a tenant name when Tenants are deleted and recreated.
 
 use std::time::Duration;
 
@@ -9,7 +9,8 @@ use kvfleet_e2e::{
     probe::{Credentials, Probe},
 };
 
-/// x is deleted and its data kept; another wants its name; x is made again a second later: it takes its data up, and the other is told.
+/// `x` is deleted with its data retained, and another Tenant requests its name. The recreated `x` gets its data back, and the other stays
+/// rejected.
 #[test]
 fn recreated_tenant_reclaims_its_name_before_a_waiting_tenant() -> Result<()> {
     let namespace = Namespace::new("names")?;

@@ -1,4 +1,4 @@
-//! What a Tenant says when something is in its way, and what it puts right.
+//! Tenant status for invalid or conflicting specs, repair of the credentials Secret, and deletion policies.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,8 +13,8 @@ use kvfleet_e2e::{
 /// Benchmark limit for a problem to appear in status, or to be repaired.
 const STATUS_LIMIT: Duration = Duration::from_secs(20);
 
-/// A Tenant may come before its cluster; two Tenants cannot have one name; a value above a ceiling is named; a foreign Secret is untouched;
-/// a deleted or edited credentials Secret is put back.
+/// A Tenant can be created before its cluster. A duplicate name and a value above a ceiling are reported. A foreign Secret is not modified,
+/// and a deleted or edited credentials Secret is restored.
 /// covers row 14
 #[test]
 fn problems_are_reported_and_credentials_are_restored() -> Result<()> {
@@ -34,20 +34,22 @@ fn problems_are_reported_and_credentials_are_restored() -> Result<()> {
     namespace.apply(&manifest::tenant("clumsy", "late", "  credentials: {secretName: precious}"))?;
     namespace.await_reason("tenant/clumsy", "CredentialsReady", "SecretNotOwned", STATUS_LIMIT)?;
     let untouched = BTreeMap::from([("mine".to_owned(), "yes".to_owned())]);
-    assert_eq!(namespace.secret("precious")?, untouched, "it is another's Secret");
+    assert_eq!(namespace.secret("precious")?, untouched, "a foreign Secret must not be modified");
 
     let token = Credentials::of(&namespace, "acme")?.token;
     namespace.kubectl(&["delete", "secret", "acme-kv-credentials"])?;
-    let restored = wait::measured("the Secret is back", STATUS_LIMIT, || Credentials::of(&namespace, "acme").map(Some))?;
+    let restored = wait::measured("the Secret is restored", STATUS_LIMIT, || {
+        Credentials::of(&namespace, "acme").map(Some)
+    })?;
     assert_eq!(restored.token, token, "equal inputs give an equal token");
     namespace.patch("secret/acme-kv-credentials", r#"{"stringData":{"token":"spoilt"}}"#)?;
-    wait::measured_true("the token is put back", STATUS_LIMIT, || {
+    wait::measured_true("the token is restored", STATUS_LIMIT, || {
         Ok(Credentials::of(&namespace, "acme")?.token == token)
     })?;
     Ok(())
 }
 
-/// A Tenant that goes keeps its data for a Tenant of the same name, and gives it up when its deletion policy says so.
+/// A deleted Tenant's data is retained for a Tenant of the same name, unless its deletion policy is `Delete`.
 #[test]
 fn deletion_policy_retains_or_deletes_data() -> Result<()> {
     let namespace = Namespace::new("retain")?;
@@ -58,7 +60,7 @@ fn deletion_policy_retains_or_deletes_data() -> Result<()> {
     wait::until_true("access is refused", Duration::from_secs(30), || {
         Ok(matches!(probe.key(&acme, "GET", "kept", &[])?.status, 401 | 403))
     })?;
-    wait::until_true("its Secret is gone", Duration::from_secs(30), || {
+    wait::until_true("the Secret is deleted", Duration::from_secs(30), || {
         Ok(namespace.kubectl(&["get", "secret", "acme-kv-credentials"]).is_err())
     })?;
     namespace.apply(&manifest::tenant("acme", "retain", "  deletionPolicy: Delete"))?;
@@ -71,6 +73,6 @@ fn deletion_policy_retains_or_deletes_data() -> Result<()> {
     namespace.ready("tenant/acme")?;
     let acme = Credentials::of(&namespace, "acme")?;
     let kept = probe.key(&acme, "GET", "kept", &[])?;
-    assert_eq!(kept.status, 404, "a tenant of the same name begins empty");
+    assert_eq!(kept.status, 404, "a new tenant of the same name starts empty");
     Ok(())
 }

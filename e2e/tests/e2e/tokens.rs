@@ -1,4 +1,4 @@
-//! Who gets in.
+//! Token authentication and authorization.
 
 use anyhow::Result;
 use kvfleet_e2e::{
@@ -7,8 +7,8 @@ use kvfleet_e2e::{
     probe::{self, Credentials},
 };
 
-/// (j) No token, a forged one, one of another tenant and one of another namespace's cluster: refused. A tenant that does not exist looks
-/// the same as one that is another's.
+/// Rejects a missing token, a forged one, and tokens of another tenant or of another namespace's cluster. A nonexistent tenant is
+/// indistinguishable from someone else's.
 /// covers rows 14, 48, 104
 #[test]
 fn only_the_tenants_own_token_grants_access() -> Result<()> {
@@ -39,7 +39,7 @@ fn only_the_tenants_own_token_grants_access() -> Result<()> {
         read("/acme", token)?.assert_rejected(401, "token-invalid");
     }
 
-    // A wrong and a missing tenant look the same.
+    // Another tenant and a nonexistent one give the same response.
     read("/acme", &Credentials::of(&namespace, "other")?.token)?.assert_rejected(403, "tenant-forbidden");
     read("/nobody", &acme.token)?.assert_rejected(403, "tenant-forbidden");
     assert_eq!(probe.key(&acme, "GET", "k", &[])?.body, "mine");

@@ -1,19 +1,19 @@
-//! (h) Bad manifests are refused by the API server itself, with a message that says what to do.
+//! The API server rejects invalid manifests with an actionable message.
 
 use std::{fs, path::Path};
 
 use anyhow::{Context, Result};
 use kvfleet_e2e::{kubectl, manifest, namespace::Namespace};
 
-/// What `kubectl` says when the API server refuses, as it must.
+/// Runs `kubectl`, asserts that it fails, and returns its standard error.
 fn rejection(namespace: &Namespace, arguments: &[&str], input: &str) -> Result<String> {
     let output = kubectl::try_run(&[&["--namespace", &namespace.name], arguments].concat(), input)?;
     assert!(!output.status.success(), "accepted: {arguments:?} {input}");
     Ok(String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-/// Every manifest of `fixtures/invalid` is refused with the text that its first line names. Those about a change, of several documents, need
-/// objects of their own: `make integration` walks all of them, and `impossible_edits_are_refused` has some here.
+/// Each manifest in `fixtures/invalid` is rejected with the text in its first line. Multi-document fixtures test updates and need their own
+/// objects, so they are skipped: `make integration` runs all of them, and `unsupported_edits_are_rejected` covers some here.
 /// covers rows 19, 44
 #[test]
 fn invalid_manifests_are_rejected() -> Result<()> {
@@ -40,7 +40,7 @@ fn invalid_manifests_are_rejected() -> Result<()> {
     Ok(())
 }
 
-/// An edit that cannot be carried out is refused, not ignored.
+/// An edit that cannot be applied is rejected, not ignored.
 #[test]
 fn unsupported_edits_are_rejected() -> Result<()> {
     let namespace = Namespace::new("edits")?;

@@ -1,4 +1,4 @@
-//! Which volumes a cluster needs, and which it leaves alone.
+//! Replacement, reuse and ownership of a cluster's volumes.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use kvfleet_e2e::{
 };
 use serde_json::json;
 
-/// Long enough for five members on a busy machine, one after the other.
+/// Long enough to start five members in sequence on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(240);
 
-/// Two claims of five and their pods are deleted at once: the quorum is intact, and both members are replaced, one after the other.
+/// Deletes two of five claims and their pods at once. The quorum is intact, and both members are replaced, one at a time.
 #[test]
 fn two_lost_volumes_of_five_are_replaced() -> Result<()> {
     let namespace = Namespace::new("two-lost")?;
@@ -36,14 +36,14 @@ fn two_lost_volumes_of_five_are_replaced() -> Result<()> {
     for pod in &lost {
         namespace.kubectl(&["delete", "pod", pod, "--wait=false"])?;
     }
-    let (after, took) = wait::until("both members are other ones", TIMEOUT, || {
+    let (after, took) = wait::until("both members are replaced", TIMEOUT, || {
         let voters = namespace.voters("five")?;
         let replaced = lost.iter().all(|pod| voters.get(*pod).is_some_and(|id| *id != before[*pod]));
         Ok(Some(voters).filter(|voters| replaced && voters.len() == 5))
     })?;
     println!("two replaced after {took:?}");
     for (pod, id) in before.iter().filter(|(pod, _)| !lost.contains(pod)) {
-        assert_eq!(&after[pod], id, "{pod} is who it was");
+        assert_eq!(&after[pod], id, "{pod} keeps its id");
     }
     namespace.ready("kvcluster/five")?;
     load.end();
@@ -52,7 +52,7 @@ fn two_lost_volumes_of_five_are_replaced() -> Result<()> {
     Ok(())
 }
 
-/// A file in a follower's volume is spoilt under load, and the member finds that at its next start.
+/// Corrupts a file in a follower's volume under load. The member detects it at its next start.
 #[test]
 fn a_member_with_damaged_data_is_replaced() -> Result<()> {
     let namespace = Namespace::new("damaged")?;
@@ -69,7 +69,7 @@ fn a_member_with_damaged_data_is_replaced() -> Result<()> {
         &format!("file=$(find {path:?} -path '*/sm/CURRENT') && echo spoilt > \"$file\""),
     )?;
     namespace.kill(pod)?;
-    wait::until_true("another member votes in its place", TIMEOUT, || {
+    wait::until_true("a new member replaces it as a voter", TIMEOUT, || {
         let is_new = namespace.voters("damaged")?.get(pod).is_some_and(|id| *id != before[pod]);
         Ok(is_new && namespace.condition("kvcluster/damaged", "Ready", "True")?)
     })?;
@@ -80,15 +80,15 @@ fn a_member_with_damaged_data_is_replaced() -> Result<()> {
     Ok(())
 }
 
-/// The KvCluster of a group of three is deleted and applied again with one replica: the group is found again, whole, and then scaled.
+/// Deletes a three-member KvCluster and applies it again with one replica. The whole group is recovered first, and then scaled down.
 #[test]
 fn cluster_recreated_with_fewer_replicas_keeps_its_data() -> Result<()> {
     let namespace = Namespace::new("fewer")?;
     let (probe, acme) = probe::deploy(&namespace, "fewer", 3, "")?;
     assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
     namespace.kubectl(&["delete", "kvcluster", "fewer", "--timeout=60s"])?;
-    wait::until_true("its objects are gone", TIMEOUT, || {
-        // The Secrets of the authority and of the tokens' key stay with the volumes.
+    wait::until_true("the cluster's objects are deleted", TIMEOUT, || {
+        // The CA and signing key Secrets are retained with the volumes.
         let kinds = "statefulsets,services,pods";
         let remaining = namespace.kubectl(&["get", kinds, "-l", "app.kubernetes.io/instance=fewer", "-o", "name"])?;
         Ok(remaining.trim().is_empty())
@@ -105,7 +105,7 @@ fn cluster_recreated_with_fewer_replicas_keeps_its_data() -> Result<()> {
     Ok(())
 }
 
-/// A user's copy of a claim, with its labels, outlives a KvCluster whose volumes go with it.
+/// A user's copy of a claim, with the same labels, outlives a KvCluster that deletes its volumes.
 #[test]
 fn copied_claim_is_not_adopted_or_deleted() -> Result<()> {
     let namespace = Namespace::new("copy")?;
@@ -124,7 +124,7 @@ fn copied_claim_is_not_adopted_or_deleted() -> Result<()> {
         Ok(!namespace.field("pvc/data-copied-s0-0", ".metadata.ownerReferences")?.is_empty())
     })?;
     namespace.kubectl(&["delete", "kvcluster", "copied", "--timeout=60s"])?;
-    wait::until_true("its claim is gone", TIMEOUT, || {
+    wait::until_true("the cluster's claim is deleted", TIMEOUT, || {
         Ok(!namespace.kubectl(&["get", "pvc", "-o", "name"])?.contains("data-copied-s0-0"))
     })?;
     let backup = namespace.json(&["get", "pvc", "backup-0"])?;

@@ -1,7 +1,6 @@
-//! How much memory a member may have: a control group of its own, as a container has one.
+//! Limits a member's memory with a cgroup, as in a container, and reports its peak usage.
 //!
-//! In: a name and a limit. Out: what a process is started through, and the most that it used. Beyond the limit the kernel ends it. Both
-//! versions of control groups will do; that of a limited process counts what it reads and writes through the page cache, too.
+//! Supports cgroup v1 and v2. The usage includes the page cache. The kernel kills a process that exceeds the limit.
 
 use std::{
     fs,
@@ -11,51 +10,45 @@ use std::{
 
 use anyhow::{Context, Result};
 
-/// Version 1 has a directory per resource.
+/// cgroup v1 has one hierarchy per controller.
 const V1_ROOT: &str = "/sys/fs/cgroup/memory";
-/// Version 2 has one for all.
+/// cgroup v2 has a unified hierarchy.
 const V2_ROOT: &str = "/sys/fs/cgroup";
 
-/// How long the kernel may take to forget a process that has ended.
+/// Time for the kernel to remove an exited process from the cgroup.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A control group; gone when dropped.
+/// A cgroup that is removed on drop.
 #[derive(Debug)]
 pub struct MemoryCgroup {
     directory: PathBuf,
 }
 
 impl MemoryCgroup {
-    /// Makes a group for processes that have this much memory together.
-    ///
-    /// # Errors
-    /// When the caller is not root, or the system has no control groups for memory.
+    /// Creates a cgroup with a memory limit of `bytes`. Requires root and the memory controller.
     pub(super) fn new(name: &str, bytes: u64) -> Result<Self> {
         let directory = root().join(name);
-        fs::create_dir_all(&directory).with_context(|| format!("{}: a control group (this needs root)", directory.display()))?;
+        fs::create_dir_all(&directory).with_context(|| format!("cannot create the cgroup {} (requires root)", directory.display()))?;
         let cgroup = MemoryCgroup { directory };
         let limit = cgroup.find_file(["memory.limit_in_bytes", "memory.max"]);
-        let limit = limit.context("the control groups of this system do not limit memory: enable the memory controller")?;
+        let limit = limit.context("the cgroup has no memory limit file: enable the memory controller")?;
         fs::write(&limit, bytes.to_string()).with_context(|| limit.display().to_string())?;
         Ok(cgroup)
     }
 
-    /// A process joins by writing its id here.
+    /// A process joins the cgroup by writing its PID to this file.
     pub(super) fn procs_file(&self) -> PathBuf {
         self.directory.join("cgroup.procs")
     }
 
-    /// The most that its processes have used, bytes.
-    ///
-    /// # Errors
-    /// When the system does not say.
+    /// Returns the peak memory usage in bytes.
     pub fn peak(&self) -> Result<u64> {
         let file = self.find_file(["memory.max_usage_in_bytes", "memory.peak"]);
-        let file = file.context("no control group says how much was used")?;
+        let file = file.context("the cgroup does not report its peak memory usage")?;
         Ok(fs::read_to_string(file)?.trim().parse()?)
     }
 
-    /// Each version has a name of its own for it.
+    /// Returns whichever of the v1 and v2 file names exists.
     fn find_file(&self, names: [&str; 2]) -> Option<PathBuf> {
         names.map(|name| self.directory.join(name)).into_iter().find(|file| file.is_file())
     }
@@ -66,7 +59,7 @@ impl Drop for MemoryCgroup {
         let started = Instant::now();
         while let Err(error) = fs::remove_dir(&self.directory) {
             if started.elapsed() > REMOVE_TIMEOUT {
-                eprintln!("left over: {}: {error}", self.directory.display());
+                eprintln!("cleanup failed: {}: {error}", self.directory.display());
                 return;
             }
             std::thread::sleep(Duration::from_millis(20));
@@ -74,7 +67,7 @@ impl Drop for MemoryCgroup {
     }
 }
 
-/// Where groups are made.
+/// Returns the directory in which cgroups are created.
 pub(super) fn root() -> &'static Path {
     Path::new(if Path::new(V1_ROOT).is_dir() { V1_ROOT } else { V2_ROOT })
 }

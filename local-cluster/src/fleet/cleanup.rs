@@ -1,19 +1,19 @@
-//! Takes away what a fleet of a test process left behind that was killed before it could do so itself.
+//! Removes the resources left behind by test processes that were killed before they could clean up.
 
 use std::{fs::DirEntry, path::Path};
 
 use super::{cgroup, tool};
 
-/// Every fleet's names begin so, followed by the process id of the test in hexadecimal and a dash.
+/// Prefix of all resource names of a fleet. The test's PID in hexadecimal and a dash follow it.
 pub(super) const PREFIX: &str = "kvf";
 
-/// Network namespaces, control groups and volumes whose test is gone.
+/// Removes the network namespaces, cgroups and volumes of tests that have exited.
 pub(super) fn remove_orphans(directory: &Path) {
     for namespace in orphans(Path::new("/run/netns")) {
         tool::run_or_warn("ip", &["netns", "delete", &namespace.file_name().to_string_lossy()]);
     }
     for cgroup in orphans(cgroup::root()) {
-        // This fails while a process of it is still ending; then the next test does it.
+        // This fails while a process in the cgroup is still exiting. The next test run retries.
         let _ = std::fs::remove_dir(cgroup.path());
     }
     for fleet in orphans(directory) {
@@ -29,14 +29,14 @@ fn orphans(directory: &Path) -> impl Iterator<Item = DirEntry> {
     entries(directory).filter(|entry| is_orphan(&entry.file_name().to_string_lossy()))
 }
 
-/// Whether a name is one of ours and its process is gone.
+/// Returns whether `name` belongs to a fleet whose test process has exited.
 fn is_orphan(name: &str) -> bool {
     let id = name.strip_prefix(PREFIX).and_then(|rest| rest.split_once('-')).map(|(id, _)| id);
     let id = id.and_then(|id| u32::from_str_radix(id, 16).ok());
     id.is_some_and(|id| !Path::new(&format!("/proc/{id}")).exists())
 }
 
-/// Unmounts what is mounted under a fleet's directory and frees its loop devices. The directory stays: its logs may be wanted.
+/// Unmounts a fleet's volumes and frees their loop devices. Keeps the directory, because it contains the logs.
 fn detach(directory: &Path) {
     let images = entries(directory).map(|entry| entry.path());
     for image in images.filter(|path| path.extension().is_some_and(|extension| extension == "img")) {

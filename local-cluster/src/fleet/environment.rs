@@ -1,18 +1,18 @@
-//! What a member runs in: its network, its limits, its clock.
+//! Builds the command that runs a member with its network namespace, resource limits and clock.
 
 use std::process::Command;
 
 use super::{Fleet, Member, clocks};
 
 impl Fleet {
-    /// The program of the member of this number in it, deaf to the variables of the shell that runs the tests.
+    /// Builds the member's command. It does not inherit the `KVNODE_*` variables of the test's environment.
     pub(super) fn command(&self, index: usize, member: &Member) -> Command {
-        // `setpriv`, `nsenter` and `prlimit` (all of util-linux) become the program: the process id stays. The first sees to it that it
-        // does not outlive the test, however that ends.
+        // `setpriv`, `nsenter` and `prlimit` (all from util-linux) exec the next command, so the PID stays the same. `setpriv` ensures that
+        // the member does not outlive the test, however the test ends.
         let mut command = Command::new("setpriv");
         command.args(["--pdeathsig", "KILL"]);
         if let Some(cgroup) = &member.cgroup {
-            // So does the shell, once its own id is written.
+            // The shell adds its own PID to the cgroup and then execs too.
             command
                 .args(["sh", "-c", r#"echo $$ > "$0" && exec "$@""#])
                 .arg(cgroup.procs_file());

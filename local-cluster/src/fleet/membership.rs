@@ -1,6 +1,6 @@
-//! Changes of a fleet's members, over the admin port as an operator makes them.
+//! Membership changes through the admin port, as the operator makes them.
 //!
-//! A change is asked for again and again, of the member that leads, until it holds: that is how it may be asked for.
+//! Each change is idempotent, and is retried against the current leader until it is complete.
 
 use std::net::SocketAddr;
 
@@ -12,10 +12,7 @@ use super::{Fleet, TIMEOUT, member_name};
 use crate::wait;
 
 impl Fleet {
-    /// A client of the admin ports.
-    ///
-    /// # Errors
-    /// When the certificates cannot be used.
+    /// Returns an admin client that uses the operator's certificate.
     pub fn admin(&self) -> Result<AdminClient> {
         let tls = AdminTls {
             ca_pem: self.group.certificate("ca.crt")?,
@@ -25,39 +22,29 @@ impl Fleet {
         Ok(AdminClient::new(&tls, &self.group.id)?)
     }
 
-    /// The address of a member's admin port.
     pub fn admin_port(&self, index: usize) -> SocketAddr {
         (self.network.address(index), 9443).into()
     }
 
-    /// What a member says of itself and its group, as soon as it answers.
-    ///
-    /// # Errors
-    /// When it does not.
+    /// Fetches a member's report on itself and its group, retrying until it responds.
     pub async fn report(&self, index: usize) -> Result<MemberReport> {
         let admin = self.admin()?;
         let report = wait::until(TIMEOUT, async || Ok(admin.members(self.admin_port(index)).await?)).await;
         report.with_context(|| format!("the report of member {index}"))
     }
 
-    /// Hands leadership to another member, if any leads.
-    ///
-    /// # Errors
-    /// When the leader refuses.
+    /// Waits for a leader, and requests a leadership transfer to another member.
     pub async fn move_leadership(&self) -> Result<()> {
         let leader = self.leader().await?;
         let result = self.admin()?.transfer_leadership(self.admin_port(leader)).await;
-        // It may have lost leadership in between, or have no follower that is close enough: neither is a fault of the fleet's.
+        // Ignore expected failures: the member may have lost leadership meanwhile, or no follower is caught up.
         match result {
             Err(error) if !error.is_retryable() && error.code().is_none() => Err(error.into()),
             _ => Ok(()),
         }
     }
 
-    /// Takes a member out of the group, starts it again and takes it in again: it has another id then.
-    ///
-    /// # Errors
-    /// When a change does not come to hold.
+    /// Removes a member from the group, restarts it, and adds it again under a new id.
     pub async fn remove_and_add(&mut self, index: usize) -> Result<()> {
         let old = self.report(index).await?.id;
         self.apply_change("the removal", async |admin, leader| admin.remove_member(leader, old).await)
@@ -71,10 +58,7 @@ impl Fleet {
             .await
     }
 
-    /// Takes a member's data away for good and lets it take its old self's place.
-    ///
-    /// # Errors
-    /// When the change does not come to hold.
+    /// Deletes a member's data, restarts it blank, and replaces its old id with the new one.
     pub async fn lose_volume(&mut self, index: usize) -> Result<()> {
         let old = self.report(index).await?.id;
         let member = self.member(index);
@@ -88,7 +72,7 @@ impl Fleet {
         .await
     }
 
-    /// Waits until a member says that it is blank, under another id than before.
+    /// Waits until the member reports that it is blank, with an id other than `old`.
     async fn wait_for_blank(&self, index: usize, old: u64) -> Result<NewMember> {
         wait::until(TIMEOUT, async || {
             let MemberReport { id, state, .. } = self.report(index).await?;

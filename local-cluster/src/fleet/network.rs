@@ -1,7 +1,7 @@
-//! A network of its own for each fleet: every member in a network namespace, joined by a bridge in one more.
+//! A private network per fleet: one network namespace per member, connected by a bridge in another namespace.
 //!
-//! The test stands outside, on the bridge's address `.1`, and reaches every member whatever is cut between them: so a member that is cut off
-//! from the others can still be asked. Cuts are nft rules at the receiving member, by sender, so that each direction can be cut alone.
+//! The test process has the address `.1` on the bridge and can reach every member, even a partitioned one. Partitions are nft rules on the
+//! receiving member that match the sender, so each direction can be blocked separately.
 
 use std::{
     net::Ipv4Addr,
@@ -12,10 +12,10 @@ use anyhow::{Context, Result, bail};
 
 use super::tool;
 
-/// Held while a network is created: its subnet looks free until an interface has an address in it.
+/// Held while a network is created, because its subnet appears free until an interface has an address in it.
 static CREATION: Mutex<()> = Mutex::new(());
 
-/// Namespaces and bridge; gone when dropped.
+/// The namespaces and the bridge, which are removed on drop.
 #[derive(Debug)]
 pub struct Network {
     name: String,
@@ -24,10 +24,8 @@ pub struct Network {
 }
 
 impl Network {
-    /// Makes a network for `members` members. `name` is part of the namespaces' names, at most 11 characters.
-    ///
-    /// # Errors
-    /// When the caller is not root, or `ip` or `nft` fail.
+    /// Creates a network for `members` members. `name` is the prefix of the namespace and interface names, and has at most 11 characters.
+    /// Requires root.
     pub(super) fn new(name: &str, members: usize) -> Result<Self> {
         let _creating = CREATION.lock().unwrap_or_else(PoisonError::into_inner);
         let network = Network {
@@ -35,8 +33,8 @@ impl Network {
             subnet: free_subnet()?,
             members,
         };
-        // From here on the drop takes away what was made.
-        network.create().context("a network for the fleet (this needs root)")?;
+        // If this fails halfway, `Drop` removes what was created.
+        network.create().context("cannot create the fleet's network (requires root)")?;
         Ok(network)
     }
 
@@ -44,7 +42,7 @@ impl Network {
         let hub = self.hub();
         let host_link = self.host_link();
         let ip = |line: String| tool::run("ip", &line.split(' ').collect::<Vec<_>>());
-        // Not `ip -n`: it copies the mount namespace, and the copy would keep another fleet's volume mounted across a power cut.
+        // Avoid `ip -n`: it copies the mount namespace, and the copy would keep another fleet's volume mounted across a power cut.
         let ip_in = |namespace: &str, line: &str| {
             let line = format!("--net=/run/netns/{namespace} ip {line}");
             tool::run("nsenter", &line.split(' ').collect::<Vec<_>>())
@@ -73,29 +71,22 @@ impl Network {
         Ok(())
     }
 
-    /// The address of a member.
     pub fn address(&self, index: usize) -> Ipv4Addr {
         let [a, b, c] = self.subnet;
         Ipv4Addr::new(a, b, c, u8::try_from(index).unwrap_or(200) + 11)
     }
 
-    /// The network namespace of a member, as a path for `nsenter --net=`.
+    /// Returns the path of a member's network namespace, for `nsenter --net=`.
     pub(super) fn namespace_path(&self, index: usize) -> String {
         format!("/run/netns/{}", self.namespace(index))
     }
 
-    /// Drops every packet on the way from one member to another, in that direction.
-    ///
-    /// # Errors
-    /// When `nft` fails.
+    /// Drops all packets from one member to another, in that direction only.
     pub fn block(&self, from: usize, to: usize) -> Result<()> {
         self.nft(to, &format!("add element ip cut senders {{ {} }}", self.address(from)))
     }
 
-    /// Drops every packet between a member and all others, both ways.
-    ///
-    /// # Errors
-    /// When `nft` fails.
+    /// Drops all packets between a member and the others, in both directions.
     pub fn isolate(&self, index: usize) -> Result<()> {
         for other in (0..self.members).filter(|other| *other != index) {
             self.block(index, other)?;
@@ -104,10 +95,7 @@ impl Network {
         Ok(())
     }
 
-    /// Lets every packet through again.
-    ///
-    /// # Errors
-    /// When `nft` fails.
+    /// Removes all partitions.
     pub fn heal(&self) -> Result<()> {
         (0..self.members).try_for_each(|index| self.nft(index, "flush set ip cut senders"))
     }
@@ -132,7 +120,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // The veth pairs go with the namespaces.
+        // Deleting a namespace also deletes its veth pairs.
         let names = (0..self.members).map(|index| self.namespace(index)).chain([self.hub()]);
         for name in names.filter(|name| std::path::Path::new("/run/netns").join(name).exists()) {
             tool::run_or_warn("ip", &["netns", "delete", &name]);
@@ -140,7 +128,7 @@ impl Drop for Network {
     }
 }
 
-/// A /24 of 10.0.0.0/8 that no interface of this machine is in.
+/// Finds a /24 in 10.0.0.0/8 that no interface of this machine uses.
 fn free_subnet() -> Result<[u8; 3]> {
     let addresses = tool::run("ip", &["-4", "-oneline", "address"])?;
     let first = std::process::id() % 250;

@@ -1,4 +1,4 @@
-//! What a fleet says of itself: who leads, who is ready, what each member holds.
+//! Observes a fleet: leadership, readiness and the records of each member.
 
 use std::{
     collections::BTreeMap,
@@ -13,36 +13,32 @@ use serde_json::Value;
 use super::{Fleet, TENANT, TIMEOUT};
 use crate::wait;
 
-/// A member that does not answer within this time is treated as one that cannot.
+/// A member that does not respond within this time counts as unavailable.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A page of a thousand records.
+/// Timeout for a page of 1,000 records.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a member's metrics say.
+/// Selected values from a member's `/metrics`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MemberMetrics {
-    /// Its term.
     pub term: u64,
-    /// Whether it holds itself for the leader.
+    /// Whether the member considers itself the leader.
     pub is_leader: bool,
-    /// Whether it is ready.
     pub ready: bool,
-    /// Whether it has set itself apart because it cannot vouch for its data.
+    /// Whether the member has stopped serving because its data may be damaged.
     pub quarantined: bool,
-    /// The last log index on its disk.
+    /// Last log index on the member's disk.
     pub last_log_index: u64,
-    /// The last applied log index.
     pub applied_index: u64,
-    /// The last log index that it has purged.
     pub purged_index: u64,
-    /// How often it has sent its whole state to another member.
+    /// Number of snapshots sent to other members.
     pub snapshots_sent: u64,
-    /// A log index, and the low 53 bits of the digest of its rows after that entry.
+    /// A log index, and the low 53 bits of the state digest after that entry.
     pub digest: (u64, u64),
 }
 
-/// An HTTP client to be completed with timeouts.
+/// Returns an HTTP client builder without a request timeout.
 pub(super) fn client_builder() -> Result<reqwest::ClientBuilder> {
     Ok(reqwest::Client::builder()
         .tls_backend_preconfigured(without_trust()?)
@@ -51,13 +47,13 @@ pub(super) fn client_builder() -> Result<reqwest::ClientBuilder> {
         .connect_timeout(Duration::from_secs(1)))
 }
 
-/// The client of the questions of this file.
+/// Returns the HTTP client for the requests in this module.
 pub(super) fn client() -> Result<reqwest::Client> {
     Ok(client_builder()?.timeout(REQUEST_TIMEOUT).build()?)
 }
 
 impl Fleet {
-    /// What a member says of itself; none while it says nothing.
+    /// Scrapes a member's metrics. Returns `None` if it does not respond.
     pub async fn metrics(&self, index: usize) -> Option<MemberMetrics> {
         let url = format!("http://{}:9090/metrics", self.network.address(index));
         let text = self.http.get(url).send().await.ok()?.text().await.ok()?;
@@ -78,7 +74,7 @@ impl Fleet {
         })
     }
 
-    /// The number of the leader of the highest term, if one is known now.
+    /// Returns the index of the leader with the highest term, if there is a leader.
     pub async fn current_leader(&self) -> Option<usize> {
         let mut highest = None;
         for index in 0..self.size() {
@@ -89,30 +85,23 @@ impl Fleet {
         highest.map(|(_, index)| index)
     }
 
-    /// The number of the leader, as soon as there is one.
-    ///
-    /// # Errors
-    /// When none comes.
+    /// Waits for a leader and returns its index.
     pub async fn leader(&self) -> Result<usize> {
         wait::until(TIMEOUT, async || self.current_leader().await.context("there is no leader")).await
     }
 
-    /// Waits until another member than this leads.
-    ///
-    /// # Errors
-    /// When none does within `limit`.
+    /// Waits up to `limit` until a member other than `old` is the leader.
     pub async fn wait_for_new_leader(&self, old: usize, limit: Duration) -> Result<()> {
         wait::until(limit, async || {
             let other = self.current_leader().await.is_some_and(|leader| leader != old);
-            other.then_some(()).with_context(|| format!("member {old} still leads, or none"))
+            other
+                .then_some(())
+                .with_context(|| format!("member {old} is still the leader, or there is none"))
         })
         .await
     }
 
-    /// Waits until this member says that it is ready.
-    ///
-    /// # Errors
-    /// When it ends, or is not ready in time.
+    /// Waits until the member is ready, and returns the time that took. Fails at once if it exits.
     pub async fn wait_ready(&mut self, index: usize) -> Result<Duration> {
         let started = Instant::now();
         while self.metrics(index).await.is_none_or(|metrics| !metrics.ready) {
@@ -128,10 +117,6 @@ impl Fleet {
         Ok(started.elapsed())
     }
 
-    /// Waits until every member is ready.
-    ///
-    /// # Errors
-    /// When one is not, in time.
     pub async fn wait_all_ready(&mut self) -> Result<()> {
         for index in 0..self.size() {
             self.wait_ready(index).await?;
@@ -139,14 +124,14 @@ impl Fleet {
         Ok(())
     }
 
-    /// Waits until all members hold the same records under a prefix, and says how long that took. No one may write meanwhile.
+    /// Waits until all members have the same records under `prefix`, and returns the time that took. There must be no concurrent writes.
     ///
     /// # Errors
-    /// When they do not within `limit`: with the first difference.
+    /// Reports the first difference if they still differ after `limit`.
     pub async fn converge(&self, prefix: &str, limit: Duration) -> Result<Duration> {
         let started = Instant::now();
         let result = wait::until(limit, async || self.compare_records(prefix).await).await;
-        result.context("the members do not agree")?;
+        result.context("the members did not converge")?;
         Ok(started.elapsed())
     }
 
@@ -163,10 +148,7 @@ impl Fleet {
         Ok(())
     }
 
-    /// The values and revisions of the records under a prefix, through one member.
-    ///
-    /// # Errors
-    /// When it does not answer, or refuses.
+    /// Reads the value and revision of every record under `prefix` from one member.
     pub async fn values(&self, index: usize, prefix: &str, consistency: Consistency) -> Result<BTreeMap<String, (String, u64)>> {
         let records = self.records(index, prefix, consistency).await?;
         let value = |(key, item): (String, Value)| {
@@ -177,10 +159,7 @@ impl Fleet {
         records.into_iter().map(value).collect()
     }
 
-    /// Every record under a prefix as a member shows it: value, revisions and times.
-    ///
-    /// # Errors
-    /// When it does not answer, or refuses.
+    /// Reads every record under `prefix` from one member, as JSON with value, revisions and timestamps.
     pub async fn records(&self, index: usize, prefix: &str, consistency: Consistency) -> Result<BTreeMap<String, Value>> {
         let mut records = BTreeMap::new();
         let mut cursor = None::<String>;

@@ -1,13 +1,10 @@
-//! The system's own tools: `ip`, `nft`, `mount`, `losetup`.
+//! Runs system tools such as `ip`, `nft`, `mount` and `losetup`.
 
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-/// Runs a tool and gives its output.
-///
-/// # Errors
-/// When it is missing or fails: with its message.
+/// Runs a tool and returns its stdout. If the tool fails, the error includes its stderr.
 pub(super) fn run(program: &str, arguments: &[&str]) -> Result<String> {
     let output = Command::new(program)
         .args(arguments)
@@ -24,9 +21,9 @@ pub(super) fn run(program: &str, arguments: &[&str]) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// The same for what must not stop a clean-up: prints why it failed.
+/// Runs a tool during cleanup, and only prints a failure.
 pub(super) fn run_or_warn(program: &str, arguments: &[&str]) {
     if let Err(error) = run(program, arguments) {
-        eprintln!("left over: {error:#}");
+        eprintln!("cleanup failed: {error:#}");
     }
 }

@@ -1,7 +1,7 @@
-//! A member's disk: an ext4 file system in a loop image, whose power can be cut.
+//! A member's disk: an ext4 file system on a loop device, with simulated power cuts.
 //!
-//! `EXT4_IOC_SHUTDOWN` without a log flush stops the file system at once: what is in the page cache and in the journal's memory never reaches the
-//! image. It is called by a program of a few lines of C, because the workspace forbids `unsafe` and a C compiler is there anyway (it links Rust).
+//! `EXT4_IOC_SHUTDOWN` without a log flush stops the file system at once, so data in the page cache and in the in-memory journal never
+//! reaches the image. A small C program makes the ioctl, because the workspace forbids `unsafe` and linking Rust needs a C compiler anyway.
 
 use std::{
     fs::File,
@@ -16,21 +16,18 @@ use super::tool;
 /// Held while an image is attached: `losetup` finds a free device and claims it in two steps.
 static LOOP_DEVICES: Mutex<()> = Mutex::new(());
 
-/// A mounted image; unmounted and detached when dropped.
+/// A mounted image that is unmounted and detached on drop.
 #[derive(Debug)]
 pub struct Volume {
-    /// The program that cuts its power.
+    /// Path of the compiled `power.c`.
     power_tool: String,
     device: String,
-    /// Where it is mounted.
+    /// Mount point.
     mount: String,
 }
 
 impl Volume {
-    /// Makes a file system of `bytes` in the sparse image `<folder>/<name>.img` and mounts it at `<folder>/<name>`.
-    ///
-    /// # Errors
-    /// When the caller is not root, or a tool fails.
+    /// Creates a file system of `bytes` in the sparse image `<folder>/<name>.img` and mounts it at `<folder>/<name>`. Requires root.
     pub(super) fn new(folder: &Path, name: &str, bytes: u64) -> Result<Self> {
         let image = format!("{name}.img");
         let [power_tool, image, mount] = ["power", &image, name].map(|name| folder.join(name).display().to_string());
@@ -44,7 +41,7 @@ impl Volume {
         tool::run("mkfs.ext4", &["-q", "-F", "-m", "0", "-E", lazy, &image])?;
         let device = {
             let _attaching = LOOP_DEVICES.lock().unwrap_or_else(PoisonError::into_inner);
-            tool::run("losetup", &["--find", "--show", &image]).context("a loop device (this needs root)")?
+            tool::run("losetup", &["--find", "--show", &image]).context("cannot attach a loop device (requires root)")?
         };
         let volume = Volume {
             power_tool,
@@ -55,51 +52,33 @@ impl Volume {
         Ok(volume)
     }
 
-    /// Writes everything back, as the system does by itself every half minute.
-    ///
-    /// # Errors
-    /// When it cannot.
+    /// Flushes all dirty pages, as the kernel does every 30 seconds.
     pub fn sync(&self) -> Result<()> {
         tool::run("sync", &["--file-system", &self.mount]).map(drop)
     }
 
-    /// Cuts the power: from now on every access fails, and what was not durable is gone.
-    ///
-    /// # Errors
-    /// When the system call fails.
+    /// Simulates a power cut: data that is not durable is lost, and every later access fails.
     pub fn cut_power(&self) -> Result<()> {
         tool::run(&self.power_tool, &[&self.mount]).map(drop)
     }
 
-    /// Turns it on again: the journal is replayed. No process may have a file open.
-    ///
-    /// # Errors
-    /// When it cannot be unmounted or mounted.
+    /// Remounts the file system, which replays its journal. No process may have a file open on it.
     pub fn restore_power(&self) -> Result<()> {
         tool::run("umount", &[&self.mount])?;
         self.mount()
     }
 
-    /// Stops every write where it is (`fsfreeze`), as a disk does that hangs.
-    ///
-    /// # Errors
-    /// When it is frozen already.
+    /// Blocks all writes with `fsfreeze`, like a hung disk. Fails if the volume is already frozen.
     pub fn freeze(&self) -> Result<()> {
         tool::run("fsfreeze", &["--freeze", &self.mount]).map(drop)
     }
 
-    /// Lets writes go on.
-    ///
-    /// # Errors
-    /// When it is not frozen.
+    /// Unblocks writes. Fails if the volume is not frozen.
     pub fn thaw(&self) -> Result<()> {
         tool::run("fsfreeze", &["--unfreeze", &self.mount]).map(drop)
     }
 
-    /// Fills it with a file until `leave` bytes are free.
-    ///
-    /// # Errors
-    /// When less is free already.
+    /// Allocates a filler file so that `leave` bytes remain free. Fails if fewer are free already.
     pub fn fill(&self, leave: u64) -> Result<()> {
         let free = tool::run("df", &["--output=avail", "--block-size=1", &self.mount])?;
         let free: u64 = free.lines().last().unwrap_or_default().trim().parse().context("df")?;
@@ -108,10 +87,7 @@ impl Volume {
         tool::run("fallocate", &["--length", &length.to_string(), &self.filler_path()]).map(drop)
     }
 
-    /// Takes the file of [`Volume::fill`] away.
-    ///
-    /// # Errors
-    /// When there is none.
+    /// Removes the file that [`Volume::fill`] created.
     pub fn remove_filler(&self) -> Result<()> {
         Ok(std::fs::remove_file(self.filler_path())?)
     }
@@ -128,7 +104,7 @@ impl Volume {
 
 impl Drop for Volume {
     fn drop(&mut self) {
-        // A frozen file system could not be unmounted. This fails when it is not frozen.
+        // A frozen file system cannot be unmounted. Thawing fails harmlessly if it is not frozen.
         let _ = self.thaw();
         if tool::run("mountpoint", &["-q", &self.mount]).is_ok() {
             tool::run_or_warn("umount", &[&self.mount]);

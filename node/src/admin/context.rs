@@ -1,4 +1,4 @@
-//! The member that the admin port is of.
+//! State shared by the admin port's handlers.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -15,39 +15,30 @@ use crate::{
     telemetry::health::Health,
 };
 
-/// What the admin port speaks of. Cheap to clone.
+/// Handles to the parts of a running member. Cheap to clone.
 #[derive(Clone)]
 pub struct AdminContext {
-    /// The group that it takes part in.
     pub group: Group,
-    /// The state machine.
     pub views: Views,
-    /// The log.
     pub log: Wal,
-    /// Its certificates.
     pub tls: TlsDirectory,
-    /// Notified when a rebuild is on disk: the process ends, and the next start carries it out.
+    /// Notified when a rebuild request is on disk. The process then exits, and the next start performs the rebuild.
     pub rebuild_requested: Arc<Notify>,
-    /// Who it is.
     pub identity: MemberIdentity,
-    /// Its name.
     pub name: Arc<str>,
-    /// Its data directory.
     pub data_dir: Arc<PathBuf>,
-    /// What `/readyz` says.
     pub health: Health,
-    /// The metrics.
     pub registry: Arc<Registry>,
 }
 
 impl AdminContext {
-    /// When an answer to a request that comes now is too late.
+    /// Returns the deadline for a request that arrives now.
     pub(super) fn deadline(&self) -> Instant {
         let milliseconds = self.views.latest().settings().request_timeout_ms;
         Instant::now() + Duration::from_millis(milliseconds)
     }
 
-    /// The feature levels that its program knows.
+    /// Returns the feature levels that this binary supports.
     pub(super) fn supported_levels(&self) -> LevelRange {
         let (lowest, highest) = self.group.supported_levels();
         LevelRange {
@@ -57,7 +48,7 @@ impl AdminContext {
     }
 }
 
-/// Bytes of a data directory. Walks it, off the async threads.
+/// Returns the size of the data directory in bytes. Walks it on a blocking thread.
 pub(super) async fn storage_used(path: &Arc<PathBuf>) -> u64 {
     let path = Arc::clone(path);
     tokio::task::spawn_blocking(move || DataDir::used_bytes(&path)).await.unwrap_or(0)

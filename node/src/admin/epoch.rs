@@ -1,8 +1,8 @@
-//! Fencing: once an operator has called, no operator before it writes here (docs/adr/0032).
+//! Operator fencing: once a member has seen an operator's epoch, it rejects writes from earlier operators (docs/adr/0032).
 //!
-//! In: the header `KV-Epoch` of the operator's calls, reads too. Out: 409 for a write below the highest one seen, which every answer
-//! names. A call without the header passes: it is a person's, or an older operator's after a rollback. Absent: the group: a blank or
-//! quarantined member, and one without a quorum, is fenced like any other.
+//! The operator sends `KV-Epoch` with every request, including reads. A write below the highest epoch seen gets 409, and every response
+//! reports that epoch. A request without the header passes: it comes from a person, or from an older operator after a rollback. The check
+//! does not involve the group, so it also works on a blank or quarantined member and without a quorum.
 
 use std::{
     path::PathBuf,
@@ -29,12 +29,12 @@ use crate::{
     protocol::problem::Failure,
 };
 
-/// How long a call waits for the disk. A full or slow disk must not keep the operator from the member that it has to repair.
+/// Maximum wait for the epoch to reach the disk. A full or slow disk must not lock the operator out of a member that needs repair.
 const PERSIST_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) struct EpochFence {
     highest: AtomicU64,
-    /// What is on disk. Locked while the file is written.
+    /// The epoch on disk. Locked while the file is written.
     stored: Arc<Mutex<u64>>,
     directory: Arc<PathBuf>,
 }
@@ -49,7 +49,7 @@ impl EpochFence {
         })
     }
 
-    /// What cannot be stored now is stored at a later call.
+    /// Raises the highest epoch and persists it. If that fails, a later request tries again.
     async fn raise(&self, epoch: u64) {
         let highest = self.highest.fetch_max(epoch, Ordering::Relaxed).max(epoch);
         let Some(mut stored) = Arc::clone(&self.stored).try_lock_owned().ok().filter(|stored| **stored < highest) else {
@@ -68,7 +68,7 @@ impl EpochFence {
         if epoch >= highest {
             return Ok(());
         }
-        tracing::warn!(epoch, highest, "a write of an earlier operator was refused");
+        tracing::warn!(epoch, highest, "rejected a write with a stale operator epoch");
         let detail = format!("the epoch {epoch} is below {highest}: another operator has taken over; write only while holding the lease");
         Err(failure::conflict(detail).pointer(EPOCH_HEADER))
     }
@@ -81,7 +81,7 @@ pub(super) async fn check(State(state): State<Arc<EpochFence>>, request: Request
         return next.run(request).await;
     };
     let Some(epoch) = header.to_str().ok().and_then(|text| text.parse().ok()) else {
-        let failure = Failure::new(Code::InvalidParameter, "KV-Epoch is no number: send a decimal number below 2^64");
+        let failure = Failure::new(Code::InvalidParameter, "KV-Epoch is not a number: send a decimal number below 2^64");
         return failure.pointer(EPOCH_HEADER).into_response();
     };
     state.raise(epoch).await;
@@ -95,7 +95,7 @@ pub(super) async fn check(State(state): State<Arc<EpochFence>>, request: Request
     response
 }
 
-/// The body is read first: its sender may have been frozen between head and body.
+/// Reads the whole body before checking the epoch, because the sender may have been paused between head and body.
 async fn guard_write(state: &EpochFence, epoch: u64, request: Request, next: Next) -> Response {
     let (head, body) = request.into_parts();
     let body = match Bytes::from_request(Request::from_parts(head.clone(), body), &()).await {

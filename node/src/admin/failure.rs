@@ -1,4 +1,4 @@
-//! Refusals of the admin port's commands as problems.
+//! Converts errors of admin commands into problem documents.
 
 use kvfleet_api::Code;
 
@@ -12,7 +12,6 @@ pub(super) fn conflict(detail: impl Into<String>) -> Failure {
     Failure::new(Code::Conflict, detail)
 }
 
-/// A command that the state machine refused.
 pub(super) fn refusal(refusal: &Refusal) -> Failure {
     match refusal {
         Refusal::TenantNameTaken { owner } => {
@@ -21,11 +20,11 @@ pub(super) fn refusal(refusal: &Refusal) -> Failure {
             Failure::new(Code::TenantNameTaken, detail)
         }
         Refusal::StaleGeneration { field, stored } => {
-            let detail = format!("{field} is below the stored {stored}: a newer configuration is in force; read it and send a newer one");
+            let detail = format!("{field} is below the stored {stored}: a newer configuration is in effect; read it and send a newer one");
             conflict(detail).pointer(format!("/{field}"))
         }
-        Refusal::UidMismatch => conflict("the uid is not the stored one: the tenant belongs to another Tenant object").pointer("uid"),
-        // The other refusals answer commands on records, which this port does not propose.
+        Refusal::UidMismatch => conflict("the uid differs from the stored one: the tenant belongs to another Tenant object").pointer("uid"),
+        // The other refusals concern commands on records, which this port never proposes.
         other => internal(format!("the state machine refused the command: {other:?}")),
     }
 }

@@ -1,4 +1,4 @@
-//! `PUT /admin/fenced`: takes this member out of service, or back into it. It goes on replicating and voting.
+//! `PUT /admin/fenced`: takes this member out of service or returns it to service. A fenced member still replicates and votes.
 
 use axum::{body::Bytes, extract::State, http::StatusCode};
 use kvfleet_api::admin::Fenced;
@@ -11,7 +11,7 @@ use crate::{
 
 pub(super) async fn put(State(member): State<AdminContext>, body: Bytes) -> Result<StatusCode, Failure> {
     let Fenced { fenced } = json::parse(&json::to_utf8(body)?)?;
-    // In force before it is stored: a bad disk is a reason to fence a member.
+    // Apply the change before persisting it: a failing disk is one reason to fence a member.
     member.group.set_fenced(fenced);
     tracing::info!(fenced, "the member's fence was changed");
     let stored = tokio::task::spawn_blocking(move || save_fenced(&member.data_dir, fenced).map_err(|error| error.to_string())).await;

@@ -1,4 +1,4 @@
-//! `POST /admin/membership/initialize` and `POST /admin/leadership/transfer`.
+//! Handlers for forming the group (`POST /admin/membership/initialize`) and moving leadership (`POST /admin/leadership/transfer`).
 
 use axum::{
     body::Bytes,
@@ -13,7 +13,7 @@ use crate::{
     raft::InitializeError,
 };
 
-/// Forms the group, on the bootstrap member and while it is blank; the same formation again is done already.
+/// Forms the group. This member must be the bootstrap member and blank. Repeating the same request succeeds.
 pub(super) async fn initialize(State(member): State<AdminContext>, body: Bytes) -> Result<StatusCode, Failure> {
     let Initialize {
         cluster_id,
@@ -27,7 +27,7 @@ pub(super) async fn initialize(State(member): State<AdminContext>, body: Bytes) 
     }
     if bootstrap != member.identity.member {
         let detail = format!(
-            "this member is {}, not {bootstrap}: call the member with that id",
+            "this member is {}, not {bootstrap}: send the request to the member with that id",
             member.identity.member
         );
         return Err(failure::conflict(detail));
@@ -43,7 +43,7 @@ pub(super) async fn initialize(State(member): State<AdminContext>, body: Bytes) 
         .enumerate()
         .find(|(position, current)| members.iter().take(*position).any(|other| other.id == current.id));
     if let Some((position, _)) = duplicate {
-        return invalid(&format!("/members/{position}/id"), "each member has its own id");
+        return invalid(&format!("/members/{position}/id"), "each member needs a unique id");
     }
     match member.group.initialize(members).await {
         Ok(()) => Ok(StatusCode::NO_CONTENT),
@@ -52,8 +52,9 @@ pub(super) async fn initialize(State(member): State<AdminContext>, body: Bytes) 
     }
 }
 
-/// Hands leadership to a voter that has everything; answers when another leader is known. On a follower there is nothing to do.
-/// `?to=ID,ID` limits the choice. It is a query because members of earlier versions ignore one.
+/// Transfers leadership to an up-to-date voter, and responds once the new leader is known. Does nothing on a follower.
+///
+/// `?to=ID,ID` limits the candidates. It is a query parameter because earlier releases ignore those.
 pub(super) async fn transfer(State(member): State<AdminContext>, RawQuery(query): RawQuery) -> Result<StatusCode, Failure> {
     let targets = query
         .as_deref()

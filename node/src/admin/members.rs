@@ -1,4 +1,4 @@
-//! `GET /admin/members`: what this member knows of itself and its group.
+//! `GET /admin/members`: this member's status and its view of the group.
 
 use axum::{Json, extract::State};
 use kvfleet_api::admin::MemberReport;

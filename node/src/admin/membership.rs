@@ -1,5 +1,7 @@
-//! `POST /admin/members`, `POST /admin/members/{id}/promote`, `POST /admin/members/{id}/replace`, `DELETE /admin/members/{id}`: who belongs
-//! to the group. Any member takes them; the leader carries them out. All may be sent again: what already holds is answered as done.
+//! Handlers that add, promote, replace and remove members, under `/admin/members`.
+//!
+//! Any member accepts these requests, and the leader executes them. All are idempotent: a change that is already in effect is reported as
+//! done.
 
 use axum::{
     Json,
@@ -18,17 +20,20 @@ use crate::{
     raft::{MemberChange, MembershipError, MembershipRefusal},
 };
 
-/// The longest name or address: a DNS name has 253 characters, a port six more.
+/// Maximum length of a name or address: 253 characters for a DNS name, plus six for a port.
 const MAX_TEXT_BYTES: usize = 260;
 
 type ChangeResult = Result<(StatusCode, Json<MembersChanged>), Failure>;
 
-/// 202: it is a learner now, and catches up.
+/// Adds a learner. Responds with 202, because it still has to catch up.
 pub(super) async fn add(State(member): State<AdminContext>, body: Bytes) -> ChangeResult {
     let new = parse_new_member(&body)?;
     let (_, Json(mut changed)) = change(&member, MemberChange::AddLearner(new)).await?;
     if changed.done {
-        changed.note = Some("it is a learner and catches up: GET /admin/members of the leader tells its lag; promote it then".to_owned());
+        changed.note = Some(
+            "the member is a learner and is catching up: GET /admin/members on the leader shows its lag; promote it when it has caught up"
+                .to_owned(),
+        );
     }
     Ok((StatusCode::ACCEPTED, Json(changed)))
 }
@@ -43,7 +48,7 @@ pub(super) async fn remove(State(member): State<AdminContext>, Path(id): Path<St
     change(&member, MemberChange::Remove { id }).await
 }
 
-/// 202 while the new member catches up.
+/// Responds with 202 while the new member catches up.
 pub(super) async fn replace(State(member): State<AdminContext>, Path(old): Path<String>, body: Bytes) -> ChangeResult {
     let old = parse_id(&old)?;
     let new = parse_new_member(&body)?;
@@ -66,7 +71,7 @@ async fn change(member: &AdminContext, change: MemberChange) -> ChangeResult {
     Ok((if done { StatusCode::OK } else { StatusCode::ACCEPTED }, Json(changed)))
 }
 
-/// An even number is a step on the way, not a place to stay.
+/// Returns a warning if the number of voters is even, which should only be temporary.
 fn even_voters_note(voters: usize) -> Option<String> {
     (voters > 0 && voters.is_multiple_of(2)).then(|| {
         format!(
@@ -88,7 +93,7 @@ fn parse_new_member(body: &Bytes) -> Result<MemberAddress, Failure> {
     let NewMember { id, name, peer } = json::parse(&json::to_utf8(body.clone())?)?;
     let invalid = |pointer: &str, detail: &str| Err(Failure::new(Code::InvalidBody, detail).pointer(pointer));
     if id == 0 {
-        return invalid("/id", "no member has the id 0; GET /admin/members of the new member tells its own");
+        return invalid("/id", "0 is not a member id; GET /admin/members on the new member shows its id");
     }
     if name.is_empty() || name.len() > MAX_TEXT_BYTES {
         return invalid("/name", "the name must have between 1 and 260 characters");
@@ -98,7 +103,7 @@ fn parse_new_member(body: &Bytes) -> Result<MemberAddress, Failure> {
         .filter(|(host, _)| !host.is_empty())
         .map(|(_, port)| port.parse::<u16>());
     if peer.len() > MAX_TEXT_BYTES || !matches!(port, Some(Ok(_))) {
-        return invalid("/peer", "the address of its peer port must be host:port");
+        return invalid("/peer", "the peer address must be host:port");
     }
     Ok(MemberAddress {
         id,
@@ -112,7 +117,7 @@ fn membership_failure(error: MembershipError) -> Failure {
     match error {
         MembershipError::Refused { refusal, detail } => {
             let Failure(mut problem) = failure::conflict(detail);
-            // What time or a member that comes back can change.
+            // These can resolve with time, or when a member comes back.
             problem.retryable = matches!(
                 refusal,
                 MembershipRefusal::QuorumAtRisk
@@ -124,7 +129,7 @@ fn membership_failure(error: MembershipError) -> Failure {
         }
         MembershipError::StillRunning(detail) => Failure::new(Code::DeadlineExceeded, detail),
         MembershipError::NoLeader => Failure::new(Code::NoLeader, "the shard has no leader that can change its members; try again"),
-        MembershipError::Draining => Failure::new(Code::Draining, "this member is shutting down; ask another"),
+        MembershipError::Draining => Failure::new(Code::Draining, "this member is shutting down; try another one"),
         MembershipError::Failed(reason) => failure::internal(reason),
     }
 }
@@ -146,7 +151,7 @@ mod tests {
     #[test]
     fn new_member_requires_id_name_and_address() {
         let parsed = |text: &'static str| parse_new_member(&Bytes::from_static(text.as_bytes()));
-        let member = parsed(r#"{"id": "18446744073709551615", "name": "m", "peer": "[::1]:7400"}"#).expect("a whole one");
+        let member = parsed(r#"{"id": "18446744073709551615", "name": "m", "peer": "[::1]:7400"}"#).expect("a valid member");
         assert_eq!((member.id, member.voter), (u64::MAX, false));
         for (text, pointer) in [
             (r#"{"id": 5, "name": "m", "peer": "m:1"}"#, "/id"),
@@ -163,7 +168,7 @@ mod tests {
         assert!(parse_id("x").is_err());
     }
 
-    /// Every refusal is a conflict; those that pass with time may be tried again.
+    /// Every refusal is a 409. Transient ones are retryable.
     #[test]
     fn refusals_are_conflicts() {
         for (refusal, retryable) in [(MembershipRefusal::NotCaughtUp, true), (MembershipRefusal::LastVoter, false)] {

@@ -1,7 +1,6 @@
-//! The admin port of a member that cannot vouch for its data: who it is, why it takes no part, and the one call that helps.
+//! The admin port of a quarantined member, which cannot trust its data and does not run Raft.
 //!
-//! In: requests over mTLS. Out: `GET /admin/members`, `/admin/stats` and `/admin/metrics` of a member without a group; `POST /admin/release`;
-//! 503 `quarantined` for every other call. Absent: everything that needs a group.
+//! Serves `GET /admin/members`, `/admin/stats`, `/admin/metrics` and `POST /admin/release`. Every other request gets 503 `quarantined`.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -37,35 +36,29 @@ use crate::{
     telemetry::metrics,
 };
 
-/// Where the outcome of a release goes: the new member's id, or why there is none.
+/// Channel for the result of a release: the new member's id, or the reason for the failure.
 pub type ReleaseReply = oneshot::Sender<Result<u64, String>>;
 
-/// A quarantined member. Cheap to clone.
+/// Handler state of a quarantined member. Cheap to clone.
 #[derive(Clone)]
 pub struct QuarantineContext {
-    /// Its cluster.
     pub cluster: ClusterId,
-    /// Its shard.
     pub shard: u32,
-    /// Its id; none when its identity cannot be read.
+    /// The member id, or `None` if the identity file is unreadable.
     pub member: Option<u64>,
-    /// Its name.
     pub name: Arc<str>,
-    /// Its certificates.
     pub tls: TlsDirectory,
-    /// The feature levels that its program knows.
+    /// The feature levels that this binary supports.
     pub supported_levels: LevelRange,
-    /// Why it takes no part.
+    /// The reason for the quarantine.
     pub reason: Arc<str>,
-    /// Its data directory.
     pub data_dir: Arc<PathBuf>,
-    /// The metrics.
     pub registry: Arc<Registry>,
-    /// Takes releases, one at a time.
+    /// Accepts one release request at a time.
     pub release: mpsc::Sender<ReleaseReply>,
 }
 
-/// Every request must carry a [`kvfleet_identity::Identity`] among its extensions.
+/// Builds the router. Every request must have a [`kvfleet_identity::Identity`] in its extensions.
 pub fn router(member: QuarantineContext) -> Router {
     let cluster = member.cluster;
     Router::new()
@@ -86,7 +79,7 @@ async fn report(State(member): State<QuarantineContext>) -> Json<MemberReport> {
     Json(MemberReport {
         cluster_id: member.cluster.to_string(),
         shard: member.shard,
-        // No member has this id.
+        // 0 is never a valid member id.
         id: member.member.unwrap_or(0),
         name: member.name.to_string(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -114,7 +107,7 @@ async fn report(State(member): State<QuarantineContext>) -> Json<MemberReport> {
     })
 }
 
-/// What can be said without log and state machine.
+/// The stats that are available without the log and the state machine.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Stats {
@@ -141,10 +134,10 @@ async fn scrape(State(member): State<QuarantineContext>, headers: HeaderMap) -> 
     metrics::render(&member.registry, &headers)
 }
 
-/// Asks the leader whether the data may be put aside, and does so if it may; then the member starts as a new one.
+/// Moves the data aside if the leader permits it. The member then starts again as a new one.
 async fn release(State(member): State<QuarantineContext>) -> Result<Json<Released>, Failure> {
     let (reply, released) = oneshot::channel();
-    let in_progress = || failure::conflict("this member is being released already; ask GET /admin/members");
+    let in_progress = || failure::conflict("this member is already being released; check GET /admin/members");
     member.release.try_send(reply).map_err(|_| in_progress())?;
     match released.await {
         Ok(Ok(id)) => Ok(Json(Released { id })),
@@ -155,7 +148,7 @@ async fn release(State(member): State<QuarantineContext>) -> Result<Json<Release
 
 async fn reject(State(member): State<QuarantineContext>) -> Failure {
     let detail = format!(
-        "this member is quarantined: {}; ask another member, and POST /admin/release here to have this one replaced",
+        "this member is quarantined: {}; try another member, and POST /admin/release here to have this one replaced",
         member.reason
     );
     Failure::new(Code::Quarantined, detail)

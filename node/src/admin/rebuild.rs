@@ -1,5 +1,5 @@
-//! `POST /admin/membership/rebuild`: the order is checked and written to the data directory. The next start carries it out, because the log
-//! cannot be changed under a running Raft.
+//! `POST /admin/membership/rebuild`: validates the request and writes it to the data directory. The next start performs the rebuild,
+//! because the log cannot be changed while Raft is running.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::{
     protocol::{json, problem::Failure},
 };
 
-/// Leaves room for every later term, also as a JSON number.
+/// Leaves headroom for later terms to stay exact as JSON numbers.
 const MAX_TERM: u64 = 1 << 52;
 
 pub(super) async fn schedule(State(member): State<AdminContext>, body: Bytes) -> Result<StatusCode, Failure> {
@@ -33,14 +33,18 @@ pub(super) async fn schedule(State(member): State<AdminContext>, body: Bytes) ->
     }
     match (survivor == id, member.group.status().term >= term) {
         (true, false) => {}
-        // It is in the new group already.
+        // This member is already in the new group.
         (false, true) => return Ok(StatusCode::NO_CONTENT),
         (false, false) => {
             return Err(failure::conflict(format!(
-                "this member is {id}, not {survivor}: call the member with that id"
+                "this member is {id}, not {survivor}: send the request to the member with that id"
             )));
         }
-        (true, true) => return Err(failure::conflict(format!("this member has reached term {term}: name a higher one"))),
+        (true, true) => {
+            return Err(failure::conflict(format!(
+                "this member has reached term {term}: specify a higher one"
+            )));
+        }
     }
     if member.log.last().is_none() {
         return Err(failure::conflict("this member holds no data: rebuild from one that does"));
@@ -50,14 +54,14 @@ pub(super) async fn schedule(State(member): State<AdminContext>, body: Bytes) ->
             "this member's group has a quorum: replace or remove the lost members instead",
         ));
     }
-    // One task, so that a caller that hangs up cannot leave an order that a much later start would find.
+    // Write and notify in one task. Otherwise a client that disconnects could leave a request behind for a much later start to find.
     let (directory, requested) = (Arc::clone(&member.data_dir), Arc::clone(&member.rebuild_requested));
     let written = tokio::task::spawn_blocking(move || PendingRebuild::write(&directory, term).map(|()| requested.notify_one())).await;
     let written = written.map_err(|error| failure::internal(error.to_string()))?;
     written.map_err(|error| failure::internal(error.to_string()))?;
     tracing::warn!(
         term,
-        "a rebuild is ordered: the process ends, and starts again as the only voter of a new group"
+        "rebuild requested: the process exits and restarts as the only voter of a new group"
     );
     Ok(StatusCode::NO_CONTENT)
 }

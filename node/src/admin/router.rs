@@ -1,4 +1,4 @@
-//! The paths of the admin port.
+//! Routes and middleware of the admin port.
 
 use axum::{
     Router,
@@ -21,10 +21,10 @@ use crate::{
     telemetry::metrics,
 };
 
-/// The longest body of an admin call: a tenant's configuration is under 2 KiB.
+/// Maximum size of a request body. A tenant's configuration is under 2 KiB.
 pub(super) const MAX_BODY_BYTES: usize = 64 << 10;
 
-/// One router for production and tests. Every request must carry a [`kvfleet_identity::Identity`] among its extensions.
+/// Builds the router. Every request must have a [`kvfleet_identity::Identity`] in its extensions.
 pub fn router(member: AdminContext) -> Router {
     let cluster = member.identity.cluster;
     Router::new()
@@ -56,7 +56,7 @@ async fn scrape(State(member): State<AdminContext>, headers: HeaderMap) -> Respo
     metrics::render(&member.registry, &headers)
 }
 
-/// There is nothing to release: only a quarantined member is.
+/// Only a quarantined member can be released.
 async fn reject_release() -> Failure {
     failure::conflict("this member is not quarantined: its data stays where it is; to take it out of the group, remove it")
 }

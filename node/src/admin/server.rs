@@ -1,4 +1,4 @@
-//! The admin port's connections: TLS first, then HTTP, with the certificate's identity in every request.
+//! The admin port's server: performs the TLS handshake, then serves HTTP with the client's identity attached to every request.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -26,33 +26,32 @@ use crate::{
     },
 };
 
-/// How long a caller may take for the handshake, and for the head of a request.
+/// Timeout for the TLS handshake and for each request head.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long answers under way may take once the port closes.
+/// Time that in-flight requests get to finish after the port closes.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
-/// Why a connection came to nothing.
 #[derive(Debug, thiserror::Error)]
 enum ConnectionError {
     #[error("the TLS handshake failed: {0}")]
     Handshake(std::io::Error),
     #[error("the TLS handshake took longer than {} s", READ_TIMEOUT.as_secs())]
     HandshakeTimeout,
-    #[error("the caller sent no certificate")]
+    #[error("the client sent no certificate")]
     NoCertificate,
     #[error(transparent)]
     Identity(#[from] IdentityError),
 }
 
-/// What connections share.
+/// State shared by all connections.
 struct Server {
     tls: TlsDirectory,
     router: Router,
     log_sampler: LogSampler,
 }
 
-/// Serves the port until `stop` resolves; then lets answers under way finish for a moment. Its connections sit in `roster`, also while they have
-/// shown no certificate.
+/// Serves the port until `stop` resolves, then waits briefly for in-flight requests. Connections count against `limiter` even before they
+/// have presented a certificate.
 pub async fn serve(
     listener: TcpListener,
     limiter: Arc<ConnectionLimiter>,
@@ -75,7 +74,7 @@ pub async fn serve(
     }
     drop(listener);
     if tokio::time::timeout(SHUTDOWN_GRACE, graceful.shutdown()).await.is_err() {
-        tracing::debug!("admin calls were still under way when the port closed");
+        tracing::debug!("admin requests were still in flight when the port closed");
     }
 }
 
@@ -97,7 +96,7 @@ impl Server {
             let response = activity.begin_request().then(|| router.call(request));
             async move {
                 let Some(response) = response else {
-                    // The connection was let go while this head came.
+                    // The connection was shed while this request head arrived.
                     return std::future::pending().await;
                 };
                 let response = response.await;
@@ -116,7 +115,7 @@ impl Server {
                     tracing::debug!(%address, %error, "an admin connection ended");
                 }
             }
-            () = watchdog(slot.activity()) => tracing::debug!(%address, "an admin connection was not read"),
+            () = watchdog(slot.activity()) => tracing::debug!(%address, "closed an admin connection whose client stopped reading"),
         }
     }
 }
@@ -126,7 +125,7 @@ async fn handshake(
     slot: &ConnectionSlot,
     tls: &TlsDirectory,
 ) -> Result<(tokio_rustls::server::TlsStream<TrackedStream<TcpStream>>, Identity), ConnectionError> {
-    // Calls are small and a caller waits for each; a failure here only makes them slower.
+    // Requests are small and sequential. If this fails, they are only slower.
     let _ = stream.set_nodelay(true);
     let stream = TrackedStream::new(stream, Arc::clone(slot.activity()));
     let accept = TlsAcceptor::from(tls.admin_port()).accept(stream);

@@ -1,6 +1,6 @@
-//! `GET` and `PUT /admin/settings`: what travels through the log and is in force without a restart.
+//! `GET` and `PUT /admin/settings`: the replicated settings, which take effect without a restart.
 
-use axum::{body::Bytes, extract::State, http::HeaderMap, response::Response as Answer};
+use axum::{body::Bytes, extract::State, http::HeaderMap, response::Response as HttpResponse};
 use kvfleet_api::{Code, admin::Settings, v0_1};
 
 use super::{context::AdminContext, failure};
@@ -10,7 +10,7 @@ use crate::{
     state::{Command, Response},
 };
 
-pub(super) async fn read(State(member): State<AdminContext>, headers: HeaderMap) -> Result<Answer, Failure> {
+pub(super) async fn read(State(member): State<AdminContext>, headers: HeaderMap) -> Result<HttpResponse, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
     Ok(legacy_client::json(
         &headers,
@@ -19,17 +19,17 @@ pub(super) async fn read(State(member): State<AdminContext>, headers: HeaderMap)
     ))
 }
 
-pub(super) async fn put(State(member): State<AdminContext>, headers: HeaderMap, body: Bytes) -> Result<Answer, Failure> {
+pub(super) async fn put(State(member): State<AdminContext>, headers: HeaderMap, body: Bytes) -> Result<HttpResponse, Failure> {
     let settings: Settings = json::parse(&json::to_utf8(body)?)?;
     validate(&settings)?;
     match member.group.propose(Command::PutSettings(settings), member.deadline()).await? {
         Response::Settings(status) => Ok(legacy_client::json(&headers, &*status, v0_1::settings_response)),
         Response::Refused(refusal) => Err(failure::refusal(&refusal)),
-        other => Err(failure::internal(format!("settings were answered with {other:?}"))),
+        other => Err(failure::internal(format!("unexpected response to a settings update: {other:?}"))),
     }
 }
 
-/// What no member could obey is refused before it is in the log.
+/// Rejects invalid settings before they reach the log.
 fn validate(settings: &Settings) -> Result<(), Failure> {
     let Settings {
         generation: _,

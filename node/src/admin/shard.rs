@@ -1,4 +1,5 @@
-//! Refuses a call that is meant for another shard: its answer would be taken for that shard's, or a tenant would be put on the wrong one.
+//! Rejects requests addressed to another shard. Otherwise the caller would mistake the response for that shard's, or a tenant would be
+//! created on the wrong shard.
 
 use axum::extract::{Request, State};
 use kvfleet_api::{Code, admin::SHARD_HEADER, error::Outcome};
@@ -13,7 +14,7 @@ pub(super) async fn check(State(shard): State<u32>, request: Request) -> Result<
     {
         return Ok(request);
     }
-    let detail = format!("this member is of shard {shard}, not of the one in KV-Shard; ask another address");
+    let detail = format!("this member belongs to shard {shard}, not the one in KV-Shard; try another address");
     Err(Failure::new(Code::NoLeader, detail).outcome(Outcome::NotApplied))
 }
 

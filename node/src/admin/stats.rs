@@ -1,4 +1,4 @@
-//! `GET /admin/stats`: figures of this member, for a person.
+//! `GET /admin/stats`: diagnostic statistics of this member.
 
 use axum::{Json, extract::State};
 use kvfleet_api::admin::LevelRange;
@@ -7,21 +7,19 @@ use serde::Serialize;
 use super::context::{AdminContext, storage_used};
 use crate::telemetry::metrics;
 
-/// The answer.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Stats {
     /// The format version of the data directory.
     pub format: u32,
-    /// The version of the program.
     pub version: &'static str,
-    /// Bytes of the data directory.
+    /// Size of the data directory in bytes.
     pub storage_used: u64,
-    /// Resident memory, bytes; none where the system does not say.
+    /// Resident memory in bytes, if the operating system reports it.
     pub resident_memory: Option<u64>,
-    /// The feature level of the group, as far as this member has applied it.
+    /// The group's feature level, as applied on this member.
     pub level: u32,
-    /// The feature levels that the program knows.
+    /// The feature levels that this binary supports.
     pub supported_levels: LevelRange,
     /// The last applied revision.
     pub revision: u64,
@@ -29,25 +27,23 @@ pub struct Stats {
     pub applied_index: Option<u64>,
     /// The digest of all records and tenants after that entry: equal on members that have applied the same entries.
     pub digest: String,
-    /// The write-ahead log since the process started.
+    /// Write-ahead log counters since the process started.
     pub log: LogStats,
-    /// Snapshots since the process started.
+    /// Snapshot counters since the process started.
     pub snapshots: SnapshotStats,
 }
 
-/// How far the log is cut, and what members were sent instead of it.
+/// Progress of log purging, and snapshot transfers.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SnapshotStats {
-    /// The last log index that was dropped.
+    /// The last purged log index.
     pub purged_index: Option<u64>,
     /// The last log index at which the state machine was flushed or received.
     pub durable_index: Option<u64>,
-    /// Flushes of the state machine that let the log drop entries.
+    /// State machine flushes that allowed the log to be purged.
     pub made: u64,
-    /// Snapshots sent.
     pub sent: u64,
-    /// Snapshots received.
     pub received: u64,
 }
 
@@ -55,19 +51,15 @@ pub struct SnapshotStats {
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LogStats {
-    /// Groups written.
+    /// Group commits.
     pub groups: u64,
-    /// Flushes.
     pub fsyncs: u64,
-    /// Bytes written.
     pub bytes: u64,
-    /// Entries appended.
     pub entries: u64,
-    /// Segments in use.
     pub segments: u64,
-    /// The longest that a group took, milliseconds.
+    /// Duration of the slowest group commit.
     pub slowest_group_ms: u64,
-    /// Whether it waits for free space.
+    /// Whether the log is blocked on a full disk.
     pub waiting_for_space: bool,
 }
 

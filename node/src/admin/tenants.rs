@@ -1,10 +1,11 @@
-//! `/admin/tenants` and `/admin/tenants/{name}`: configuration through the log, answered with the revision from which it is in force.
+//! Handlers for `/admin/tenants`. A tenant's configuration is replicated through the log, and the response has the revision from which it
+//! applies.
 
 use axum::{
     body::Bytes,
     extract::{Path, RawQuery, State},
     http::{HeaderMap, StatusCode},
-    response::{IntoResponse, Response as Answer},
+    response::{IntoResponse, Response as HttpResponse},
 };
 use kvfleet_api::{
     Code,
@@ -19,15 +20,19 @@ use crate::{
     state::{Command, Response},
 };
 
-/// All tenants, released ones too, in the order of their names.
-pub(super) async fn list(State(member): State<AdminContext>, headers: HeaderMap) -> Result<Answer, Failure> {
+/// Lists all tenants, including released ones, sorted by name.
+pub(super) async fn list(State(member): State<AdminContext>, headers: HeaderMap) -> Result<HttpResponse, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
     Ok(legacy_client::json(&headers, &point.view.tenants(), |all| {
         all.iter().map(v0_1::tenant_response).collect()
     }))
 }
 
-pub(super) async fn read(State(member): State<AdminContext>, Path(name): Path<String>, headers: HeaderMap) -> Result<Answer, Failure> {
+pub(super) async fn read(
+    State(member): State<AdminContext>,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> Result<HttpResponse, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
     match point.view.tenant_status(&name) {
         Some(status) => Ok(legacy_client::json(&headers, &status, v0_1::tenant_response)),
@@ -40,23 +45,23 @@ pub(super) async fn put(
     Path(name): Path<String>,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<Answer, Failure> {
+) -> Result<HttpResponse, Failure> {
     let config: TenantConfig = json::parse(&json::to_utf8(body)?)?;
     validate(&name, &config)?;
     match member.group.propose(Command::PutTenant { name, config }, member.deadline()).await? {
         Response::Tenant(status) => Ok(legacy_client::json(&headers, &*status, v0_1::tenant_response)),
         Response::Refused(refusal) => Err(failure::refusal(&refusal)),
-        other => Err(failure::internal(format!("a tenant was answered with {other:?}"))),
+        other => Err(failure::internal(format!("unexpected response to a tenant update: {other:?}"))),
     }
 }
 
-/// `?mode=release|delete&uid=…`. Released: 200 with the status; deleted, or not there: 204.
+/// Takes `?mode=release|delete&uid=…`. Responds with 200 and the status for a released tenant, and 204 for a deleted or absent one.
 pub(super) async fn delete(
     State(member): State<AdminContext>,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
-) -> Result<Answer, Failure> {
+) -> Result<HttpResponse, Failure> {
     let (mode, uid) = parse_delete_query(query.as_deref().unwrap_or_default())?;
     let command = match mode {
         DeleteMode::Release => Command::ReleaseTenant { name, uid },
@@ -68,7 +73,7 @@ pub(super) async fn delete(
             Ok((StatusCode::NO_CONTENT, [(kvfleet_api::header::EXISTED, existed.to_string())]).into_response())
         }
         Response::Refused(refusal) => Err(failure::refusal(&refusal)),
-        other => Err(failure::internal(format!("a deletion was answered with {other:?}"))),
+        other => Err(failure::internal(format!("unexpected response to a tenant deletion: {other:?}"))),
     }
 }
 
@@ -86,20 +91,20 @@ fn parse_delete_query(query: &str) -> Result<(DeleteMode, String), Failure> {
             ("mode", _) => return Err(invalid("mode", "must be `release` (keep the data) or `delete` (destroy it)")),
             ("uid", "") => return Err(invalid("uid", "must be the Tenant's uid")),
             ("uid", value) => uid = Some(value.to_owned()),
-            (other, _) => return Err(invalid(other, "is unknown; this call takes mode and uid")),
+            (other, _) => return Err(invalid(other, "is unknown; the parameters are mode and uid")),
         }
     }
     let mode = mode.ok_or_else(|| invalid("mode", "is required: `release` (keep the data) or `delete` (destroy it)"))?;
     let uid = uid.ok_or_else(|| {
         invalid(
             "uid",
-            "is required: the Tenant's uid, so that a later Tenant of the same name is left alone",
+            "is required: the Tenant's uid, which protects a later Tenant of the same name",
         )
     })?;
     Ok((mode, uid))
 }
 
-/// What no record could obey is refused before it is in the log. The operator has checked the same; it may be older than this member.
+/// Rejects an invalid configuration before it reaches the log. The operator validates it too, but may be older than this member.
 fn validate(name: &str, config: &TenantConfig) -> Result<(), Failure> {
     let invalid = |pointer: &str, detail: &str| Err(Failure::new(Code::InvalidBody, format!("{pointer} {detail}")).pointer(pointer));
     if !is_dns_label(name) {

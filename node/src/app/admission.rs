@@ -1,9 +1,9 @@
-//! Whether a call may be made now, and what it may cost. In: who calls, what for, and a view. Out: an admission, which every call of the data
-//! port needs before it touches a tenant's records or spends its share of the member.
+//! Authorisation and cost estimation. Every request on the data port needs an `Admission` before it touches a tenant's records or uses the
+//! tenant's share of the member.
 //!
-//! A member may be a moment behind the group. So a *no* from its latest view is asked again of a view that is certainly up to date: a
-//! tenant that was just made, or given another credential, is never refused by a slow member. Only tokens with a good signature come
-//! this far, so strangers cannot make the group work.
+//! A member may lag behind the group, so a denial based on its latest view is checked again behind a read barrier. A slow member therefore
+//! never rejects a tenant that was just created or got new credentials. Only tokens with a valid signature get this far, so unauthenticated
+//! clients cannot cause work for the group.
 
 use std::sync::Arc;
 
@@ -21,29 +21,29 @@ use crate::{
     state::{Level, Refusal, ScanRange, Tenant, TenantId, View},
 };
 
-/// What stands for the token's own tenant in a path.
+/// Path segment that stands for the token's own tenant.
 const SELF_ALIAS: &str = "@me";
 
-/// Rows that one page looks at. Expired records count, which a sweep has not met yet: they are skipped, and there may be millions.
+/// Maximum rows examined for one page. Expired records that have not been swept count too: they are skipped, but there may be millions.
 const MAX_SCAN_ROWS: usize = 10_000;
 
-/// Who calls.
+/// An authenticated caller.
 #[derive(Clone, Debug)]
 pub enum Principal {
-    /// The bearer of a tenant's token, whose signature is good. It may do to the whole tenant what the token's scopes name.
+    /// The bearer of a tenant token with a valid signature. The token's scopes apply to the whole tenant.
     Bearer(Arc<Claims>),
 }
 
-/// What is done.
+/// The kind of access that a request needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
     /// Read one record.
     Get,
-    /// Read many.
+    /// Read several records.
     List,
-    /// Read what the tenant uses.
+    /// Read the tenant's usage.
     Usage,
-    /// Read what the token is good for.
+    /// Read the token's identity and scopes.
     Whoami,
     /// Write one record.
     Put,
@@ -51,49 +51,42 @@ pub enum Verb {
     Delete,
 }
 
-/// Which records it is done to.
+/// The records that a request accesses.
 #[derive(Clone, Copy, Debug)]
 pub enum Keys<'a> {
-    /// None.
     None,
-    /// This one.
     One(&'a str),
-    /// These.
     Many(&'a [String]),
-    /// Those of a range, a page of them.
+    /// One page of a range.
     Range(&'a ScanRange),
 }
 
-/// What is asked for.
+/// A request to authorise.
 #[derive(Clone, Copy, Debug)]
 pub struct Action<'a> {
     /// The tenant in the path, or `@me`.
     pub tenant: &'a str,
-    /// What.
     pub verb: Verb,
-    /// To which records.
     pub keys: Keys<'a>,
-    /// What it brings or takes away at most, as far as that is known before: the body's announced length, a page's memory.
+    /// Upper bound of the bytes transferred, if known in advance: the declared body length, or the memory for a page.
     pub bytes: u64,
 }
 
-/// What a call costs the member at most, as far as that is known before.
+/// Upper bound of a request's cost, as far as it is known in advance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CostEstimate {
-    /// Bytes that come in.
     pub bytes_in: u64,
-    /// Bytes that go out.
     pub bytes_out: u64,
-    /// Rows that are looked at.
+    /// Rows examined.
     pub rows: usize,
 }
 
-/// A call that may be made, in the tenant that it may be made in.
+/// Proof that a request is authorised, with the tenant that it applies to.
 #[derive(Clone, Debug)]
 pub struct Admission {
     tenant: Arc<Tenant>,
     estimate: CostEstimate,
-    /// Whether all members count requests.
+    /// Whether the feature level guarantees that all members enforce rate limits.
     is_rate_limited: bool,
 }
 
@@ -108,13 +101,13 @@ impl Verb {
 }
 
 impl Principal {
-    /// The tenant that the caller's credential is for, whether or not it still opens it.
+    /// Returns the tenant id in the credential, which may have been revoked.
     pub fn claimed_id(&self) -> TenantId {
         let Principal::Bearer(claims) = self;
         TenantId(claims.tid)
     }
 
-    /// Its name.
+    /// Returns the tenant name in the credential.
     pub fn claimed_name(&self) -> &str {
         let Principal::Bearer(claims) = self;
         &claims.sub
@@ -125,11 +118,11 @@ impl Principal {
         claims.scope.split(' ').any(|scope| scope == required)
     }
 
-    /// The tenant, if the credential is in force in this view.
+    /// Returns the tenant if `view` accepts the credential.
     fn resolve_tenant(&self, view: &View) -> Option<Arc<Tenant>> {
         let Principal::Bearer(claims) = self;
         let tenant = view.tenant(&claims.sub)?;
-        // The id, because a later tenant of the same name is another.
+        // Compare the id too: a recreated tenant of the same name is a different tenant.
         let accepted = tenant.state == TenantState::Active
             && tenant.id.0 == claims.tid
             && tenant.config.accepts_token(tenant.credential_issued_at, claims.r#gen, claims.iat);
@@ -138,7 +131,6 @@ impl Principal {
 }
 
 impl<'a> Action<'a> {
-    /// What is asked for.
     pub fn new(tenant: &'a str, verb: Verb, keys: Keys<'a>, bytes: u64) -> Self {
         Action { tenant, verb, keys, bytes }
     }
@@ -156,40 +148,35 @@ impl<'a> Action<'a> {
 }
 
 impl Admission {
-    /// Where the call may be made.
     pub fn tenant(&self) -> &Arc<Tenant> {
         &self.tenant
     }
 
-    /// What it costs at most.
     pub fn estimate(&self) -> CostEstimate {
         self.estimate
     }
 }
 
 impl App {
-    /// Lets a call in, if the caller may make it now, and counts it in the tenant's rate. Reads are let in where they read (`read`), by the same
-    /// `admit`.
+    /// Authorises a request and counts it against the tenant's rate limit. Reads are admitted in the module `read` instead, by the same
+    /// function `admit`.
     ///
     /// # Errors
-    /// `token-invalid`, `tenant-forbidden`, `scope-missing`, `tenant-suspended`, `tenant-read-only`, `rate-limited`; or that of a read which was
-    /// needed to be sure.
+    /// `token-invalid`, `tenant-forbidden`, `scope-missing`, `tenant-suspended`, `tenant-read-only`, `rate-limited`, or an error of the
+    /// read barrier that confirms a denial.
     pub async fn admit(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
         let admission = self.admit_uncounted(principal, action, deadline).await?;
         self.count_request(&admission, RateScope::Leader)?;
         Ok(admission)
     }
 
-    /// The same for a part of a request that was let in before: whether it may go on.
-    ///
-    /// # Errors
-    /// As [`App::admit`], but for the rate.
+    /// Authorises the next part of an admitted request. Like [`App::admit`], but does not count against the rate limit.
     pub async fn admit_part(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
         self.admit_uncounted(principal, action, deadline).await
     }
 
-    /// Counts a request before anything is done for it. Who is not let in counts for no tenant: an old token must not use up what its tenant may
-    /// send.
+    /// Counts a request against the rate limit before any work is done for it. Requires an admission, so that a revoked token cannot use up
+    /// its tenant's rate.
     pub(super) fn count_request(&self, admission: &Admission, scope: RateScope) -> Result<(), Failure> {
         if !admission.is_rate_limited {
             return Ok(());
@@ -199,12 +186,12 @@ impl App {
         result.map_err(failure::rate_limited)
     }
 
-    /// Whether this token opens its tenant, as far as this member knows.
+    /// Whether this member's latest view accepts the token.
     pub fn is_token_current(&self, claims: Arc<Claims>) -> bool {
         Principal::Bearer(claims).resolve_tenant(&self.views.peek()).is_some()
     }
 
-    /// Lets a call in without counting it.
+    /// Authorises a request without counting it against the rate limit.
     pub(super) async fn admit_uncounted(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
         if let Ok(admission) = admit(&self.views.latest(), principal, &action) {
             return Ok(admission);
@@ -214,20 +201,21 @@ impl App {
     }
 }
 
-/// The one decision: whether in this view the caller may do this.
+/// Decides whether `principal` may perform `action` in `view`. This is the only authorisation point.
 pub(super) fn admit(view: &View, principal: &Principal, action: &Action<'_>) -> Result<Admission, Failure> {
     let Some(tenant) = principal.resolve_tenant(view) else {
-        let detail = "the token is no longer accepted: its tenant has gone or has newer credentials; read the token from the Secret again";
+        let detail =
+            "the token is no longer accepted: its tenant was removed or has newer credentials; read the token from the Secret again";
         return Err(Failure::new(Code::TokenInvalid, detail));
     };
     if action.tenant != SELF_ALIAS && action.tenant != principal.claimed_name() {
-        // One sentence for another's tenant and for one that does not exist.
+        // The message must not reveal whether the other tenant exists.
         let detail = "the token gives no access to the tenant in the path; `@me` stands for the token's own";
         return Err(Failure::new(Code::TenantForbidden, detail));
     }
     let scope = action.verb.scope();
     if !principal.has_scope(scope) {
-        let detail = format!("the call needs a token with the scope `{scope}`");
+        let detail = format!("the request needs a token with the scope `{scope}`");
         return Err(Failure::new(Code::ScopeMissing, detail));
     }
     match tenant.config.limits.access {

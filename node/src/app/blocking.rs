@@ -1,8 +1,8 @@
-//! Looks at rows, off the async threads. In: what to look at, for which tenant, until when. Out: what was found. Absent: what rows mean.
+//! Runs blocking store reads off the async threads, with per-tenant concurrency limits.
 //!
-//! tokio has 512 threads for blocking work, and a queue without an end before them that knows no tenants. So only a few looks are let in at
-//! a time, each tenant has its share of those places ([`SharePool`]), and the others wait here, until their deadlines. A look that no request waits
-//! for any more, because its client has gone or its deadline has passed, ends at the next row; it keeps its place until then.
+//! Tokio's blocking pool has 512 threads and an unbounded queue that knows nothing about tenants. So only a few reads run at a time, each
+//! tenant gets a fair share of those slots ([`SharePool`]), and the rest wait here until their deadlines. A read whose client has
+//! disconnected or whose deadline has passed stops at the next row, and holds its slot until then.
 
 use std::{
     sync::{Arc, Weak},
@@ -20,23 +20,23 @@ use crate::{
     storage::StoreError,
 };
 
-/// Looks at many rows that run at a time, for each processor: they keep it busy, and one may wait for the disk meanwhile.
+/// Concurrent scans per CPU: one keeps it busy while the other waits for the disk.
 const SCANS_PER_CPU: u64 = 2;
 
-/// Looks at one row that run at a time: they mostly wait for the disk, which is fast only when it is asked for many things at once. Each may
-/// hold a value of 8 MiB for a moment: 128 MiB beside what `memory` gives out.
+/// Maximum concurrent single-row reads. They mostly wait for the disk, which needs a deep queue to be fast. Each may briefly hold a value
+/// of 8 MiB, so they can use 128 MiB in addition to the pool in `memory`.
 const MAX_POINT_READS: u64 = 16;
 
-/// Questions to other members that run at a time, for changes that this one no longer has. Each may bring 8 MiB.
+/// Maximum concurrent requests to other members for changes that this one lacks. Each may return 8 MiB.
 const MAX_REMOTE_READS: u64 = 8;
 
-/// How many looks run at a time.
+/// Concurrency limits for each kind of read.
 pub(super) struct ReadPools {
-    /// At one row.
+    /// Reads of one row.
     pub(super) points: Arc<SharePool>,
-    /// At many.
+    /// Reads of many rows.
     pub(super) scans: Arc<SharePool>,
-    /// At what other members have.
+    /// History reads from other members.
     pub(super) remote: Arc<SharePool>,
 }
 
@@ -45,16 +45,16 @@ impl ReadPools {
         let cpus = available_parallelism().map_or(1, |cpus| cpus.get() as u64);
         ReadPools {
             points: SharePool::new(MAX_POINT_READS),
-            // One tenant alone has half of them, and at least one.
+            // A single tenant gets half of the slots, and needs at least one.
             scans: SharePool::new((SCANS_PER_CPU * cpus).max(2)),
             remote: SharePool::new(MAX_REMOTE_READS),
         }
     }
 }
 
-/// Whether anyone waits for what a thread reads.
+/// Lets a blocking read check whether its request is still waiting for the result.
 pub(super) struct Waiter {
-    /// Goes with the future that waits.
+    /// The strong reference is dropped with the waiting future.
     alive: Weak<()>,
     deadline: std::time::Instant,
 }
@@ -65,10 +65,7 @@ impl Waiter {
     }
 }
 
-/// Looks at few rows, in a place of this lane.
-///
-/// # Errors
-/// Those of the store; `deadline-exceeded`.
+/// Runs a short read in a slot of `pool`. Fails with a store error or `deadline-exceeded`.
 pub(super) async fn blocking<T: Send + 'static>(
     pool: &Arc<SharePool>,
     tenant: TenantId,
@@ -79,10 +76,7 @@ pub(super) async fn blocking<T: Send + 'static>(
     read_in_slot(slot, deadline, move |_| read().map(Some)).await
 }
 
-/// A place to look from.
-///
-/// # Errors
-/// `deadline-exceeded` when there is none in time.
+/// Waits for a slot in `pool`. Fails with `deadline-exceeded` if none is free in time.
 pub(super) async fn acquire_slot(pool: &Arc<SharePool>, tenant: TenantId, deadline: Instant) -> Result<Share, Failure> {
     let slot = pool.acquire(tenant, 1, deadline).await;
     slot.map_err(|_| {
@@ -90,10 +84,8 @@ pub(super) async fn acquire_slot(pool: &Arc<SharePool>, tenant: TenantId, deadli
     })
 }
 
-/// Looks at rows, and no longer than its request waits: the look gives nothing when it finds that it is not wanted.
-///
-/// # Errors
-/// Those of the store; `deadline-exceeded`.
+/// Runs a cancellable read on a blocking thread. `read` returns `None` if it stopped because the request is no longer waiting. Fails with a
+/// store error or `deadline-exceeded`.
 pub(super) async fn read_in_slot<T: Send + 'static>(
     slot: Share,
     deadline: Instant,
@@ -115,7 +107,7 @@ pub(super) async fn read_in_slot<T: Send + 'static>(
             Code::Internal,
             "the member failed while it read its store; please report this",
         )),
-        Ok(Ok(Ok(None))) | Err(_) => Err(deadline_exceeded("the store did not answer before the deadline")),
+        Ok(Ok(Ok(None))) | Err(_) => Err(deadline_exceeded("the store did not respond before the deadline")),
     }
 }
 

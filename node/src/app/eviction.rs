@@ -1,8 +1,8 @@
-//! Tenants that are caches. In: a write that their quota may have no room for. Out: what became of it, with the records that may go for it.
-//! Absent: which records go (`raft` asks the leader), and their removal (`state`).
+//! Writes to cache tenants, which evict records when their quota is full. The leader chooses the victims (`raft`), and `state` removes
+//! them.
 //!
-//! They go in the write itself, so a write that is refused, or never proposed, has removed nothing. It takes the records along when this
-//! member's view has no room for it, and otherwise when it was refused: while there is room the leader is not asked.
+//! The victims are part of the write, so a write that is rejected or never proposed evicts nothing. They are requested when this member's
+//! view shows too little free capacity, or after the write was rejected. While the write fits, the leader is not consulted.
 
 use kvfleet_api::Code;
 use tokio::time::Instant;
@@ -13,11 +13,11 @@ use crate::{
     state::{Capacity, Operation, Refusal, Tenant, Write},
 };
 
-/// How much more is asked for when it was too little.
+/// Factor by which the capacity to free grows after it proved too small.
 const GROWTH_FACTOR: u64 = 4;
 
 impl App {
-    /// Does a write, and lets records go for it.
+    /// Proposes a write, evicting records as needed.
     pub(super) async fn write_evicting(
         &self,
         mut count_as: CountAs,
@@ -31,14 +31,14 @@ impl App {
         }
         let mut needed = Capacity { records, bytes };
         if !write.all_or_nothing && write.operations.len() > 1 {
-            // What was done in part is not proposed again: so it must be enough even if others write meanwhile.
+            // A partly applied write is never proposed again, so free enough to allow for concurrent writes.
             needed = grow(needed);
         }
-        // What has expired goes first.
+        // Remove expired records before evicting live ones.
         if self.needs_sweep(tenant, bytes) {
             self.sweep_for_quota(tenant, bytes, deadline).await?;
         }
-        // What the leader has said last, unless that nothing need go: others may have made room and taken it since.
+        // The leader's last list of victims. An initial empty list is ignored: other writes may have freed capacity and used it since.
         let mut last_victims = None;
         if self.views.latest().shortfall(tenant.id, needed) != Capacity::default() {
             write.victims = self.victims(tenant, needed, &write, deadline).await?;
@@ -61,7 +61,7 @@ impl App {
             last_victims = Some(victims.clone());
             write.victims = victims;
         }
-        let detail = "others took the room that was made in the cache, each time; try again";
+        let detail = "concurrent writes used the space that was freed in the cache on every attempt; try again";
         Err(failure::not_applied(Failure::new(Code::Overloaded, detail)))
     }
 

@@ -1,5 +1,4 @@
-//! Refusals and failures as problems, in one place so that the same reason has the same words wherever it is met. In: what `state`,
-//! `raft` or `storage` said. Out: a problem without a trace id, which the port adds.
+//! Converts errors of `state`, `raft` and `storage` into problem documents, so that each cause has one wording. The port adds the trace id.
 
 use std::time::Duration;
 
@@ -17,23 +16,22 @@ fn with_limit(code: Code, limit: u64, detail: impl Into<String>) -> Failure {
     Failure::new(code, detail).limit(limit)
 }
 
-/// The body was, or would be, longer than the tenant allows.
+/// The value exceeds, or would exceed, the tenant's size limit.
 pub(crate) fn value_too_large(limit: u64) -> Failure {
     with_limit(Code::ValueTooLarge, limit, format!("the value may have at most {limit} bytes"))
 }
 
-/// A batch or a transaction has more of something than the tenant's limit.
+/// A batch or a transaction exceeds one of the tenant's limits.
 pub(crate) fn batch_too_large(unit: &str, limit: u64) -> Failure {
     with_limit(
         Code::BatchTooLarge,
         limit,
-        format!("one call may have at most {limit} {unit}; make several"),
+        format!("one request may have at most {limit} {unit}; split it into several"),
     )
 }
 
-/// What was to be made is there already.
 pub(crate) fn key_exists(current: u64) -> Failure {
-    let detail = format!("there is such a record already, of revision {current}; PUT writes whatever is there");
+    let detail = format!("the record already exists, at revision {current}; use PUT to overwrite it");
     let Failure(mut problem) = Failure::new(Code::KeyExists, detail);
     problem.current_revision = Some(current);
     Failure(problem)
@@ -49,7 +47,6 @@ pub(crate) fn precondition_failed(current: u64) -> Failure {
     Failure(problem)
 }
 
-/// The tenant's requests come faster than they may.
 pub(crate) fn rate_limited(exceeded: RateExceeded) -> Failure {
     Failure::new(Code::RateLimited, exceeded.to_string())
 }
@@ -58,33 +55,33 @@ pub(crate) fn key_not_found() -> Failure {
     Failure::new(Code::KeyNotFound, "there is no such key, or it has expired")
 }
 
-/// A tenant at its quota may have expired records, and they have not been found or swept within the bounds of one request.
+/// The tenant is at its quota and may have expired records, but this request could not find or sweep them within its limits.
 pub(crate) fn sweep_incomplete() -> Failure {
     Failure::new(
         Code::Overloaded,
-        "the tenant is at its quota, and so many records have expired at once that its own have not been found among them yet; try again",
+        "the tenant is at its quota, and too many records have expired at once to find and remove the tenant's own in time; try again",
     )
 }
 
-/// What failed before the write itself was proposed, or after it was refused.
+/// Marks a failure that occurred before the write was proposed, or after it was rejected.
 pub(super) fn not_applied(failure: Failure) -> Failure {
     failure.outcome(Outcome::NotApplied)
 }
 
-/// The state machine's word on a record.
+/// Converts the state machine's refusal of a command on records.
 pub(crate) fn refusal(refusal: Refusal) -> Failure {
     match refusal {
         Refusal::TenantUnknown => Failure::new(
             Code::TokenInvalid,
-            "the token is no longer accepted: its tenant has gone; read the token from the Secret again",
+            "the token is no longer accepted: its tenant was removed; read the token from the Secret again",
         ),
         Refusal::TenantSuspended => Failure::new(
             Code::TenantSuspended,
-            "the tenant is suspended; its owner sets spec.access of the Tenant to end that",
+            "the tenant is suspended; its owner can change spec.access of the Tenant to resume it",
         ),
         Refusal::TenantReadOnly => Failure::new(
             Code::TenantReadOnly,
-            "the tenant takes no writes; its owner sets spec.access of the Tenant to ReadWrite to end that",
+            "the tenant is read-only; its owner can set spec.access of the Tenant to ReadWrite",
         ),
         Refusal::KeyTooLong { limit } => {
             let detail = format!("the key is too long: at most {limit} characters, and never over 2048 bytes of UTF-8");
@@ -102,38 +99,40 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
             with_limit(Code::StorageQuotaExceeded, limit, detail)
         }
         Refusal::KeyCountExceeded { limit, .. } => {
-            let detail = format!("the tenant has its {limit} keys already; delete some or raise spec.quota.keys");
+            let detail = format!("the tenant has reached its quota of {limit} keys; delete some or raise spec.quota.keys");
             with_limit(Code::KeyCountExceeded, limit, detail)
         }
         Refusal::TtlAboveMaximum { limit_ms } => {
-            let detail = format!("a record may live at most {limit_ms} ms here, and must expire where the tenant has a ttl.max");
+            let detail = format!("the TTL may be at most {limit_ms} ms, and a record must expire if the tenant has a ttl.max");
             with_limit(Code::InvalidTtl, limit_ms, detail)
         }
         Refusal::TtlTooShort => {
-            let detail = "a record lives at least one second, so its end must lie a second ahead; with 0 it never expires";
+            let detail = "the TTL must be at least one second, and an expiry time at least one second ahead; 0 means no expiry";
             with_limit(Code::InvalidTtl, 1_000, detail)
         }
         Refusal::PreconditionFailed { current } => precondition_failed(current),
         Refusal::KeyNotFound => key_not_found(),
         Refusal::KindMismatch { found } => {
             let detail = format!(
-                "the record is of kind {}, and this call needs another kind; name the kind when you create it, or replace it by PUT with KV-Kind",
+                "the record is of kind {}, and this request needs another kind; set the kind when you create it, or replace it by PUT \
+                 with KV-Kind",
                 found.as_str()
             );
             Failure::new(Code::KindMismatch, detail)
         }
         Refusal::OutOfBounds { value } => {
-            let detail = format!("the counter has {value}, and would leave the bounds that it was given, or those of 64 bits");
+            let detail = format!("the counter is {value}, and the result would be outside the given bounds or the 64-bit range");
             Failure::new(Code::OutOfBounds, detail)
         }
         Refusal::ListTooLong { limit } => {
-            let detail = format!("a list may have at most {limit} elements here; take some off, or begin another");
+            let detail = format!("a list may have at most {limit} elements; remove some, or start another list");
             with_limit(Code::ValueTooLarge, limit, detail)
         }
         Refusal::NotAList => Failure::new(Code::InvalidBody, "a list is a JSON array of strings, with at most 100000 elements"),
         Refusal::WriteTooCostly { limit } => {
             let detail = format!(
-                "one call takes at most 10000 elements off lists, with 16 MiB of text, and writes at most 32 MiB; this one exceeds {limit}: make several"
+                "one request may remove at most 10000 list elements, with 16 MiB of text, and write at most 32 MiB; this one exceeds \
+                 {limit}: split it into several"
             );
             with_limit(Code::BatchTooLarge, limit, detail)
         }
@@ -146,26 +145,26 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
             not_applied(with_limit(Code::Overloaded, limit, detail))
         }
         Refusal::RequestIdReused => {
-            let detail = "a different request with this key was applied; to get its answer, send it again unchanged. Use a new key only for a new \
-                          request: a retry with a new key would apply it twice";
+            let detail = "a different request with this key was applied; to get its response, send it again unchanged. Use a new key only for a \
+                 new request: a retry with a new key would apply it twice";
             Failure::new(Code::IdempotencyMismatch, detail).pointer("Idempotency-Key")
         }
         Refusal::TooManyRequestIds { limit } => {
             let detail = format!(
-                "{limit} bytes of this tenant's requests and their answers are remembered, and no more are; try again when the oldest are forgotten, or \
-                 send without Idempotency-Key"
+                "the tenant's stored idempotent requests and responses have reached the limit of {limit} bytes; try again when the \
+                 oldest have expired, or send without Idempotency-Key"
             );
             not_applied(with_limit(Code::Overloaded, limit, detail))
         }
         Refusal::ResponseTooLarge { limit } => {
-            let detail = format!(
-                "the answer would be longer than the {limit} bytes that are remembered with an Idempotency-Key; ask for less at once"
-            );
+            let detail =
+                format!("the response would exceed the {limit} bytes that can be stored for an Idempotency-Key; request less at once");
             with_limit(Code::BatchTooLarge, limit, detail)
         }
         Refusal::StaleTimestamp { stored_ms } => {
             let detail = format!(
-                "a later write or deletion is there, of timestamp {stored_ms}, and the last writer wins; a write without a timestamp always comes later"
+                "a later write or deletion exists, with timestamp {stored_ms}, and the last writer wins; a write without a timestamp \
+                 always counts as later"
             );
             let Failure(mut problem) = Failure::new(Code::StaleTimestamp, detail).pointer("timestamp");
             problem.current_timestamp = Some(stored_ms);
@@ -173,7 +172,8 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
         }
         Refusal::TimestampInFuture { now_ms } => {
             let detail = format!(
-                "the timestamp is more than 5 s ahead of the cluster's clock, which says {now_ms} (Unix milliseconds): check the unit, then the client's clock"
+                "the timestamp is more than 5 s ahead of the cluster's clock, which reads {now_ms} (Unix milliseconds): check the unit, \
+                 then the client's clock"
             );
             Failure::new(Code::TimestampInFuture, detail).pointer("timestamp")
         }
@@ -183,53 +183,54 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
             );
             not_applied(with_limit(Code::Overloaded, limit, detail))
         }
-        // Only commands of the admin port are refused like this.
+        // Only admin commands get these refusals.
         Refusal::TenantNameTaken { .. } | Refusal::StaleGeneration { .. } | Refusal::UidMismatch | Refusal::LevelSkipped { .. } => {
             unexpected("a refusal of a tenant's configuration")
         }
     }
 }
 
-/// An answer that does not belong to the command.
+/// The response does not match the command.
 pub(super) fn unexpected_response(response: &Response) -> Failure {
     let found = match response {
         Response::None => "nothing",
         Response::Refused(_) => "a refusal",
-        Response::Written { .. } | Response::NotWritten { .. } | Response::Otherwise { .. } => "the answer of another write",
-        Response::Swept { .. } => "the answer of a sweep",
+        Response::Written { .. } | Response::NotWritten { .. } | Response::Otherwise { .. } => "the response of another write",
+        Response::Swept { .. } => "the response of a sweep",
         Response::Tenant(_) | Response::TenantDeleted { .. } => "a tenant",
         Response::Settings(_) => "settings",
         Response::TokenSpent { .. } => "a join token",
         Response::Level(_) => "a feature level",
-        Response::RangeDeleted(_) => "the answer of a range delete",
+        Response::RangeDeleted(_) => "the response of a range delete",
     };
     unexpected(found)
 }
 
 pub(crate) fn unexpected(found: &str) -> Failure {
-    let detail = format!("the state machine answered with {found}; please report this");
+    let detail = format!("the state machine responded with {found}; please report this");
     Failure::new(Code::Internal, detail).outcome(Outcome::Unknown)
 }
 
-/// A majority has the write, and not every voter. What was asked for was not reached, and what was reached is named.
+/// A write with `ack=all` is committed, but not every voter has applied it. The problem includes the write's revision.
 pub(super) fn ack_all_timeout(revision: u64, error: NotFullyApplied) -> Failure {
-    let detail = format!("the write stands: a majority has it, as revision {revision}; but {error}, and ack=all waits for every one");
+    let detail =
+        format!("the write is committed: a majority has it, as revision {revision}; but {error}, and ack=all waits for every voter");
     let Failure(mut problem) = Failure::new(Code::DeadlineExceeded, detail).outcome(Outcome::Unknown);
     problem.current_revision = Some(revision);
     Failure(problem)
 }
 
-/// The write was made, and then something failed that the caller wanted to know.
+/// Marks a failure that occurred while confirming a committed write.
 pub(super) fn outcome_unknown(failure: Failure) -> Failure {
     failure.outcome(Outcome::Unknown)
 }
 
-/// What this member has applied may be older than the reader takes.
+/// This member's state may be older than the reader accepts.
 pub(super) fn too_stale(bound: Duration, age: Option<Duration>) -> Failure {
     let bound = bound.as_millis();
     let found = match age {
-        Some(age) => format!("what this member has may be {} ms old", age.as_millis()),
-        None => "this member does not know how old what it has is".to_owned(),
+        Some(age) => format!("this member's data may be {} ms old", age.as_millis()),
+        None => "this member does not know the age of its data".to_owned(),
     };
     Failure::new(
         Code::TooStale,
@@ -237,28 +238,29 @@ pub(super) fn too_stale(bound: Duration, age: Option<Duration>) -> Failure {
     )
 }
 
-/// Changes are asked for that are no longer kept.
+/// The requested changes are no longer in the history.
 pub(super) fn compacted(oldest: u64, what: &str) -> Failure {
     let detail = format!(
-        "{what} are not all kept here any more; those after revision {oldest} are. Read the records again (initial=true does it in one call), and go \
-         on from there"
+        "{what} are no longer complete here; the history starts after revision {oldest}. Read the records again (initial=true does it \
+         in one request), and continue from there"
     );
     let Failure(mut problem) = Failure::new(Code::RevisionCompacted, detail);
     problem.oldest_revision = Some(oldest);
     Failure(problem)
 }
 
-/// This member has not applied the revision that the reader wants to see.
+/// This member did not apply the reader's `min_revision` in time.
 pub(super) fn revision_not_reached(revision: u64, applied: u64) -> Failure {
     Failure::new(
         Code::TooStale,
         format!(
-            "this member has applied revision {applied} and not min_revision {revision} before the deadline; try again or try another member"
+            "this member has applied revision {applied} and did not reach min_revision {revision} before the deadline; try again or try \
+             another member"
         ),
     )
 }
 
-/// The reader wants to see what is far from here.
+/// The reader's `min_revision` is too far ahead to wait for.
 pub(super) fn revision_too_far_ahead(revision: u64, applied: u64) -> Failure {
     Failure::new(
         Code::TooStale,
@@ -269,7 +271,7 @@ pub(super) fn revision_too_far_ahead(revision: u64, applied: u64) -> Failure {
     )
 }
 
-/// This member has not come to a range delete.
+/// This member has not yet applied the range delete with this revision.
 pub(super) fn range_delete_not_applied(revision: u64, applied: u64) -> Failure {
     Failure::new(
         Code::TooStale,
@@ -279,13 +281,13 @@ pub(super) fn range_delete_not_applied(revision: u64, applied: u64) -> Failure {
     )
 }
 
-/// Rows that could not be read.
+/// Converts an error of a store read.
 pub(super) fn store_error(error: &StoreError) -> Failure {
     match error {
         StoreError::Closed => Failure::new(Code::Draining, "the member is shutting down; try another one"),
         StoreError::Reopening => Failure::new(Code::NoLeader, error.to_string()),
         _ => {
-            // What the disk said is for the cluster's operators; a tenant can only try again.
+            // Log the cause for administrators. A tenant can only retry.
             tracing::error!(%error, "a read of the store failed");
             Failure::new(Code::Internal, "the member cannot read its store; try again")
         }

@@ -1,11 +1,10 @@
-//! The changes of a tenant's records, as they come. In: who calls, from where on. Out: changes in the order of their revisions, until the feed
-//! ends with the reason. Absent: how they are kept (`history`), and how they look on the wire.
+//! Change feeds: deliver the changes of a tenant's records in revision order, until an error ends the feed.
 //!
 //! A feed reads what this member has applied. It reports "no changes" only while the member is in contact with a leader.
 //!
-//! It is pulled: nothing is made ready for a client that has no room for it, and an open feed on which nothing happens holds its place and a
-//! few hundred bytes. Access is asked for again before anything is handed out, on a view that is at least as new as the changes, and every
-//! few seconds. What an idle feed does not need is boxed: it would carry the room for it.
+//! Feeds are pull-based: nothing is buffered for a slow client, and an idle feed holds only its wait slot and a few hundred bytes. Access
+//! is checked again every few seconds, and before each page on a view at least as new as its changes. Futures that an idle feed does not
+//! need are boxed to keep it small.
 
 use std::{sync::Arc, time::Duration};
 
@@ -29,23 +28,23 @@ use crate::{
     storage::StoreError,
 };
 
-/// How often an idle feed is asked whether it may still be open.
+/// Interval at which an idle feed's access is checked again.
 const ACCESS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// How long one look at files may take.
+/// Timeout for one read of the history or the store, and for acquiring memory.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Staleness of the member's state at which a feed without changes ends.
 const MAX_STALENESS: Duration = Duration::from_secs(5);
 /// Lower bound of that limit in election timeouts, so that an ordinary election ends no feed.
 const MAX_STALENESS_ELECTIONS: u32 = 3;
 
-/// Where a feed begins.
+/// The position at which a feed starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FeedStart {
     /// With the next change.
     Now,
     /// After this revision.
     Revision(u64),
-    /// At this moment, Unix milliseconds.
+    /// At this time, in Unix milliseconds.
     Time(u64),
 }
 
@@ -53,28 +52,28 @@ pub enum FeedStart {
 pub struct Feed {
     app: App,
     principal: Principal,
-    /// As in the path.
+    /// The tenant as written in the path.
     tenant: String,
     admission: Admission,
     prefix: Arc<str>,
     subscriber: Subscriber,
     through: u64,
-    /// Its place among the requests that wait.
+    /// Counts the feed among the tenant's waiting requests.
     _wait_slot: Share,
 }
 
-/// Some changes, and the memory for the answer that has them.
+/// A page of changes, with the memory reserved for its response.
 pub struct FeedPage {
-    /// In the order of their revisions.
+    /// Sorted by revision.
     pub changes: Vec<Change>,
-    /// What they take in the answer, at most.
+    /// Upper bound of their encoded size.
     pub bytes: u64,
-    /// For what they are written into; none where it is small.
+    /// Memory for the response, or `None` if it is small.
     pub share: Option<Share>,
 }
 
 impl App {
-    /// Follows the changes of those of a tenant's records whose keys begin so.
+    /// Opens a feed of the changes to a tenant's records whose keys start with `prefix`.
     ///
     /// # Errors
     /// Those of [`App::admit`]; `revision-compacted`; `too-stale` when this member has not reached the revision; `too-many-feeds`.
@@ -87,7 +86,7 @@ impl App {
         deadline: Instant,
     ) -> Result<Feed, Failure> {
         let admission = self.admit_uncounted(principal, action(tenant), deadline).await?;
-        // It is answered from what this member has.
+        // A feed is served from local state.
         self.count_request(&admission, RateScope::Local)?;
         let id = admission.tenant().id;
         if let FeedStart::Revision(revision) = start {
@@ -115,7 +114,7 @@ impl App {
                             limits: ReadLimits { changes: 1, bytes: 0 },
                         };
                         let remote = Box::pin(self.fetch_remote_history(query, deadline)).await?;
-                        remote.ok_or_else(|| compacted(compaction, "the changes since that moment"))?.after
+                        remote.ok_or_else(|| compacted(compaction, "the changes since that time"))?.after
                     }
                 }
             }
@@ -132,13 +131,13 @@ impl App {
         })
     }
 
-    /// What this member lacks, if another one has it. Few ask at a time: a member that was just replaced lacks everything.
+    /// Fetches changes that this member lacks from another one. Concurrency is limited, because a newly replaced member lacks all history.
     async fn fetch_remote_history(&self, query: HistoryQuery, deadline: Instant) -> Result<Option<ChangeBatch>, Failure> {
         let _slot = acquire_slot(&self.pools.remote, query.tenant, deadline).await?;
         Ok(self.group.fetch_history(&query, deadline).await)
     }
 
-    /// Another member may have been ahead when it told the revision.
+    /// Waits until `revision` is applied. The client may have got it from a member that is ahead of this one.
     async fn wait_for_feed_start(&self, revision: u64, deadline: Instant) -> Result<(), Failure> {
         let applied = self.views.peek().revision();
         if revision <= applied {
@@ -155,20 +154,16 @@ impl App {
 }
 
 impl Feed {
-    /// All changes up to this revision have been handed out.
+    /// Returns the revision up to which all changes have been delivered.
     pub fn through(&self) -> u64 {
         self.through
     }
 
-    /// By which it was let in.
     pub fn admission(&self) -> &Admission {
         &self.admission
     }
 
-    /// Checks that the feed can serve its first page, without consuming it.
-    ///
-    /// # Errors
-    /// As [`Feed::next`].
+    /// Checks that the feed can serve its first page, without consuming it. Fails like [`Feed::next`].
     pub async fn probe(&mut self) -> Result<(), Failure> {
         let through = self.through;
         self.next_page(ReadLimits { changes: 1, bytes: 0 }, Instant::now()).await?;
@@ -176,12 +171,12 @@ impl Feed {
         Ok(())
     }
 
-    /// The next changes, as soon as there are some; none when there are none until then. `length` is how many bytes one takes in the answer;
-    /// all together take no more than the limit, unless the first alone does.
+    /// Waits for the next changes, or returns an empty page at `deadline`. `encoded_len` returns the size of one change in the response.
+    /// The page stays within `limits`, unless its first change alone exceeds them.
     ///
     /// # Errors
-    /// Why the feed has ended: `revision-compacted`, `draining`, `no-leader`, what [`App::admit`] says, `overloaded` when there is no memory for
-    /// an answer.
+    /// Any error ends the feed: `revision-compacted`, `draining`, `no-leader`, those of [`App::admit`], or `overloaded` when there is no
+    /// memory for the response.
     pub async fn next(&mut self, limits: ReadLimits, deadline: Instant, encoded_len: impl Fn(&Change) -> u64) -> Result<FeedPage, Failure> {
         let mut share: Option<Share> = None;
         loop {
@@ -205,7 +200,7 @@ impl Feed {
                 let memory = TenantMemory::new(&self.app.memory, &self.app.waiting, self.admission.tenant().id);
                 share = memory.try_acquire(bytes);
                 if share.is_none() {
-                    // Who waits for memory holds none: the changes are read again when there is room for them.
+                    // Hold no memory while waiting for it. The changes are read again afterwards.
                     drop(changes);
                     share = Some(Box::pin(memory.acquire(bytes, Instant::now() + READ_TIMEOUT)).await?);
                     continue;
@@ -216,7 +211,7 @@ impl Feed {
         }
     }
 
-    /// The same without memory for the answer. Nothing counts as handed out.
+    /// Waits for the next page of changes, without reserving memory or marking them as delivered.
     async fn next_page(&mut self, limits: ReadLimits, deadline: Instant) -> Result<ChangePage, Failure> {
         loop {
             let page = match self.subscriber.read_cached(&self.prefix, self.through, limits) {
@@ -224,7 +219,7 @@ impl Feed {
                 CacheRead::Behind => Box::pin(self.read_files(limits)).await?,
                 CacheRead::Closed => return Err(draining()),
             };
-            // After the look: a view is published before the changes that led to it.
+            // Check after the read: a view is published before its changes, so it is at least as new as the page.
             self.check_access()?;
             if !page.changes.is_empty() {
                 return Box::pin(self.with_values(page, limits)).await;
@@ -243,7 +238,7 @@ impl Feed {
         }
     }
 
-    /// Whether the caller may still see the tenant's records.
+    /// Checks that the caller may still read the tenant's records.
     fn check_access(&self) -> Result<(), Failure> {
         admit(&self.app.views.peek(), &self.principal, &action(&self.tenant)).map(drop)
     }
@@ -275,7 +270,7 @@ impl Feed {
         }
     }
 
-    /// A page of another member, until this one has what follows.
+    /// Reads a page from another member, for revisions that the local history lacks.
     async fn read_remote(&self, limits: ReadLimits, compaction: Compacted) -> Result<ChangePage, Failure> {
         let query = HistoryQuery {
             tenant: self.admission.tenant().id,
@@ -291,8 +286,8 @@ impl Feed {
         remote.ok_or_else(|| compacted(compaction, &format!("the changes after revision {}", self.through)))
     }
 
-    /// A put that changed only metadata or the end of a record has left its large value where it was. It is there still, unless another one
-    /// has taken its place since.
+    /// Fills in large values that the history omits because a put changed only the metadata or the expiry. The store still has such a
+    /// value, unless it has been overwritten since.
     async fn with_values(&self, mut page: ChangePage, limits: ReadLimits) -> Result<ChangePage, Failure> {
         let tenant = self.admission.tenant().id;
         let mut bytes = 0;
@@ -303,7 +298,7 @@ impl Feed {
                     break;
                 }
                 let (view, key) = (self.app.latest_view(), Arc::clone(&change.key));
-                // As of the beginning of time nothing has expired.
+                // Read as of time 0, so that expired records are returned too.
                 let deadline = Instant::now() + READ_TIMEOUT;
                 let found = blocking(&self.app.pools.points, tenant, deadline, move || view.get(tenant, &key, 0)).await?;
                 change.value = found.filter(|record| record.header.value == location).map(|record| record.value);
@@ -323,7 +318,7 @@ fn value_len(value: &ValueLocation) -> u64 {
     match value {
         ValueLocation::Inline(value) => value.len() as u64,
         ValueLocation::Separate { length: encoded_len, .. } => *encoded_len,
-        // They are not filled in.
+        // Lists are never filled in.
         ValueLocation::List(_) => 0,
     }
 }
@@ -339,13 +334,13 @@ fn compacted(compaction: Compacted, what: &str) -> Failure {
 fn draining() -> Failure {
     Failure::new(
         Code::Draining,
-        "the member is shutting down; go on at another one, from the last revision that you have",
+        "the member is shutting down; continue at another one, from the last revision that you have",
     )
 }
 
 fn too_many_feeds(limit: usize) -> Failure {
     let detail = format!(
-        "the tenant has {limit} requests for changes open at this member, and may have no more: close some, let programs share one, or raise \
+        "the tenant has reached its limit of {limit} open change feeds on this member: close some, share one between clients, or raise \
          spec.limits.maxFeeds"
     );
     Failure::new(Code::TooManyFeeds, detail).limit(limit as u64)
@@ -355,8 +350,8 @@ fn start_not_reached(revision: u64, applied: u64) -> Failure {
     Failure::new(
         Code::TooStale,
         format!(
-            "this member has applied revision {applied} and not yet {revision}, after which the changes are to begin: try again or try another member, \
-             and check the number (a revision of another cluster, perhaps)"
+            "this member has applied revision {applied} and not yet {revision}, where the feed is to start: try again or try another \
+             member, and check the number (a revision of another cluster, perhaps)"
         ),
     )
 }

@@ -1,5 +1,7 @@
-//! The member's memory for what is large: bodies from their arrival to the answer, answers until they are with the socket. In: a tenant and
-//! a number of bytes. Out: a share of the memory, or a refusal that says what to do. Absent: who may have how much (`shares`).
+//! Memory accounting for large request bodies and responses, and the limit on waiting requests.
+//!
+//! A body counts from its arrival until the response, and a response until it is written to the socket. `fair_share` divides the memory
+//! among tenants.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,42 +16,39 @@ use crate::{
     state::TenantId,
 };
 
-/// All of it. A constant: it bounds what the data port adds to a member of any size. A body stands in memory up to four more times on its
-/// way (the proposal, the log's group, a frame for each follower), which the log and the links bound by themselves.
+/// Size of the pool. It is fixed, to bound what the data port adds to a member of any size. A body is copied up to four more times (the
+/// proposal, the log's group commit, a frame for each follower), but the log and the peer links bound those copies themselves.
 const POOL_BYTES: u64 = 128 << 20;
 
-/// What is not larger takes no part, and costs no lock: it is bounded by the number of connections.
+/// Bodies and responses up to this size are not tracked and take no lock. The connection limit bounds their total.
 pub const UNTRACKED_BYTES: u64 = 16 << 10;
 
-/// How long a request waits for others of its tenant to be done.
+/// Maximum time that a request waits for memory.
 const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The memory of one member.
 pub(super) fn memory_pool() -> Arc<SharePool> {
     SharePool::new(POOL_BYTES)
 }
 
-/// Requests that may wait for their clients, or for a revision, at a time: as many as the data port has connections. A request under way
-/// is never cut off, so a tenant that could let all of them wait would close the port.
+/// Creates the pool of slots for requests that wait for their client or for a revision, with one slot per connection of the data port. A
+/// request in progress is never shed, so a tenant that could make all connections wait would block the port.
 pub(super) fn wait_pool() -> Arc<SharePool> {
     SharePool::new(Descriptors::current().data as u64)
 }
 
-/// A place for a request that waits.
-///
-/// # Errors
-/// `overloaded` at once when the tenant has its share of them: a request that waited for a place would itself hold a connection.
+/// Takes a slot for a waiting request. Fails immediately with `overloaded` if the tenant has used its share, because waiting for a slot
+/// would itself hold a connection.
 pub(super) fn try_wait_slot(waiting: &Arc<SharePool>, tenant: TenantId) -> Result<Share, Failure> {
     waiting.try_acquire(tenant, 1).ok_or_else(|| {
         Failure::new(
             Code::Overloaded,
-            "too many requests of the tenant wait at this member, for their bodies or for a revision (min_revision): make fewer at a time, send \
-             bodies without delay; then try again",
+            "too many of the tenant's requests are waiting on this member for their bodies or for a revision (min_revision): make fewer \
+             at a time and send bodies without delay, then try again",
         )
     })
 }
 
-/// The memory, as one tenant sees it.
+/// One tenant's handle to the member's memory and wait slots.
 #[derive(Clone, Copy)]
 pub struct TenantMemory<'a> {
     memory: &'a Arc<SharePool>,
@@ -62,18 +61,13 @@ impl<'a> TenantMemory<'a> {
         TenantMemory { memory, waiting, tenant }
     }
 
-    /// A place to wait for the rest of a body. What has come with the head needs none, and costs no lock.
-    ///
-    /// # Errors
-    /// `overloaded`
+    /// Takes a slot to wait for the rest of a body, or fails with `overloaded`. A body that arrived with the head needs no slot, and so no
+    /// lock.
     pub fn wait_slot(self) -> Result<Share, Failure> {
         try_wait_slot(self.waiting, self.tenant).map_err(failure::not_applied)
     }
 
-    /// Has a body's share cover this many bytes.
-    ///
-    /// # Errors
-    /// `overloaded` when that is not so within a moment.
+    /// Creates or grows a body's share to `bytes`. Fails with `overloaded` after `ACQUIRE_TIMEOUT`.
     pub async fn reserve(self, share: &mut Option<Share>, bytes: u64) -> Result<(), Failure> {
         let until = Instant::now() + ACQUIRE_TIMEOUT;
         let result = match share {
@@ -87,10 +81,7 @@ impl<'a> TenantMemory<'a> {
         result.map_err(|ShareTimeout| failure::not_applied(memory_exhausted()))
     }
 
-    /// A share for an answer.
-    ///
-    /// # Errors
-    /// `overloaded` when there is none within a moment, or before the deadline.
+    /// Acquires memory for a response. Fails with `overloaded` at the deadline or after `ACQUIRE_TIMEOUT`, whichever is first.
     pub(super) async fn acquire(self, bytes: u64, deadline: Instant) -> Result<Share, Failure> {
         let until = deadline.min(Instant::now() + ACQUIRE_TIMEOUT);
         self.memory
@@ -99,11 +90,8 @@ impl<'a> TenantMemory<'a> {
             .map_err(|ShareTimeout| memory_exhausted())
     }
 
-    /// The same where the request holds memory for its body, which is to cover the answer too: it goes before those that hold nothing, so
-    /// requests that are half done do not wait for each other.
-    ///
-    /// # Errors
-    /// As [`TenantMemory::acquire`].
+    /// Like [`TenantMemory::acquire`], but grows the share that the request holds for its body, if any. Growing takes priority over new
+    /// acquisitions, so half-finished requests do not wait for each other.
     pub(super) async fn acquire_or_grow(self, held: Option<Share>, bytes: u64, deadline: Instant) -> Result<Share, Failure> {
         let Some(mut share) = held else {
             return self.acquire(bytes, deadline).await;
@@ -113,7 +101,7 @@ impl<'a> TenantMemory<'a> {
         Ok(share)
     }
 
-    /// A share for an answer, if there is one now.
+    /// Acquires memory for a response if it is available now.
     pub fn try_acquire(self, bytes: u64) -> Option<Share> {
         self.memory.try_acquire(self.tenant, bytes)
     }
@@ -122,7 +110,7 @@ impl<'a> TenantMemory<'a> {
 pub(super) fn memory_exhausted() -> Failure {
     Failure::new(
         Code::Overloaded,
-        "the tenant's share of the member's memory for large bodies and answers is used up: send fewer large requests at a time, ask for smaller \
-         pages (max_bytes), read answers without delay; then try again",
+        "the tenant's share of the member's memory for large bodies and responses is used up: send fewer large requests at a time, \
+         request smaller pages (max_bytes), read responses without delay; then try again",
     )
 }

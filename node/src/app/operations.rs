@@ -1,8 +1,7 @@
-//! Writes that are more than a put or a deletion: changes of what is there, counters, patches, and many operations at once. In: a tenant that
-//! takes them, and operations. Out: what became of each.
+//! Writes other than a plain put or delete: updates, counters, patches, batches and transactions.
 //!
-//! All operations of a write go into one entry of the log. When nothing of it was done because expired records were in the way, they are
-//! swept and it is proposed again. What was done in part never is: its operations would be done twice, or in another order.
+//! All operations of a write go into one log entry. If expired records used up the quota and nothing was applied, they are swept and the
+//! write is proposed again. A partly applied write is never retried, because its operations would be applied twice or out of order.
 
 use bytes::Bytes;
 use kvfleet_api::Code;
@@ -26,58 +25,52 @@ use crate::{
     },
 };
 
-/// How often a patch is made anew because the record was changed meanwhile.
+/// Maximum attempts of a patch that conflicts with concurrent writes.
 const MAX_PATCH_ATTEMPTS: u32 = 8;
 
-/// The most memory that is asked for to patch a value.
+/// Maximum memory reserved for patching a value.
 const MAX_PATCH_MEMORY: u64 = 32 << 20;
 
-/// What became of a write.
+/// The result of a write of one or more operations.
 #[derive(Clone, Debug)]
 pub enum WriteOutcome {
-    /// Its operations were taken up, or, where a check did not hold, those that were to be done then.
+    /// The operations were executed: the main branch if all checks passed, and the else branch otherwise.
     Applied {
-        /// Whether all checks held.
+        /// Whether all checks passed.
         succeeded: bool,
-        /// One each.
+        /// One result per operation.
         results: Vec<OpOutcome>,
     },
-    /// Nothing was done, because of this part.
-    Refused {
-        /// Which.
-        part: WritePart,
-        /// Why.
-        refusal: Refusal,
-    },
+    /// Nothing was applied, because `part` was refused.
+    Refused { part: WritePart, refusal: Refusal },
 }
 
-/// What a patch leaves as it is or changes, beside the value.
+/// The parameters of a patch, apart from the change to the value.
 #[derive(Clone, Debug)]
 pub struct PatchOptions {
-    /// As of [`Update`].
+    /// `metadata` and `ttl` have the same meaning as in [`Update`].
     pub metadata: Vec<(String, String)>,
-    /// As of [`Update`].
     pub ttl: Ttl,
-    /// Must hold of the record that is patched.
+    /// Precondition on the record to patch.
     pub condition: Condition,
     /// The client's timestamp.
     pub timestamp_ms: Option<u64>,
-    /// How long the patch is, bytes.
+    /// Size of the patch document.
     pub patch_bytes: u64,
-    /// By what the patch is known when it is sent again.
+    /// Identifies a retry of the same request.
     pub request: Option<RequestId>,
 }
 
 impl App {
-    /// Does all of a write in one entry of the log.
+    /// Executes all operations of a write in one log entry.
     ///
     /// # Errors
-    /// That the tenant takes no writes; that the shard did not answer in time, with the outcome.
+    /// Fails if the tenant does not accept writes, or if the shard does not respond in time. The problem states the outcome.
     pub async fn write(&self, admission: &Admission, write: Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
         self.write_as(CountAs::Request, admission, write, deadline).await
     }
 
-    /// The leader counts a request once, however often it is proposed.
+    /// Executes a write. Only the first proposal counts as `count_as`, so the leader counts a request once.
     async fn write_as(
         &self,
         mut count_as: CountAs,
@@ -95,7 +88,7 @@ impl App {
         if tenant.config.limits.evicts() {
             return Box::pin(self.write_evicting(count_as, tenant, (write, charge), deadline)).await;
         }
-        // A part of it may be done and another refused: then it is not sent again. So some room is made before, if expired records take it.
+        // A non-atomic batch may be partly applied and then cannot be retried, so sweep first if expired records use up the quota.
         let quota = self.views.latest().check_quota(tenant, charge);
         if !write.all_or_nothing && write.operations.len() > 1 && quota.is_err_and(|refusal| refusal.waits_for_sweep()) {
             self.sweeper.sweep(tenant.id, deadline).await.map_err(failure::not_applied)?;
@@ -115,18 +108,15 @@ impl App {
         Err(failure::not_applied(failure::sweep_incomplete()))
     }
 
-    /// Does one operation that depends on what is there.
-    ///
-    /// # Errors
-    /// As [`App::put`].
+    /// Executes one operation that depends on the stored record. Fails like [`App::put`].
     pub async fn write_one(&self, admission: &Admission, operation: Operation, deadline: Instant) -> Result<OpOutcome, Failure> {
         self.write_once(admission, (operation, None), deadline).await
     }
 
-    /// The same for a request that may have an id: then it is done once, however often it comes, and gets the same answer each time.
+    /// Executes one operation. With a request id it is applied at most once, and every retry gets the same response.
     ///
     /// # Errors
-    /// As [`App::put`]; `idempotency-mismatch`.
+    /// Those of [`App::put`]; `idempotency-mismatch`.
     pub async fn write_once(
         &self,
         admission: &Admission,
@@ -153,10 +143,10 @@ impl App {
         }
     }
 
-    /// Changes a JSON value by `patch`, which is given the newest one: once more each time that another write was faster.
+    /// Applies `patch` to the latest version of a JSON value. Retries if a concurrent write changed the record.
     ///
     /// # Errors
-    /// Those of [`App::get`] and [`App::put`]; what `patch` refuses; `overloaded` when others are always faster.
+    /// Those of [`App::get`], [`App::put`] and `patch`; `overloaded` when every attempt conflicts.
     pub async fn patch(
         &self,
         caller: (&Principal, &Admission),
@@ -167,7 +157,8 @@ impl App {
     ) -> Result<OpResponse, Failure> {
         let (tenant, request) = (caller.1.tenant().id, options.request);
         match (self.patch_latest(caller, key, options, patch, deadline).await, request) {
-            // What does not fit may be what the same request has made of it before. The record was read in this view or an earlier one.
+            // The patch may have failed because an earlier try of the same request already changed the record. The latest view is at least
+            // as new as the record that was read, so it has that response.
             (Err(Failure(problem)), Some(request)) if problem.status < 500 => {
                 let view = self.views.latest();
                 let lookup = blocking(&self.pools.points, tenant, deadline, move || view.cached_response(tenant, &request));
@@ -193,7 +184,7 @@ impl App {
         let (tenant, patch_bytes) = (admission.tenant(), options.patch_bytes);
         let mut count_as = CountAs::Request;
         for _ in 0..MAX_PATCH_ATTEMPTS {
-            // The old value, the new one, and what the patch takes apart on the way: many small members take much more than their text.
+            // Covers the old value, the new value and the parsed form. Many small JSON members take far more memory than their text.
             let bytes = |record: &Record, _| (16 * (record.value.len() as u64 + patch_bytes)).min(MAX_PATCH_MEMORY);
             let target = (tenant.name.as_str(), key);
             let found = self.get(principal, target, ReadOptions::default(), deadline, bytes).await;
@@ -243,8 +234,7 @@ impl App {
                 result => return result.map_err(failure::refusal),
             }
         }
-        let detail =
-            format!("the record was changed by others each of the {MAX_PATCH_ATTEMPTS} times that it was to be patched; try again");
+        let detail = format!("concurrent writes changed the record during all {MAX_PATCH_ATTEMPTS} attempts to patch it; try again");
         Err(failure::not_applied(Failure::new(Code::Overloaded, detail)))
     }
 
@@ -265,7 +255,7 @@ impl App {
 }
 
 impl WriteOutcome {
-    /// Whether nothing was done, for such a reason among others.
+    /// Whether nothing was applied and at least one refusal matches `predicate`.
     pub(super) fn is_refused_for(&self, predicate: impl Fn(&Refusal) -> bool) -> bool {
         match self {
             WriteOutcome::Refused { refusal, .. } => predicate(refusal),

@@ -1,7 +1,7 @@
-//! Range deletes. In: a tenant, and what keys begin with. Out: how many records went, or that the rest follows, and how much of it is left.
+//! Range deletes: deletes all records under a prefix, and reports the progress of their removal.
 //!
-//! The entry that makes records absent removes none. A small range is removed here, by a second one, before the caller is answered; a long one
-//! is left to the leader's own chores (`raft`).
+//! The first log entry only hides the records. A small range is removed by a second entry before the response is sent. A large one is left
+//! to the leader's maintenance tasks (`raft`).
 
 use std::sync::Arc;
 
@@ -20,23 +20,23 @@ use crate::{
     state::{Command, RangeBacklog, RangeProgress, Response, TenantId},
 };
 
-/// How many records are removed before the answer. The second entry costs what a batch of so many deletions costs.
+/// Maximum number of records removed before responding. That entry costs as much as a batch of this many deletions.
 const MAX_INLINE_REAP: usize = 1_000;
 
-/// Records that are absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RangeDeleteResult {
-    /// How many there were; none while not all are removed.
+    /// Number of deleted records, or `None` while their removal is in progress.
     pub records: Option<u64>,
-    /// The revision that it took; none when there was nothing to delete.
+    /// The revision of the delete, or `None` if there was nothing to delete.
     pub revision: Option<u64>,
 }
 
 impl App {
-    /// Deletes all records whose keys begin with `prefix`. No read that begins after the answer sees one of them.
+    /// Deletes all records whose keys start with `prefix`. No read that starts after the response sees any of them.
     ///
     /// # Errors
-    /// That the tenant takes no writes; `overloaded` when too many of its range deletes are not finished; that the shard did not answer in time.
+    /// Fails if the tenant does not accept writes or the shard does not respond in time. `overloaded` when too many of the tenant's range
+    /// deletes are unfinished.
     pub async fn delete_range(&self, admission: &Admission, prefix: String, deadline: Instant) -> Result<RangeDeleteResult, Failure> {
         let tenant = admission.tenant().id;
         if !self
@@ -44,7 +44,7 @@ impl App {
             .await
             .map_err(failure::not_applied)?
         {
-            // Nothing is changed, so it takes no revision.
+            // Nothing changes, so no revision is used.
             return Ok(RangeDeleteResult {
                 records: Some(0),
                 revision: None,
@@ -57,7 +57,7 @@ impl App {
             Response::Refused(refusal) => return Err(failure::refusal(refusal)),
             other => return Err(failure::unexpected_response(&other)),
         };
-        // From here on they are absent, whatever fails.
+        // The records are deleted from here on, even if their removal fails.
         Ok(RangeDeleteResult {
             records: self.reap_small_range(tenant, revision, deadline).await,
             revision: Some(revision),
@@ -66,12 +66,13 @@ impl App {
 
     async fn may_have_prefix(&self, tenant: TenantId, prefix: String, deadline: Instant) -> Result<bool, Failure> {
         let point = self.group.read_barrier(deadline).await?;
-        // As of the log's time: a record whose expiry the log has not recorded could come back, so it must be deleted.
+        // Use the log's time: a record whose expiry the log has not recorded could reappear, so it must be deleted too.
         let read = move || point.view.may_have_prefix(tenant, &prefix, point.view.clock_ms());
         blocking(&self.pools.scans, tenant, deadline, read).await
     }
 
-    /// Removes what a range delete hides, if that is little, and counts it; none when it is left to the leader.
+    /// Removes the records that a range delete hides and returns their number. Returns `None` if the removal is left to the leader, because
+    /// there are too many or it failed.
     async fn reap_small_range(&self, tenant: TenantId, revision: u64, deadline: Instant) -> Option<u64> {
         let view = self.group.read_barrier(deadline).await.ok()?.view;
         let read = move || view.hidden_keys(tenant, Some(revision), MAX_INLINE_REAP);
@@ -90,10 +91,10 @@ impl App {
         }
     }
 
-    /// What the range delete that took this revision has left to remove.
+    /// Returns what the range delete with this revision still has to remove.
     ///
     /// # Errors
-    /// Those of [`App::admit`]; that no leader answered in time; `too-stale`.
+    /// Those of [`App::admit`]; `too-stale`; or no leader responded in time.
     pub async fn range_backlog(
         &self,
         principal: &Principal,
@@ -104,7 +105,7 @@ impl App {
         let action = Action::new(tenant, Verb::Usage, Keys::None, 0);
         let applied = self.views.latest().revision();
         if revision > applied {
-            // It would say that nothing is left.
+            // The view would wrongly report an empty backlog.
             return Err(failure::range_delete_not_applied(revision, applied));
         }
         let (admission, point) = self.read_point(principal, &action, options, deadline).await?;

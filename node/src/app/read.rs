@@ -1,10 +1,11 @@
-//! Reads. In: who calls and what it wants to see. Out: records, pages, usage, with the revision and the moment that they are as of.
+//! Reads of records, pages and usage, each with the revision and time of the state that was read.
 //!
-//! Access is decided on the very view that is read, so a linearizable read is linearizable in this too. The store blocks: a record that
-//! is not in memory is a read of the disk, and one slow disk must not hold up requests that only wait for the network. So every look at
-//! rows runs on tokio's threads for blocking work (`blocking`); only the tables (tenants) and hot records are read in place.
+//! Access is checked on the view that is read, so the authorisation of a linearizable read is linearizable too. Store reads block on the
+//! disk, and a slow disk must not delay requests that only wait for the network. They therefore run on blocking threads (`blocking`); only
+//! tenants and cached records are read inline.
 //!
-//! What a read costs is bounded: a page by the rows and bytes that it looks at, a large answer by its tenant's share of memory (`memory`).
+//! Every read has a bounded cost: a page by the rows and bytes that it examines, a large response by its tenant's share of memory
+//! (`memory`).
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,86 +32,78 @@ use crate::{
     storage::StoreError,
 };
 
-/// Bytes of rows that one page reads: twice the largest page. Only a page of keys comes near it, for small values are read with their
-/// headers; a large value is read only for a page that takes it.
+/// Maximum bytes of rows read for one page: twice the largest page. Only a keys-only page comes near it, because small values are read with
+/// their headers. A large value is read only if the page includes it.
 const MAX_SCAN_BYTES: u64 = 16 << 20;
 
-/// How far ahead of what this member has applied a reader may want to see. A member that lacks more is catching up, and another one answers
-/// sooner; most likely no write has ever had that revision.
+/// Maximum distance between the applied revision and one that a reader may wait for. Beyond it, either this member is catching up and
+/// another one responds sooner or, more likely, the revision does not exist.
 pub(super) const MAX_REVISION_GAP: u64 = 1_000_000;
 
-/// What a read asks for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadOptions {
-    /// How fresh.
     pub consistency: Consistency,
-    /// And at least this revision: the reader's own last write, say.
+    /// The minimum revision to read at, such as that of the reader's last write.
     pub min_revision: Option<u64>,
-    /// What it counts for in the tenant's rate.
+    /// The read's effect on the tenant's rate limit.
     pub count_as: CountAs,
 }
 
-/// What a read counts for.
+/// The way that an operation counts against the rate limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CountAs {
-    /// Nothing: it is a part of a request that was counted when it was let in.
+    /// Not counted: it is part of a request that has already been counted.
     #[default]
     Part,
-    /// A request.
+    /// Counted as one request.
     Request,
 }
 
-/// What a read saw.
+/// Describes the state that a read observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadInfo {
     /// The last revision of the state that was read.
     pub revision: u64,
-    /// The moment as of which it was read, Unix milliseconds.
+    /// The time of the read, in Unix milliseconds.
     pub now_ms: u64,
-    /// For a local read: how old the state may have been at most.
+    /// Upper bound of the state's staleness. Set for local reads only.
     pub age: Option<Duration>,
-    /// Whose records were read.
     pub tenant: TenantId,
 }
 
-/// A record, if it is there.
+/// The result of reading one record.
 #[derive(Debug)]
 pub struct GetResult {
-    /// The record.
     pub record: Option<Record>,
-    /// What a large answer holds of the tenant's memory.
+    /// Memory reserved for a large response.
     pub share: Option<Share>,
-    /// By which it was read.
     pub admission: Admission,
-    /// What was read.
     pub info: ReadInfo,
 }
 
-/// How large a page may be.
+/// Size limits of a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PageLimits {
-    /// Records, at least 1.
+    /// Maximum number of records, at least 1.
     pub items: usize,
-    /// What it takes of the tenant's memory, unless its first record alone needs more.
+    /// Bytes of the tenant's memory to reserve. The page uses more only if its first record needs it.
     pub memory: u64,
 }
 
-/// A page that was read. `L` says what was looked at last.
+/// A page of records. `L` is the position of the last row examined.
 #[derive(Debug)]
 pub struct PageResult<P, L> {
-    /// The records.
     pub page: P,
-    /// Where there may be more: after this.
+    /// The position to continue after, if there may be more records.
     pub next: Option<L>,
-    /// What was read.
     pub info: ReadInfo,
 }
 
 impl App {
-    /// One record. `answer` tells how many bytes the answer will have.
+    /// Reads one record. `response_len` returns the size of its response in bytes.
     ///
     /// # Errors
-    /// Those of [`App::admit`]; that no leader answered in time; `too-stale`; `overloaded` when there is no memory for a large answer.
+    /// Those of [`App::admit`]; `too-stale`; `overloaded` when there is no memory for a large response; or no leader responded in time.
     pub async fn get(
         &self,
         principal: &Principal,
@@ -122,7 +115,7 @@ impl App {
         let action = Action::new(tenant, Verb::Get, Keys::One(key), 0);
         let (admission, mut point) = self.read_point(principal, &action, options, deadline).await?;
         let tenant = admission.tenant().id;
-        // As of the log's time first, to notice an expiry that the log has not recorded.
+        // Read at the log's time first, to detect an expiry that the log has not recorded.
         let clock_ms = point.view.clock_ms();
         let cached = point
             .view
@@ -147,7 +140,7 @@ impl App {
         } else if let Some(share) = memory.try_acquire(bytes) {
             (record, Some(share))
         } else {
-            // Who waits for memory holds none: the record is read again, in the same view, when there is room for it.
+            // Hold no memory while waiting for it. The record is read again from the same view afterwards.
             drop(record);
             let share = Box::pin(memory.acquire(bytes, deadline)).await?;
             (Box::pin(self.read_record(&point, tenant, key, deadline)).await?, Some(share))
@@ -160,11 +153,11 @@ impl App {
         })
     }
 
-    /// Reads a record's revision (0 if it is absent) and the shard's latest revision, linearizably, for the conditions of a write.
-    /// `action` is that write: the scope `read` is not needed, because a failed condition reveals the revision too.
+    /// Reads a record's revision (0 if it is absent) and the shard's latest revision, linearizably, for the conditions of a write. `action`
+    /// is that write: the scope `read` is not needed, because a failed condition reveals the revision too.
     ///
     /// # Errors
-    /// Those of [`App::admit`]; that no leader answered in time.
+    /// Those of [`App::admit`]; or no leader responded in time.
     pub async fn revision_before_write(
         &self,
         principal: &Principal,
@@ -188,7 +181,7 @@ impl App {
         })
     }
 
-    /// Reads a record from the store, as of the view's stamp.
+    /// Reads a record from the store, as of the view's clock.
     async fn read_record(&self, point: &ReadPoint, tenant: TenantId, key: &str, deadline: Instant) -> Result<Option<Record>, Failure> {
         let (view, key) = (Arc::clone(&point.view), key.to_owned());
         blocking(&self.pools.points, tenant, deadline, move || {
@@ -216,12 +209,12 @@ impl App {
         Ok((admission, point))
     }
 
-    /// A page of records. `begin` makes the empty page, as of a moment (Unix milliseconds) and with memory for what it may hold.
+    /// Reads a page of a range. `new_page` creates the empty page from the read time (Unix milliseconds) and the reserved memory.
     ///
-    /// A page ends early, with a place to go on from, when it has looked at 10,000 rows or read 16 MiB of them.
+    /// A page ends early, with a position to continue from, after examining 10,000 rows or reading 16 MiB.
     ///
     /// # Errors
-    /// Those of [`App::admit`]; that no leader answered in time; `too-stale`; `overloaded` when there is no memory for the page.
+    /// Those of [`App::admit`]; `too-stale`; `overloaded` when there is no memory for the page; or no leader responded in time.
     pub async fn scan<P: PageSink + Send + 'static>(
         &self,
         principal: &Principal,
@@ -248,12 +241,9 @@ impl App {
         .await
     }
 
-    /// The records of these keys that are there, all as of one moment, in the order of the keys, as far as there is room for them; then
-    /// [`PageResult::next`] is how many keys were looked at. The page takes so much of the tenant's memory, of which the request may hold some
-    /// already: for its keys.
-    ///
-    /// # Errors
-    /// As [`App::scan`].
+    /// Reads the existing records among `keys`, in that order and from one view. If the page fills up, [`PageResult::next`] is the number
+    /// of keys examined. The page reserves `memory` bytes, including what the request already holds for its keys (`held`). Fails like
+    /// [`App::scan`].
     pub async fn get_many<P: PageSink + Send + 'static>(
         &self,
         principal: &Principal,
@@ -288,7 +278,7 @@ impl App {
         .await
     }
 
-    /// Has a page filled by `read`, in a place for reads of many rows.
+    /// Fills a page by running `read` in a scan slot.
     async fn fill_page<P: PageSink + Send + 'static, L: Send + 'static>(
         &self,
         (admission, point): (&Admission, ReadPoint),
@@ -299,7 +289,7 @@ impl App {
     ) -> Result<PageResult<P, L>, Failure> {
         let tenant = admission.tenant().id;
         let info = ReadInfo::new(&point, tenant);
-        // Memory last: who waits for a place holds none, but for a large body.
+        // Acquire memory last, so that a request waiting for a slot holds none except for a large body.
         let slot = acquire_slot(&self.pools.scans, tenant, deadline).await?;
         let bytes = admission.estimate().bytes_out;
         let share = self.memory(admission).acquire_or_grow(held, bytes, deadline).await?;
@@ -316,10 +306,10 @@ impl App {
         Ok(PageResult { page, next, info })
     }
 
-    /// What the tenant uses, and what it may use.
+    /// Returns the tenant's usage and limits.
     ///
     /// # Errors
-    /// Those of [`App::admit`]; that no leader answered in time; `too-stale`.
+    /// Those of [`App::admit`]; `too-stale`; or no leader responded in time.
     pub async fn usage(
         &self,
         principal: &Principal,
@@ -346,10 +336,8 @@ impl App {
         Ok((usage, info))
     }
 
-    /// Has a large answer made off the async threads, in a place for reads of many rows: it takes as long.
-    ///
-    /// # Errors
-    /// `deadline-exceeded`
+    /// Builds a large response on a blocking thread. Uses a scan slot, because it takes about as long as a scan. Fails with
+    /// `deadline-exceeded`.
     pub async fn run_blocking<T: Send + 'static>(
         &self,
         admission: &Admission,
@@ -360,17 +348,17 @@ impl App {
         read_in_slot(slot, deadline, move |_| Ok(Some(work()))).await
     }
 
-    /// The member's memory, as this tenant sees it.
+    /// Returns the admitted tenant's handle to the member's memory.
     pub fn memory(&self, admission: &Admission) -> TenantMemory<'_> {
         self.tenant_memory(admission.tenant().id)
     }
 
-    /// The same for a call that was admitted before.
+    /// Like `memory`, for a request that was admitted earlier.
     pub fn tenant_memory(&self, tenant: TenantId) -> TenantMemory<'_> {
         TenantMemory::new(&self.memory, &self.waiting, tenant)
     }
 
-    /// Lets a read in, and says where to read. Every wait is boxed: a local read has none, and would carry the room for all of them.
+    /// Admits a read and returns the point to read at. Every wait is boxed, to keep the future small for local reads, which never wait.
     pub(super) async fn read_point(
         &self,
         principal: &Principal,
@@ -387,8 +375,7 @@ impl App {
             Consistency::Linearizable | Consistency::Leader => RateScope::Leader,
             Consistency::Bounded(_) | Consistency::Any => RateScope::Local,
         };
-        // A refusal for the rate comes before anything that takes time. Whom the latest view does not let in is counted when it is known whose
-        // request it is.
+        // Apply the rate limit before anything slow. If the latest view does not admit the request, it is counted once a newer view has.
         let mut uncounted = count_as == CountAs::Request;
         let mut payer = None;
         if uncounted && (scope == RateScope::Leader || min_revision.is_some()) {
@@ -398,7 +385,7 @@ impl App {
                     payer = Some(admission.tenant().id);
                     uncounted = false;
                 }
-                // That follows from the token and the path, whatever a later view has.
+                // These depend only on the token and the path, so a newer view cannot change them.
                 Err(denial) if matches!(denial.0.code, Code::TenantForbidden | Code::ScopeMissing) => return Err(denial),
                 Err(_) => {}
             }
@@ -420,7 +407,7 @@ impl App {
         let admission = match (admit(&point.view, principal, action), consistency) {
             (Ok(admission), _) => admission,
             (Err(denial), Consistency::Linearizable) => return Err(denial),
-            // Only a view that is certainly up to date may say no.
+            // Only an up-to-date view may deny access.
             (Err(_), Consistency::Leader | Consistency::Bounded(_) | Consistency::Any) => {
                 Box::pin(self.admit_uncounted(principal, *action, deadline)).await?
             }
@@ -440,7 +427,7 @@ impl App {
         if revision > applied.saturating_add(MAX_REVISION_GAP) {
             return Err(failure::revision_too_far_ahead(revision, applied));
         }
-        // The token is genuine; whether it still opens the tenant is told by the view that is waited for.
+        // The signature is valid. Whether the token is still accepted is checked on the view that this waits for.
         let _slot = try_wait_slot(&self.waiting, principal.claimed_id())?;
         match self.group.wait_revision(revision, deadline).await {
             Err(ReadError::Deadline) => Err(failure::revision_not_reached(revision, self.views.latest().revision())),

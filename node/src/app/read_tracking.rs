@@ -1,17 +1,17 @@
-//! Pages of caches: what is read by its key counts as used. In: the records of a page. Out: the same page, and notes for `raft`. Absent: scans, which
-//! would make all records equally new.
+//! Records the keys of a multi-key read as recently used, for LRU eviction in cache tenants. Scans are not tracked, because they would make
+//! all records equally recent.
 
 use crate::{
     raft::Group,
     state::{Header, PageSink, Record, TenantId},
 };
 
-/// A page of a cache: what comes into it was read.
+/// A page that reports each added record as read.
 pub(super) struct TrackedPage<'p, P> {
     pub(super) page: &'p mut P,
     pub(super) group: &'p Group,
     pub(super) tenant: TenantId,
-    /// Of the state that is read.
+    /// The revision of the view being read.
     pub(super) revision: u64,
 }
 

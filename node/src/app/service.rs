@@ -1,4 +1,4 @@
-//! What every call of the data port works with: the group, its views, and what tenants share of this member.
+//! `App`, the state shared by all requests on the data port: the group, its views, and the resources that tenants share.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,22 +17,22 @@ use crate::{
     state::{TenantId, View, Views},
 };
 
-/// The calls of the data port. A cheap handle.
+/// Entry point for the requests of the data port. Cheap to clone.
 #[derive(Clone)]
 pub struct App {
     pub(super) group: Group,
     pub(super) views: Views,
     pub(super) feeds: Feeds,
-    /// For large bodies and answers of all tenants together.
+    /// Memory for the large bodies and responses of all tenants.
     pub(super) memory: Arc<SharePool>,
-    /// For requests that wait for their clients, or for a revision.
+    /// Slots for requests that wait for their client or for a revision.
     pub(super) waiting: Arc<SharePool>,
     pub(super) pools: Arc<ReadPools>,
     pub(super) sweeper: Arc<Sweeper>,
 }
 
 impl App {
-    /// Serves the tenants of this group, on the runtime that this is called in.
+    /// Creates the service for `group`. Its read queues run on the current runtime.
     pub fn new(group: Group, views: Views, feeds: Feeds) -> Self {
         let (group, pools) = (group.with_read_queues(), Arc::new(ReadPools::new()));
         group.serve_history(feeds.clone());
@@ -47,7 +47,6 @@ impl App {
         }
     }
 
-    /// The same member with another history.
     #[cfg(test)]
     pub(crate) fn with_feeds(self, feeds: Feeds) -> Self {
         App { feeds, ..self }
@@ -63,39 +62,39 @@ impl App {
         self.group.readiness().is_ok()
     }
 
-    /// What this member has applied last.
+    /// Returns the view of the last applied entry.
     pub fn latest_view(&self) -> Arc<View> {
         self.views.latest()
     }
 
-    /// The shard's time as far as this member knows it, Unix milliseconds.
+    /// Returns this member's estimate of the shard's time, in Unix milliseconds.
     pub fn now_ms(&self) -> u64 {
         self.group.now_ms()
     }
 
-    /// What a tenant may send by this member now; none where nothing is counted.
+    /// Returns the tenant's remaining rate on this member, or `None` if no rate limit applies.
     pub fn rate_status(&self, tenant: TenantId, scope: RateScope) -> Option<RateStatus> {
         let view = self.views.peek();
         let limit = view.rate_limit(tenant)?;
         Some(self.group.rates().status(tenant, limit, scope))
     }
 
-    /// Counts a request of a tenant, where requests are counted.
+    /// Counts one request against the tenant's rate limit, if it has one.
     pub(super) fn try_acquire_rate(&self, tenant: TenantId, scope: RateScope) -> Result<(), RateExceeded> {
         let view = self.views.peek();
         let limit = view.rate_limit(tenant);
         limit.map_or(Ok(()), |limit| self.group.rates().try_acquire(tenant, limit, scope))
     }
 
-    /// Counts the bytes of a request that has been answered.
+    /// Charges the bytes of a request and its response to the tenant.
     pub fn charge_bytes(&self, tenant: TenantId, scope: RateScope, received: u64, sent: u64) {
         self.group.charge_bytes(tenant, scope, received, sent);
     }
 
-    /// When a request that comes now must be answered: after `wanted`, or after the cluster's default.
+    /// Returns the deadline for a request that arrives now, from the requested timeout or the cluster's default.
     ///
     /// # Errors
-    /// `invalid-parameter` above the cluster's longest timeout: a limit is never clamped.
+    /// `invalid-parameter` if the timeout exceeds the cluster's maximum. It is never clamped.
     pub fn deadline(&self, requested: Option<Duration>) -> Result<Instant, Failure> {
         let view = self.views.peek();
         let settings = view.settings();

@@ -1,12 +1,10 @@
-//! Room for the writes of tenants at their quotas: their own expired records are swept, whatever else has expired, and what their range
-//! deletes hide is removed before that.
+//! On-demand sweeps that free quota for a tenant's writes. Records hidden by its range deletes are removed first, then its expired records.
+//! Background sweeps are in `raft`.
 //!
-//! In: a tenant. Out: whether something was swept, and whether more is left. The search is made here, off the apply thread, because the
-//! expired records of all tenants lie mixed; the log gets the keys alone. Absent: the deciding check of the quota (`state`), and the sweeps of
-//! what no write waits for (`raft`).
+//! The search runs here, off the apply thread, because the expired records of all tenants are interleaved. Only the keys go into the log.
 //!
-//! What it costs: one search and one log entry at a time for each tenant, however many of its writes wait; all of them take its outcome.
-//! One search at a time on this member for all tenants together, in the order in which they came.
+//! Each tenant has at most one search and one log entry in flight, and all of its waiting writes share the result. A member runs one search
+//! at a time across all tenants, in arrival order.
 
 use std::{
     collections::HashMap,
@@ -31,21 +29,21 @@ use crate::{
     state::{Command, ExpiredKeys, Response, TenantId, View, WorkLimit},
 };
 
-/// Tenants that are remembered although none of their writes waits. A turn is some 100 bytes.
+/// Number of per-tenant entries above which idle ones are dropped. Each takes about 100 bytes.
 const MAX_IDLE_FLIGHTS: usize = 1_000;
 
-/// What a sweep of one tenant's records has done.
+/// The result of one sweep of a tenant's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SweepResult {
-    /// Some were found; more may be left.
+    /// Records were removed, and more may remain.
     Progress,
-    /// None is left.
+    /// No expired record remains.
     NoneLeft,
-    /// None was found among so many of other tenants; there may be some.
+    /// The search hit its limit among other tenants' records. The tenant may still have expired ones.
     Inconclusive,
 }
 
-/// The turns of all tenants.
+/// Runs on-demand sweeps for all tenants.
 pub(super) struct Sweeper {
     group: Group,
     pools: Arc<ReadPools>,
@@ -53,11 +51,11 @@ pub(super) struct Sweeper {
     searches: Semaphore,
 }
 
-/// One tenant's sweeps, one after the other.
+/// Serialises one tenant's sweeps and shares their results.
 #[derive(Default)]
 struct SingleFlight {
     started: AtomicU64,
-    /// What the last one that ended has done; none when it failed, or its caller has gone.
+    /// The result of the last finished sweep, or `None` if it failed or was cancelled.
     last: tokio::sync::Mutex<Option<SweepResult>>,
 }
 
@@ -71,7 +69,7 @@ impl Sweeper {
         }
     }
 
-    /// Sweeps some of the tenant's expired records, or waits for another write of this tenant that does.
+    /// Sweeps some of the tenant's expired records, or shares the result of a concurrent sweep.
     pub(super) async fn sweep(&self, tenant: TenantId, deadline: Instant) -> Result<SweepResult, Failure> {
         let flight = self.flight(tenant);
         flight.run(deadline, self.sweep_step(tenant, deadline)).await
@@ -79,13 +77,13 @@ impl Sweeper {
 
     async fn sweep_step(&self, tenant: TenantId, deadline: Instant) -> Result<SweepResult, Failure> {
         let ExpiredKeys { keys, complete } = {
-            // What was refused was refused by the newest state, so the search must see it.
+            // The write was rejected by the latest state, so the search must see that state.
             let point = self.group.read_barrier(deadline).await?;
             if point.view.hides_records(tenant) {
                 return self.reap_step(tenant, point.view, deadline).await;
             }
             let slot = acquire_slot(&self.pools.points, tenant, deadline).await?;
-            // Last, because all tenants share it: a tenant that waits for a place of its own holds up no other.
+            // Acquire the shared permit last, so that a tenant waiting for its own slot does not block others.
             let Ok(Ok(_search)) = timeout_at(deadline, self.searches.acquire()).await else {
                 return Err(failure::sweep_incomplete());
             };
@@ -107,7 +105,7 @@ impl Sweeper {
         self.propose(sweep, bytes, deadline).await
     }
 
-    /// Removes some of what the oldest range delete of the tenant hides.
+    /// Removes some of the records that the tenant's oldest range delete hides.
     async fn reap_step(&self, tenant: TenantId, view: Arc<View>, deadline: Instant) -> Result<SweepResult, Failure> {
         let max_rows = WorkLimit::STEP.rows as usize;
         let hidden = blocking(&self.pools.scans, tenant, deadline, move || {
@@ -140,7 +138,7 @@ impl Sweeper {
 }
 
 impl SingleFlight {
-    /// What `sweep` does, or another one that begins from now on.
+    /// Runs `sweep`, or returns the result of another sweep that started after this call.
     async fn run(&self, deadline: Instant, sweep: impl Future<Output = Result<SweepResult, Failure>>) -> Result<SweepResult, Failure> {
         let started_before = self.started.load(Ordering::Acquire);
         let Ok(mut last) = timeout_at(deadline, self.last.lock()).await else {
@@ -165,7 +163,7 @@ mod tests {
 
     use super::*;
 
-    /// Two hundred writers of one tenant at its quota make two sweeps: the one under way when they came, and one that they share.
+    /// 200 writers of a tenant at its quota cause two sweeps: the one in progress when they arrive, and one that they share.
     #[tokio::test(start_paused = true)]
     async fn waiting_writers_share_a_sweep() {
         let flight = Arc::new(SingleFlight::default());
@@ -191,7 +189,7 @@ mod tests {
             assert_eq!(
                 result,
                 Some(SweepResult::NoneLeft),
-                "one that began before it came is not the answer"
+                "a sweep that started before the call must not be shared"
             );
         }
         assert_eq!(sweeps.load(Ordering::Relaxed), 2);

@@ -1,4 +1,4 @@
-//! One member with everything real behind it: log, state machine, consensus, in a temporary directory. What the port's tests run on.
+//! Test fixture for the data port: a single member with a real log, state machine and Raft group in a temporary directory.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -24,7 +24,7 @@ use crate::{
     storage::FjallStoreManager,
 };
 
-/// A limit for what takes milliseconds on a quiet machine.
+/// Generous timeout for steps that take milliseconds on an idle machine.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 const ID: u64 = 0x1001;
@@ -42,7 +42,7 @@ impl TestMember {
         TestMember::start_on(|data_dir| Arc::new(RealDisk::open(&data_dir.join("raft")).unwrap())).await
     }
 
-    /// With its log on this disk.
+    /// Starts a member whose log is on the given disk.
     pub(crate) async fn start_on(disk: impl FnOnce(&Path) -> Arc<dyn Disk> + Send + 'static) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let data_dir = directory.path().to_owned();
@@ -89,7 +89,7 @@ impl TestMember {
             voter: true,
         };
         group.initialize(vec![address]).await.unwrap();
-        // As behind a readiness probe: local reads fail until the member knows the age of its state.
+        // Wait like a readiness probe: local reads fail until the member knows the age of its state.
         let ready = async {
             while group.local_read().is_err() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
@@ -109,7 +109,6 @@ impl TestMember {
         }
     }
 
-    /// Where its files are.
     pub(crate) fn data_dir(&self) -> &Path {
         self.directory.path()
     }
@@ -118,12 +117,12 @@ impl TestMember {
         self.app.group.propose(command, Instant::now() + TEST_TIMEOUT).await.unwrap()
     }
 
-    /// Takes the member out of its group; its port stays.
+    /// Shuts down the Raft group. The port keeps serving.
     pub(crate) async fn stop(&self) {
         self.app.group.shutdown().await;
     }
 
-    /// Creates or changes a tenant; `generation` is that of its credentials, too.
+    /// Creates or updates a tenant. `generation` is also its credential generation.
     pub(crate) async fn tenant(&self, name: &str, generation: u64, limits: TenantLimits) -> TenantStatus {
         let config = TenantConfig {
             uid: format!("uid-of-{name}"),
@@ -168,17 +167,17 @@ impl TestMember {
 }
 
 impl App {
-    /// Bytes that bodies and answers hold.
+    /// Returns the bytes reserved for bodies and responses.
     pub(crate) fn memory_held(&self) -> u64 {
         self.memory.held()
     }
 
-    /// Every place that one tenant may have for requests that wait.
+    /// Takes every wait slot that the tenant can get.
     pub(crate) fn take_all_wait_slots(&self, tenant: TenantId) -> Vec<Share> {
         std::iter::from_fn(|| self.waiting.try_acquire(tenant, 1)).collect()
     }
 
-    /// Every place that one tenant may have for looks at many rows.
+    /// Takes every scan slot that the tenant can get.
     pub(crate) fn take_all_scan_slots(&self, tenant: TenantId) -> Vec<Share> {
         std::iter::from_fn(|| self.pools.scans.try_acquire(tenant, 1)).collect()
     }

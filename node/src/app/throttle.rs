@@ -1,6 +1,7 @@
-//! A long stream's way through its tenant's rate. In: the bytes that it brings, and its writes. Out: the same answers as for short requests, later:
-//! what is refused to a request is waited for here, because a stream that is half done cannot be sent again for nothing. Absent: the stream
-//! (`http`). Its client meanwhile finds that nothing is read, and waits too.
+//! Rate limiting for long request streams such as imports.
+//!
+//! Where a short request would be rejected, a stream waits, because it is expensive to send a half-finished stream again. The body is not
+//! read in the meantime, which applies backpressure to the client.
 
 use kvfleet_api::Code;
 use tokio::time::{Duration, Instant};
@@ -17,23 +18,23 @@ use crate::{
     state::{TenantId, Write},
 };
 
-/// The limit is looked at as often as this: it may have been raised.
+/// Maximum delay before the limit is checked again, since it may have been raised.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// A stream under way, for which a request has been counted.
+/// Throttles a stream that has already been admitted and counted as one request.
 pub struct StreamThrottle<'a> {
     app: &'a App,
     principal: &'a Principal,
     action: Action<'a>,
     tenant: TenantId,
-    /// Nothing is waited for beyond this.
+    /// The throttle stops waiting at this time.
     deadline: Instant,
-    /// The first is the request itself: it is counted, and refused, as any other, so a client that sends little at a time never waits longer.
+    /// Number of parts so far. The first is the request itself, which is counted and rejected like any other, so a client that sends short
+    /// streams never waits here.
     parts: u64,
 }
 
 impl<'a> StreamThrottle<'a> {
-    /// Of a stream that was let in, and counted, for this action.
     pub fn new(app: &'a App, principal: &'a Principal, action: Action<'a>, deadline: Instant) -> Self {
         StreamThrottle {
             app,
@@ -45,17 +46,14 @@ impl<'a> StreamThrottle<'a> {
         }
     }
 
-    /// Counts bytes that have come. They are waited for with the next turn.
+    /// Charges received bytes to the tenant. The next `acquire` waits for any excess.
     pub fn charge_bytes(&self, bytes: u64) {
         if bytes > 0 {
             self.app.charge_bytes(self.tenant, RateScope::Leader, bytes, 0);
         }
     }
 
-    /// Counts one request for the next part, once there is room for it.
-    ///
-    /// # Errors
-    /// `rate-limited` at the stream's end.
+    /// Waits until the rate limit allows the next part, and counts it as one request. Fails with `rate-limited` at the stream's deadline.
     pub async fn acquire(&mut self) -> Result<(), Failure> {
         self.parts += 1;
         if self.parts == 1 {
@@ -70,16 +68,13 @@ impl<'a> StreamThrottle<'a> {
         Ok(())
     }
 
-    /// Does a write whose turn it is, if the caller may still make it.
-    ///
-    /// # Errors
-    /// As [`App::admit`] and [`App::write`].
+    /// Checks access again and executes the write of the current part. Fails like [`App::admit`] and [`App::write`].
     pub async fn write(&mut self, write: Write) -> Result<WriteOutcome, Failure> {
         loop {
             let deadline = self.app.deadline(None)?;
             let admission = self.app.admit_part(self.principal, self.action, deadline).await?;
             match self.app.write(&admission, write.clone(), deadline).await {
-                // The leader has counted what other members brought, too. It refuses before anything is done.
+                // The leader also counts requests from other members. It rejects before applying anything, so a retry is safe.
                 Err(Failure(problem)) if problem.code == Code::RateLimited && self.parts > 1 => self.acquire().await?,
                 outcome => return outcome,
             }

@@ -1,7 +1,7 @@
-//! Writes. In: a tenant that takes them, and a record or a key. Out: the new revision.
+//! Puts and deletes of single records.
 //!
-//! What certainly will be refused is refused before it is proposed. "Certainly" is the point: this member may be behind, so a *no* that
-//! depends on what others wrote is made sure of with a read first.
+//! A write that is certain to be refused is rejected before it is proposed. This member may lag, so a rejection that depends on other
+//! writes is first confirmed behind a read barrier.
 
 use std::sync::Arc;
 
@@ -21,11 +21,12 @@ use crate::{
     state::{Command, Condition, DeleteResult, OpOutcome, OpResponse, Operation, Put, PutResult, Refusal, Response, Tenant, View, checks},
 };
 
-/// How often a write is proposed that its tenant's quota has no room for. Between two of them the tenant's expired records are swept until
-/// there should be room; more than one is needed only when others take it first. Each logs the value again.
+/// Maximum proposals of a write that exceeds its tenant's quota. Between attempts, expired records are swept until the write should fit, so
+/// a further attempt is needed only if concurrent writes take that space. Each attempt logs the value again.
 pub(super) const MAX_ATTEMPTS: u32 = 4;
 
-/// What this tenant will refuse whatever is stored. Before the body is read, so that a key that is too long costs nothing.
+/// Checks the key and metadata sizes, which do not depend on stored data. Runs before the body is read, so that an oversized key costs
+/// nothing.
 ///
 /// # Errors
 /// `invalid-key`, `invalid-parameter`.
@@ -37,10 +38,10 @@ impl App {
     /// Writes one record.
     ///
     /// # Errors
-    /// Every refusal of the state machine as its problem; that the shard did not answer in time, with the outcome.
+    /// Fails if the state machine refuses the write, or if the shard does not respond in time. The problem states the outcome.
     pub async fn put(&self, admission: &Admission, put: Put, deadline: Instant) -> Result<PutResult, Failure> {
         let tenant = admission.tenant();
-        // What came, in place of what was announced.
+        // Use the actual size, not the declared one.
         let bytes = put.charge();
         if tenant.config.limits.evicts() && checks::may_ever_fit(&tenant.config.limits, bytes) {
             return put_result(Box::pin(self.write_one(admission, Operation::Put(put), deadline)).await?);
@@ -51,14 +52,14 @@ impl App {
         for _ in 0..MAX_ATTEMPTS {
             let result = self.propose_one(tenant, Operation::Put(put.clone()), cost, deadline).await?;
             cost = raft::ForwardCost::part(bytes);
-            // Expired records are in the way. The leader sweeps them too, but later than this caller wants its answer.
+            // Expired records may be using up the quota. The leader's background sweep would come too late for this request.
             if !result.as_ref().is_err_and(Refusal::waits_for_sweep) {
                 return put_result(result);
             }
-            // Out of the hot path's future, which is large enough.
+            // Boxed to keep the future of the hot path small.
             match Box::pin(self.sweep_for_quota(tenant, bytes, deadline)).await? {
                 SweepResult::Progress => {}
-                // The room that there is was made by others, so it is tried; but the answer is the last.
+                // Other writes may have freed space, so try one last time.
                 SweepResult::NoneLeft => return put_result(self.propose_one(tenant, Operation::Put(put), cost, deadline).await?),
                 SweepResult::Inconclusive => break,
             }
@@ -66,7 +67,7 @@ impl App {
         Err(failure::not_applied(failure::sweep_incomplete()))
     }
 
-    /// Has the tenant's own expired records swept until there should be room for the write, or none is left.
+    /// Sweeps the tenant's expired records until the write should fit or none remain.
     pub(super) async fn sweep_for_quota(&self, tenant: &Tenant, charge: u64, deadline: Instant) -> Result<SweepResult, Failure> {
         loop {
             let swept = self.sweeper.sweep(tenant.id, deadline).await.map_err(failure::not_applied)?;
@@ -76,10 +77,7 @@ impl App {
         }
     }
 
-    /// Does a deletion of one record.
-    ///
-    /// # Errors
-    /// As [`App::put`].
+    /// Deletes one record. Fails like [`App::put`].
     pub async fn delete(&self, admission: &Admission, delete: Operation, deadline: Instant) -> Result<DeleteResult, Failure> {
         let cost = raft::ForwardCost::request(admission.estimate().bytes_in);
         match self.propose_one(admission.tenant(), delete, cost, deadline).await? {
@@ -88,11 +86,11 @@ impl App {
         }
     }
 
-    /// Waits until every voter has applied a write that was just made: from then on even a read with `consistency=any` sees it, on every
-    /// one of them. A deletion that found nothing has no revision; then everything is waited for that it may have seen.
+    /// With `ack=all`, waits until every voter has applied a committed write, so that even `consistency=any` reads see it on all of them. A
+    /// delete that found nothing has no revision; it waits for everything that it may have observed.
     ///
     /// # Errors
-    /// `deadline-exceeded`, with the revision of the write, which stands nevertheless.
+    /// `deadline-exceeded`, with the revision of the write, which stays committed.
     pub async fn wait_for_ack(&self, ack: Ack, revision: Option<u64>, deadline: Instant) -> Result<(), Failure> {
         let revision = match (ack, revision) {
             (Ack::Quorum, _) => return Ok(()),
@@ -106,7 +104,7 @@ impl App {
         applied.map_err(|error| failure::ack_all_timeout(revision, error))
     }
 
-    /// Has a write of one operation done. Its cost goes with the command to wherever the leader is.
+    /// Proposes a write of one operation. `cost` is forwarded to the leader with the command.
     async fn propose_one(
         &self,
         tenant: &Tenant,
@@ -123,11 +121,11 @@ impl App {
         }
     }
 
-    /// Keeps a tenant at its quota from filling the log with writes that will be refused. Costs nothing while there is room; otherwise a
-    /// look at the record that would be replaced, and a round to the leader before anything is refused.
+    /// Keeps a tenant at its quota from filling the log with writes that will be refused. This is free while the write fits. Otherwise it
+    /// reads the record to be replaced, and does a read barrier before rejecting.
     async fn check_quota(&self, tenant: &Tenant, put: &Put, deadline: Instant) -> Result<(), Failure> {
         let latest = self.views.latest();
-        // A condition that does not hold is the better answer, and only the state machine can give it.
+        // A failed condition takes precedence over the quota, and only the state machine can evaluate it.
         if put.condition != Condition::None || latest.check_quota(tenant, put.charge()).is_ok() {
             return Ok(());
         }
@@ -140,7 +138,7 @@ impl App {
         match precheck_quota(&self.pools, point.view, point.now_ms, tenant, put, deadline).await? {
             Ok(()) => Ok(()),
             Err(refusal) if refusal.waits_for_sweep() => {
-                // Before the value is logged: the state machine would refuse it now.
+                // Sweep before logging the value, which the state machine would refuse now.
                 match Box::pin(self.sweep_for_quota(tenant, put.charge(), deadline)).await? {
                     SweepResult::Progress | SweepResult::NoneLeft => Ok(()),
                     SweepResult::Inconclusive => Err(failure::not_applied(failure::sweep_incomplete())),
@@ -151,7 +149,7 @@ impl App {
     }
 }
 
-/// What the state machine would say of the quotas in this view.
+/// Predicts the state machine's quota check from `view`.
 async fn precheck_quota(
     pools: &ReadPools,
     view: Arc<View>,
@@ -175,7 +173,7 @@ pub(crate) fn put_result(result: OpOutcome) -> Result<PutResult, Failure> {
     }
 }
 
-/// Why a write was not done as it was asked.
+/// Converts a refusal, or a result of the wrong kind, into a failure.
 fn into_failure(result: OpOutcome) -> Failure {
     match result {
         Err(refusal) => failure::refusal(refusal),

@@ -1,12 +1,11 @@
-//! Whose a well-signed token is. In: its text and the trusted keys. Out: its claims, or why it is none of ours. Absent: any use of a claim
-//! but `iss` and `aud`.
+//! Verifies a JWT's signature, issuer and audience. Other claims are left to the caller.
 
 use kvfleet_api::token::{Claims, JOIN_AUDIENCE, JoinClaims};
 use kvfleet_identity::KeySet;
 
-const WRONG_CLUSTER: &str = "it is of another cluster";
+const WRONG_CLUSTER: &str = "it belongs to another cluster";
 
-/// A tenant's token.
+/// Verifies a tenant token.
 pub(super) fn verify(token: &str, keys: &KeySet, cluster: &str) -> Result<Claims, &'static str> {
     let claims: Claims = keys.verify(token)?;
     if claims.iss != cluster {
@@ -15,11 +14,11 @@ pub(super) fn verify(token: &str, keys: &KeySet, cluster: &str) -> Result<Claims
     Ok(claims)
 }
 
-/// A join token. Whether its time is over is not looked at.
+/// Verifies a join token, except for its expiry.
 pub(super) fn verify_join(token: &str, keys: &KeySet, cluster: &str) -> Result<JoinClaims, &'static str> {
     let claims: JoinClaims = keys.verify(token)?;
     if claims.aud != JOIN_AUDIENCE {
-        return Err("it is no join token");
+        return Err("it is not a join token");
     }
     if claims.iss != cluster {
         return Err(WRONG_CLUSTER);

@@ -1,4 +1,4 @@
-//! The file of public keys that tokens are verified with: a JWK set. In: its path. Out: the keys, and whether the file has changed.
+//! Reads the JWK set with the public keys that verify tokens, and detects changes to the file.
 
 use std::{
     fs, io,
@@ -9,39 +9,27 @@ use std::{
 use kvfleet_identity::{KeySet, KeySetError};
 use kvfleet_units::encoding::{self, EncodingError};
 
-/// Why a JWK set cannot be used.
+/// An error while loading a JWK set.
 #[derive(Debug, thiserror::Error)]
 pub enum KeysError {
-    /// The file cannot be read.
     #[error("cannot read the token keys at {}", path.display())]
-    Read {
-        /// The file.
-        path: PathBuf,
-        /// The system's reason.
-        source: io::Error,
-    },
+    Read { path: PathBuf, source: io::Error },
     /// The file is neither UTF-8 nor UTF-16.
     #[error("{} {problem}", path.display())]
     Encoding {
-        /// The file.
         path: PathBuf,
         /// The encoding and the remedy.
         problem: EncodingError,
     },
-    /// It holds no keys that we can use.
+    /// The file is not a usable JWK set.
     #[error("{}, which `kvnode certs` makes, cannot be used: {source}", path.display())]
-    Unusable {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong with it.
-        source: KeySetError,
-    },
+    Unusable { path: PathBuf, source: KeySetError },
 }
 
-/// Tells whether the file changed: time of modification and length.
+/// Modification time and length of the file, used to detect changes.
 pub(super) type FileStamp = Option<(SystemTime, u64)>;
 
-/// Two system calls on a file that is nearly always in memory; it does not need a thread of its own.
+/// Runs inline on the async thread: it makes two system calls on a file that is almost always cached.
 pub(super) fn stamp(path: &Path) -> FileStamp {
     let metadata = fs::metadata(path).ok()?;
     Some((metadata.modified().ok()?, metadata.len()))

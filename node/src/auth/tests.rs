@@ -1,4 +1,4 @@
-//! Tokens that must be taken, and every way in which one must not. No network, no group: keys in a temporary directory.
+//! Tests of token verification, with keys in a temporary directory.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use kvfleet_api::token::{Header, Jwk, JwkSet};
@@ -11,7 +11,7 @@ use super::*;
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::from_bytes([0x7b; 16]);
 
-/// A signing key with a name.
+/// A signing key with its key id.
 pub(crate) struct Signer {
     kid: String,
     pair: Ed25519KeyPair,
@@ -108,10 +108,16 @@ async fn token_cache_is_bounded_and_keeps_tokens_in_use() {
     };
     for number in 0..10 * CACHE_CAPACITY {
         trusted.verified.insert(digest(number), Arc::new(claims()));
-        assert!(trusted.verified.get(&digest(0)).is_some(), "used all the time, gone after {number}");
+        assert!(
+            trusted.verified.get(&digest(0)).is_some(),
+            "a token in constant use was evicted after {number} inserts"
+        );
     }
     assert!(trusted.verified.len() <= CACHE_CAPACITY);
-    assert!(trusted.verified.get(&digest(5 * CACHE_CAPACITY)).is_none(), "never used again");
+    assert!(
+        trusted.verified.get(&digest(5 * CACHE_CAPACITY)).is_none(),
+        "an unused token must be evicted"
+    );
 }
 
 /// covers row 48
@@ -139,7 +145,7 @@ async fn only_valid_tokens_are_accepted() {
     let flipped = if signature.starts_with('A') { "B" } else { "A" };
     let sign = |header: &str| fixture.signer.sign(header, &claims_text);
     let invalid = [
-        ("nothing like it", "nonsense".to_owned()),
+        ("not a JWT", "nonsense".to_owned()),
         ("no signature", format!("{signed}.")),
         ("two parts", signed.to_owned()),
         ("four parts", format!("{good}.x")),
@@ -157,9 +163,12 @@ async fn only_valid_tokens_are_accepted() {
         ),
         ("an unknown key", sign(r#"{"alg":"EdDSA","typ":"JWT","kid":"two"}"#)),
         ("no key", sign(r#"{"alg":"EdDSA","typ":"JWT"}"#)),
-        ("a stranger's key of that name", Signer::new("one").token(&claims())),
+        ("an untrusted key with the same id", Signer::new("one").token(&claims())),
         ("another cluster", fixture.signer.token(&other_cluster)),
-        ("claims that are none", fixture.signer.sign(r#"{"alg":"EdDSA","kid":"one"}"#, "[]")),
+        (
+            "claims that are not an object",
+            fixture.signer.sign(r#"{"alg":"EdDSA","kid":"one"}"#, "[]"),
+        ),
         ("padding", format!("{signed}.{signature}==")),
         ("too long", format!("{good}{}", "A".repeat(MAX_TOKEN_BYTES))),
     ];
@@ -200,12 +209,12 @@ async fn keys_are_reloaded_without_restart() {
     assert!(fixture.check(&old).is_ok());
     let path = fixture.directory.path().join("jwks.json");
 
-    // What cannot be used is not used.
+    // An unusable file must be ignored.
     std::fs::write(&path, "{}").unwrap();
     let next = Signer::new("two-with-a-longer-name");
     let new = next.token(&claims());
     tokio::time::timeout(Duration::from_secs(30), async {
-        // Written again until it is seen: the file system's clock may be coarser than the test.
+        // Rewrite the file until the change is noticed: the file system's timestamps may be coarse.
         loop {
             assert!(
                 fixture.check(&old).is_ok() || fixture.check(&new).is_ok(),
@@ -220,7 +229,10 @@ async fn keys_are_reloaded_without_restart() {
     })
     .await
     .unwrap();
-    assert!(fixture.check(&old).is_err(), "a token in the cache goes with its key");
+    assert!(
+        fixture.check(&old).is_err(),
+        "a cached token must be rejected once its key is removed"
+    );
 }
 
 #[test]
@@ -231,7 +243,7 @@ fn unusable_key_set_reports_the_cause() {
         std::fs::write(&path, text).unwrap();
         keys::read(&path).err().unwrap().to_string()
     };
-    assert!(error("[]").contains("no JWK set"));
+    assert!(error("[]").contains("not a JWK set"));
     assert!(error(r#"{"keys":[]}"#).contains("holds no key"));
     assert!(error(r#"{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"k","x":"AAAA"}]}"#).contains("key `k`"));
     assert!(error(r#"{"keys":[{"kty":"RSA","crv":"Ed25519","kid":"k","x":"AAAA"}]}"#).contains("key `k`"));

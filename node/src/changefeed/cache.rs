@@ -1,29 +1,28 @@
-//! The last changes, in memory, for all who keep up: no file is read for them, and no value copied for each. In: the changes of each batch that the
-//! store has. Out: a tenant's changes after a revision, and word to its followers alone. Absent: older ones (`files`).
+//! In-memory cache of recent changes. Subscribers that keep up read no files and share one copy of each value.
 //!
-//! Each tenant's changes stand in a line of their own, so that one follower never looks at what others write. Together they have a bound in
-//! bytes, and the oldest goes first, of whichever tenant. Then its line remembers from where on it is whole.
+//! Each tenant has its own queue, so a subscriber neither scans nor is woken by other tenants' changes. All queues share one byte limit,
+//! and the oldest change of any tenant is evicted first. Each queue records the revision after which it is complete.
 
 use std::collections::{HashMap, VecDeque};
 
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use super::page::{CacheRead as Found, ChangePage, ReadLimits};
+use super::page::{CacheRead, ChangePage, ReadLimits};
 use crate::state::{Change, ChangeBatch, TenantId};
 
-/// All changes together, bytes, beside those of the last batch: who keeps up has them.
+/// Size limit of the cache. The latest batch is kept even if it exceeds the limit, so that subscribers that keep up can read it.
 const MAX_BYTES: u64 = 8 << 20;
-/// The same where no file has what goes.
+/// Size limit when evicted changes cannot be read from files.
 const MAX_BYTES_WITHOUT_FILES: u64 = 32 << 20;
-/// What a change takes beside its own bytes, about.
+/// Approximate memory overhead per change.
 const OVERHEAD_BYTES: u64 = 160;
-/// Changes that one look passes: the lock is held meanwhile.
+/// Maximum number of changes that one read scans while it holds the lock.
 const MAX_SCANNED: usize = 4_096;
-/// The longest value that is copied: 0.1 ms.
+/// The longest value that is copied, which takes 0.1 ms.
 const MAX_COPY_BYTES: usize = 1 << 20;
 
-/// Whether there are files for those who fall behind.
+/// Whether lagging subscribers can fall back to segment files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HasFiles {
     Yes,
@@ -32,7 +31,7 @@ pub(super) enum HasFiles {
 
 struct TenantQueue {
     changes: VecDeque<Change>,
-    /// All changes after this revision are here.
+    /// The queue holds all of the tenant's changes after this revision.
     complete_after: u64,
     subscribers: usize,
     notify: watch::Sender<()>,
@@ -40,10 +39,10 @@ struct TenantQueue {
 
 pub(super) struct ChangeCache {
     queues: HashMap<TenantId, TenantQueue>,
-    /// Whose change is the oldest, and so on.
+    /// The tenant of each cached change, oldest first.
     order: VecDeque<TenantId>,
     bytes: u64,
-    /// The last revision of which a change has gone: a line that is not there is whole after it.
+    /// The revision of the last evicted change. A tenant without a queue has no changes after it.
     complete_after: u64,
     end: u64,
     closed: bool,
@@ -54,8 +53,8 @@ fn cost(change: &Change) -> u64 {
     change.bytes() + OVERHEAD_BYTES
 }
 
-/// The same bytes by themselves: as they come, they may keep a whole entry of the log in memory, with much that was refused. A value of some MiB is
-/// most of its entry, and is not copied.
+/// Copies a value, because a slice would keep its whole log entry in memory, rejected commands included. A value of several MiB makes up
+/// most of its entry and is not copied.
 fn detach(value: Bytes) -> Bytes {
     if value.len() <= MAX_COPY_BYTES {
         Bytes::copy_from_slice(&value)
@@ -122,7 +121,6 @@ impl ChangeCache {
         }
     }
 
-    /// Lets the oldest change of a tenant go.
     fn evict_oldest(&mut self, tenant: TenantId) {
         let Some(queue) = self.queues.get_mut(&tenant) else { return };
         if let Some(change) = queue.changes.pop_front() {
@@ -133,7 +131,7 @@ impl ChangeCache {
         self.remove_if_unused(tenant);
     }
 
-    /// Nothing of a deleted tenant stays.
+    /// Drops all changes of a deleted tenant.
     pub(super) fn remove_tenant(&mut self, tenant: TenantId) {
         if let Some(queue) = self.queues.get_mut(&tenant) {
             self.bytes -= queue.changes.drain(..).map(|change| cost(&change)).sum::<u64>();
@@ -152,7 +150,7 @@ impl ChangeCache {
         }
     }
 
-    /// Nothing is known of what led to this revision.
+    /// Empties the cache and restarts it at `revision`.
     pub(super) fn reset(&mut self, revision: u64) {
         self.order.clear();
         self.bytes = 0;
@@ -165,7 +163,7 @@ impl ChangeCache {
         self.wake_all();
     }
 
-    /// From now on every follower is told that it has ended.
+    /// Ends all current and future subscriptions.
     pub(super) fn close(&mut self) {
         self.closed = true;
         self.wake_all();
@@ -181,12 +179,12 @@ impl ChangeCache {
         self.end
     }
 
-    /// After which revision a tenant's changes are all here.
+    /// Returns the revision after which all of a tenant's changes are cached.
     pub(super) fn complete_after(&self, tenant: TenantId) -> u64 {
         self.queues.get(&tenant).map_or(self.complete_after, |queue| queue.complete_after)
     }
 
-    /// One follower more, if the tenant has fewer than `most`.
+    /// Adds a subscriber, unless the tenant already has `limit`.
     pub(super) fn subscribe(&mut self, tenant: TenantId, limit: usize) -> Option<watch::Receiver<()>> {
         let queue = self.queue(tenant);
         if queue.subscribers >= limit {
@@ -203,28 +201,28 @@ impl ChangeCache {
         self.remove_if_unused(tenant);
     }
 
-    /// How many follow, all tenants together.
+    /// Returns the number of subscribers across all tenants.
     pub(super) fn subscribers(&self) -> u64 {
         self.queues.values().map(|queue| queue.subscribers as u64).sum()
     }
 
-    /// A tenant's changes after a revision whose keys begin so.
-    pub(super) fn read(&self, tenant: TenantId, prefix: &str, after: u64, limits: ReadLimits) -> Found {
+    /// Reads a tenant's changes after a revision whose keys start with `prefix`.
+    pub(super) fn read(&self, tenant: TenantId, prefix: &str, after: u64, limits: ReadLimits) -> CacheRead {
         if self.closed {
-            return Found::Closed;
+            return CacheRead::Closed;
         }
         if after < self.complete_after(tenant) {
-            return Found::Behind;
+            return CacheRead::Behind;
         }
         let mut page = ChangePage::after(after);
         let Some(queue) = self.queues.get(&tenant) else {
             (page.through, page.is_last) = (after.max(self.end), true);
-            return Found::Page(page);
+            return CacheRead::Page(page);
         };
         let first = queue.changes.partition_point(|change| change.revision <= after);
         for (scanned, change) in queue.changes.iter().skip(first).enumerate() {
             if scanned >= MAX_SCANNED || !page.fits(limits, change.bytes()) {
-                return Found::Page(page);
+                return CacheRead::Page(page);
             }
             if change.key.starts_with(prefix) {
                 page.push(change.clone());
@@ -233,6 +231,6 @@ impl ChangeCache {
             }
         }
         (page.through, page.is_last) = (after.max(self.end), true);
-        Found::Page(page)
+        CacheRead::Page(page)
     }
 }

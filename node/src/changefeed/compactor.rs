@@ -1,5 +1,5 @@
-//! Rewrites finished files, on a thread of its own: the apply thread only decides what goes. In: chores of the [`index`](super::ledger). Out: files
-//! without what has gone. Absent: errors. What cannot be rewritten is dropped with all that came before it, and readers are told.
+//! Background compaction. A dedicated thread runs the tasks that the [`index`](super::index) plans, so the apply thread only decides what
+//! to drop. If a task fails, its segments and all older ones are discarded, and reads of them fail.
 
 use std::{
     io,
@@ -21,12 +21,11 @@ use super::{
 };
 use crate::state::TenantId;
 
-/// What is written at once.
 const WRITE_CHUNK_BYTES: usize = 256 << 10;
-/// What is flushed at once: the log is on the same disk, and waits behind a large flush.
+/// Bytes between flushes. The Raft log shares the disk and would stall behind one large flush.
 const FLUSH_INTERVAL_BYTES: u64 = 4 << 20;
 
-/// The thread; it has ended when this is dropped.
+/// A handle to the compaction thread. Dropping it stops and joins the thread.
 pub(super) struct Compactor {
     wake: Option<mpsc::SyncSender<()>>,
     stop: Arc<AtomicBool>,
@@ -44,7 +43,7 @@ struct Worker {
 }
 
 impl Compactor {
-    /// `full` is the size of a file, `most` the bound of all.
+    /// `segment_bytes` is the target size of a segment and `max_bytes` the limit for all segments.
     pub(super) fn start(shared: Arc<FeedState>, directory: PathBuf, segment_bytes: u64, max_bytes: u64) -> io::Result<Compactor> {
         let (wake, woken) = mpsc::sync_channel(1);
         let (stop, retention_ms) = (Arc::<AtomicBool>::default(), Arc::new(AtomicU64::new(u64::MAX)));
@@ -70,11 +69,11 @@ impl Compactor {
         })
     }
 
-    /// There may be something to do.
+    /// Wakes the thread to check for tasks.
     pub(super) fn wake(&self, retention_ms: u64) {
         self.retention_ms.store(retention_ms, Ordering::Relaxed);
         if let Some(wake) = &self.wake {
-            // Full: it will look again anyway.
+            // If the channel is full, a wakeup is already pending.
             let _ = wake.try_send(());
         }
     }
@@ -85,7 +84,7 @@ impl Drop for Compactor {
         self.stop.store(true, Ordering::Relaxed);
         self.wake = None;
         if let Some(thread) = self.thread.take() {
-            // A panic has been told.
+            // A panic has already been reported.
             let _ = thread.join();
         }
     }
@@ -96,7 +95,7 @@ impl Worker {
         self.stop.load(Ordering::Relaxed)
     }
 
-    /// Does what is next; false when there is nothing to do.
+    /// Runs the next task. Returns false if there is none.
     fn run_task(&self) -> bool {
         let files = &self.shared.files;
         let retention_ms = self.retention_ms.load(Ordering::Relaxed);
@@ -132,29 +131,29 @@ impl Worker {
         {
             let mut index = self.shared.files.index();
             let Some(position) = index.index_of(rewrite) else { return Ok(()) };
-            // With the lock, so that no one removes the old file by the name that is the new one's now.
+            // Rename under the lock, or deleting the old segment could unlink the new file, which has the same name.
             new.persist()?;
             index.replace(position, rewrite, new);
         }
-        // The others go when the new one is certainly there.
+        // Delete the other sources only once the rename is durable.
         sync_directory(&self.directory)?;
         rewrite.old.iter().skip(1).for_each(|old| old.remove());
         Ok(())
     }
 }
 
-/// Makes the names of files durable.
+/// Makes the directory's entries durable.
 pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
     std::fs::File::open(directory)?.sync_all()
 }
 
-/// A file that gets what stays of others.
+/// Copies live changes into a new segment.
 struct Copier<'n> {
     new: &'n Segment,
     buffer: Vec<u8>,
     end: u64,
     flushed: u64,
-    /// Up to where its marks go.
+    /// The revision of the last mark written.
     reached: u64,
     extents: std::collections::HashMap<TenantId, Extent>,
 }
@@ -171,7 +170,7 @@ impl<'n> Copier<'n> {
         }
     }
 
-    /// Batches of which nothing stays share a mark with the next one.
+    /// Copies the live changes of `old`. A batch without live changes shares the next batch's mark.
     fn copy_from(&mut self, old: &Segment, rewrite: &Rewrite, stop: &AtomicBool) -> io::Result<()> {
         let mut cursor = old.cursor(old.first);
         let mut has_kept = false;

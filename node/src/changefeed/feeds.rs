@@ -1,6 +1,5 @@
-//! Where changes are followed. In: a tenant, a revision. Out: what comes after it, from memory or from files, and word when there is more. A
-//! follower holds nothing but its place: it takes changes when its client has room for them, so a slow one costs only itself. Absent: who may
-//! follow.
+//! Subscriptions to a tenant's changes. A subscriber buffers nothing: it pulls changes from memory or from files when its client can accept
+//! them, so a slow client affects only itself.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -9,35 +8,34 @@ use tokio::sync::watch;
 use super::{
     cache::{ChangeCache, HasFiles},
     files::{Query, SegmentFiles},
-    page::{CacheRead as Found, ChangePage, Compacted, ReadLimits},
+    page::{CacheRead, ChangePage, Compacted, ReadLimits},
 };
 use crate::state::TenantId;
 
-/// Word of the tenant's changes: a cheap handle.
+/// A cheaply cloneable handle to the change feeds of all tenants.
 #[derive(Clone)]
 pub struct Feeds(pub(super) Arc<FeedState>);
 
-/// What the writer and all followers share.
+/// State shared by the writer and all subscribers.
 pub(super) struct FeedState {
     pub(super) files: SegmentFiles,
     cache: Mutex<ChangeCache>,
 }
 
-/// The tenant has as many feeds on this member as it may have.
+/// The tenant has reached its limit of open feeds on this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TooManyFeeds {
-    /// So many.
     pub limit: usize,
 }
 
-/// What history has on disk, and who follows it.
+/// History and subscriber metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FeedStats {
-    /// Bytes of its files.
+    /// Total size of the segment files.
     pub bytes: u64,
-    /// The revision after which they begin.
+    /// The revision after which the segments start.
     pub oldest: u64,
-    /// How often changes were lost that should have been kept.
+    /// Number of times that history was lost to an error.
     pub lost: u64,
     /// Open feeds.
     pub subscribers: u64,
@@ -57,10 +55,7 @@ impl FeedState {
 }
 
 impl Feeds {
-    /// Follows a tenant's changes, of which `most` may do so at a time.
-    ///
-    /// # Errors
-    /// [`TooManyFeeds`]
+    /// Subscribes to a tenant's changes. Fails if the tenant already has `limit` subscribers.
     pub fn subscribe(&self, tenant: TenantId, limit: usize) -> Result<Subscriber, TooManyFeeds> {
         let notify = self.0.cache().subscribe(tenant, limit).ok_or(TooManyFeeds { limit })?;
         Ok(Subscriber {
@@ -70,22 +65,22 @@ impl Feeds {
         })
     }
 
-    /// Ends every feed: the member goes, and its clients go on elsewhere.
+    /// Ends all feeds at shutdown, so that clients resume on another member.
     pub fn close(&self) {
         self.0.cache().close();
     }
 
-    /// Lets go of all files but the one that is being written: the disk is needed for what has no other copy here.
+    /// Deletes all segments but the active one, to free disk space for data that has no other local copy.
     pub fn free_disk(&self) {
         self.0.files.remove_sealed();
     }
 
-    /// Bytes of a tenant's changes that are kept in files. Between two writes this does not change, unless the disk is full or damaged.
+    /// Returns the bytes of a tenant's history on disk. The value changes only with a write, unless the disk is full or damaged.
     pub fn used(&self, tenant: TenantId) -> u64 {
         self.0.files.index().used(tenant)
     }
 
-    /// What the files have of a tenant, for looks that block.
+    /// Returns a blocking reader for a tenant's history on disk.
     pub fn reader(&self, tenant: TenantId) -> HistoryReader {
         HistoryReader {
             shared: Arc::clone(&self.0),
@@ -93,7 +88,6 @@ impl Feeds {
         }
     }
 
-    /// For a scrape.
     pub fn stats(&self) -> FeedStats {
         let (bytes, oldest, lost) = self.0.files.stats();
         let subscribers = self.0.cache().subscribers();
@@ -106,7 +100,7 @@ impl Feeds {
     }
 }
 
-/// One who follows a tenant's changes.
+/// A subscription to one tenant's changes.
 pub struct Subscriber {
     shared: Arc<FeedState>,
     tenant: TenantId,
@@ -114,24 +108,24 @@ pub struct Subscriber {
 }
 
 impl Subscriber {
-    /// The last revision whose changes can be seen.
+    /// Returns the last revision whose changes are visible.
     pub fn last_revision(&self) -> u64 {
         self.shared.cache().end()
     }
 
-    /// What memory has after a revision. [`Subscriber::news`] tells of what comes later than this look.
-    pub fn read_cached(&mut self, prefix: &str, after: u64, limits: ReadLimits) -> Found {
+    /// Reads cached changes after a revision. [`Subscriber::changed`] signals any that arrive after this call.
+    pub fn read_cached(&mut self, prefix: &str, after: u64, limits: ReadLimits) -> CacheRead {
         self.notify.mark_unchanged();
         self.shared.cache().read(self.tenant, prefix, after, limits)
     }
 
-    /// Waits until there is more than the last look has found.
+    /// Waits for changes that are newer than the last cached read.
     pub async fn changed(&mut self) {
-        // The sender stays as long as there is a follower.
+        // The sender lives as long as there is a subscriber.
         let _ = self.notify.changed().await;
     }
 
-    /// For looks at files, which block.
+    /// Returns a blocking reader for the tenant's history on disk.
     pub fn reader(&self) -> HistoryReader {
         HistoryReader {
             shared: Arc::clone(&self.shared),
@@ -146,17 +140,14 @@ impl Drop for Subscriber {
     }
 }
 
-/// What the files have of a tenant.
+/// A blocking reader of one tenant's changes in the segment files.
 pub struct HistoryReader {
     shared: Arc<FeedState>,
     tenant: TenantId,
 }
 
 impl HistoryReader {
-    /// Changes after a revision whose keys begin so. Blocks, as long as the page `is_wanted`.
-    ///
-    /// # Errors
-    /// [`Compacted`]
+    /// Reads the changes after a revision whose keys start with `prefix`. Stops early once `should_continue` returns false.
     pub fn read(&self, prefix: &str, after: u64, limits: ReadLimits, should_continue: &dyn Fn() -> bool) -> Result<ChangePage, Compacted> {
         let query = Query {
             tenant: self.tenant,
@@ -170,10 +161,7 @@ impl HistoryReader {
             .map_err(|compacted| self.extend_by_cache(compacted))
     }
 
-    /// The last revision before this moment, Unix milliseconds. Blocks.
-    ///
-    /// # Errors
-    /// [`Compacted`]
+    /// Returns the last revision before `time_ms` (Unix milliseconds).
     pub fn revision_before(&self, time_ms: u64) -> Result<u64, Compacted> {
         self.shared
             .files
@@ -181,7 +169,7 @@ impl HistoryReader {
             .map_err(|compacted| self.extend_by_cache(compacted))
     }
 
-    /// What the files have lost may be in memory still.
+    /// Changes that the files have lost may still be in the cache.
     fn extend_by_cache(&self, compacted: Compacted) -> Compacted {
         let complete_after = self.shared.cache().complete_after(self.tenant);
         Compacted {

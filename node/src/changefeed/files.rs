@@ -1,5 +1,4 @@
-//! The files of history, as their readers and their writer share them. In: what is wanted. Out: a tenant's changes after a revision, or the word that
-//! they are not all there. Absent: writing (`writer`), and what goes (`ledger`).
+//! The segment files, shared by the writer and all readers, and reads across them.
 
 use std::{
     io,
@@ -16,18 +15,16 @@ use super::{
 };
 use crate::state::TenantId;
 
-/// What one look passes at most of what is not for its reader, bytes: it then answers how far it has come.
+/// Maximum bytes that one read scans in a segment before it returns the revision that it has reached.
 const MAX_SCAN_BYTES: u64 = 32 << 20;
 
-/// The files that there are.
 #[derive(Default)]
 pub(super) struct SegmentFiles {
     index: Mutex<SegmentIndex>,
-    /// How often something was lost that should have been kept.
+    /// Number of times that history was lost to an error.
     lost: AtomicU64,
 }
 
-/// Whose changes, and which of them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Query<'w> {
     pub(super) tenant: TenantId,
@@ -41,7 +38,7 @@ impl SegmentFiles {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets go of all but the one that is being written.
+    /// Deletes all segments but the active one.
     pub(super) fn remove_sealed(&self) {
         let dropped = {
             let mut index = self.index();
@@ -51,27 +48,22 @@ impl SegmentFiles {
         delete_files(&dropped);
     }
 
-    /// Lets go of all.
     pub(super) fn clear(&self) {
         let dropped = self.index().remove_all();
         delete_files(&dropped);
     }
 
-    /// Notes that changes were lost that should be there.
     pub(super) fn record_loss(&self) {
         self.lost.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How many bytes there are, after which revision they begin, and how often some were lost.
+    /// Returns the total bytes, the revision after which history starts, and the number of losses.
     pub(super) fn stats(&self) -> (u64, u64, u64) {
         let index = self.index();
         (index.bytes(), index.oldest(), self.lost.load(Ordering::Relaxed))
     }
 
-    /// A tenant's changes after a revision. Blocks; ends early when no request waits for them any more.
-    ///
-    /// # Errors
-    /// [`Compacted`]
+    /// Reads a tenant's changes after a revision. Blocks, and stops early once `should_continue` returns false.
     pub(super) fn read(&self, query: Query<'_>, should_continue: &dyn Fn() -> bool) -> Result<ChangePage, Compacted> {
         let mut page = ChangePage::after(query.after);
         let mut previous_end = None;
@@ -95,10 +87,7 @@ impl SegmentFiles {
         Ok(page)
     }
 
-    /// The last revision before this moment (Unix milliseconds), or that of the last change. Blocks.
-    ///
-    /// # Errors
-    /// [`Compacted`]
+    /// Returns the last revision before `time_ms` (Unix milliseconds), or the latest revision if no change is that recent. Blocks.
     pub(super) fn revision_before(&self, tenant: TenantId, time_ms: u64) -> Result<u64, Compacted> {
         let (segments, dropped) = {
             let index = self.index();
@@ -106,7 +95,7 @@ impl SegmentFiles {
             if dropped.revision > 0 && time_ms <= dropped.time_ms {
                 return Err(index.compacted_error(tenant));
             }
-            // From the first revision on, nothing is missing, whatever the moment.
+            // History that starts at revision 0 is complete for any time.
             let is_before = |segment: &Segment| segment.first.time_ms < time_ms || segment.first.revision == 0;
             (index.segments_from(tenant, is_before, None)?, dropped.revision)
         };
@@ -121,9 +110,9 @@ impl SegmentFiles {
         Ok(last.max(dropped))
     }
 
-    /// Nothing up to this segment is believed any more.
+    /// Discards a damaged segment and all older ones.
     pub(super) fn discard_damaged(&self, segment: &Arc<Segment>, error: Option<&io::Error>) -> Compacted {
-        // Another reader may have found it before.
+        // Another reader may have discarded it already.
         let (dropped, oldest) = {
             let mut index = self.index();
             (index.remove_through(segment), index.oldest())
@@ -132,7 +121,7 @@ impl SegmentFiles {
             tracing::warn!(
                 error = error.map(|error| error as &dyn std::error::Error),
                 after = segment.first.revision,
-                "history cannot be read: what it has up to there is dropped; readers that want it are told"
+                "cannot read a history segment; dropping history up to and including it"
             );
             self.record_loss();
             delete_files(&dropped);
@@ -141,12 +130,12 @@ impl SegmentFiles {
     }
 }
 
-/// Without the lock, for which the apply thread may wait: a large file takes its time to go.
+/// Call this without the index lock: deleting a large file is slow, and the apply thread may be waiting for the lock.
 pub(super) fn delete_files(segments: &[Arc<Segment>]) {
     segments.iter().for_each(|segment| segment.remove());
 }
 
-/// Takes what is wanted of a segment. Answers the revision that it ends at; none when the page is to end before.
+/// Adds a segment's matching changes to `page`. Returns the segment's last revision, or `None` if the page ends before it.
 fn read_segment(segment: &Segment, query: Query<'_>, page: &mut ChangePage, should_continue: &dyn Fn() -> bool) -> io::Result<Option<u64>> {
     let Query {
         tenant,
@@ -172,7 +161,7 @@ fn read_segment(segment: &Segment, query: Query<'_>, page: &mut ChangePage, shou
                 }
                 let body = cursor.read_body(&header)?;
                 let change = header.kind.and_then(|kind| header.to_change(kind, body));
-                let change = change.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a key is no text"))?;
+                let change = change.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a key is not valid UTF-8"))?;
                 if change.key.starts_with(prefix) {
                     page.push(change);
                 }
@@ -181,7 +170,7 @@ fn read_segment(segment: &Segment, query: Query<'_>, page: &mut ChangePage, shou
     }
 }
 
-/// The last revision in a segment before this moment, and whether something comes after it there.
+/// Returns the segment's last revision before `time_ms`, and whether a later change follows in the segment.
 fn last_before(segment: &Segment, time_ms: u64) -> io::Result<(u64, bool)> {
     let start = segment.seek(|boundary| boundary.time_ms < time_ms);
     let mut cursor = segment.cursor(start);

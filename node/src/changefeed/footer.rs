@@ -1,43 +1,43 @@
-//! What a finished file has of each tenant, written behind its frames (docs/formats.md, "History"): a start reads this and not the frames. In:
-//! parts and gaps. Out: bytes, and back. Absent: frames (`frame`), and the files (`segment`).
+//! The footer of a sealed segment: a per-tenant summary that startup reads instead of the frames. The format is in docs/formats.md,
+//! "History".
 
 use bytes::{Buf, BufMut};
 
 use crate::state::TenantId;
 
 const MAGIC: &[u8; 8] = b"kvfl-end";
-/// The bytes at the very end, which say where the contents begin.
+/// Length of the trailer at the end of the file, which holds the footer's offset.
 pub(super) const TRAILER_BYTES: usize = 36;
 
-/// A place in the order of all changes.
+/// A position in the change history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Position {
     pub(super) revision: u64,
     pub(super) time_ms: u64,
 }
 
-/// What a file has of a tenant.
+/// One tenant's changes in one segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Extent {
-    /// The revision with which the file begins that it was written to.
+    /// The start revision of the segment that the changes were written to.
     pub(super) segment_start: u64,
-    /// Of its frames.
+    /// Total length of the frames.
     pub(super) bytes: u64,
-    /// Its last change.
+    /// The last change.
     pub(super) last: Position,
 }
 
-/// All of it, up to a moment.
+/// A summary of a segment up to the position `through`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Footer {
     pub(super) through: Position,
     pub(super) extents: Vec<(TenantId, Extent)>,
-    /// The last change of a tenant that was taken out: those before it are not all there.
+    /// The last dropped change of each tenant. Its history up to there is incomplete.
     pub(super) gaps: Vec<(TenantId, Position)>,
 }
 
 impl Footer {
-    /// The bytes behind the frames of a file, which end at this offset.
+    /// Encodes the footer of a segment whose frames end at `offset`.
     pub(super) fn encode(&self, offset: u64) -> Vec<u8> {
         let count = |length: usize| u32::try_from(length).unwrap_or(u32::MAX);
         let mut bytes = Vec::with_capacity(8 + 28 * self.extents.len() + 20 * self.gaps.len() + TRAILER_BYTES);
@@ -60,12 +60,12 @@ impl Footer {
         bytes
     }
 
-    /// Where the contents begin, by the last bytes of a file; none when it has none.
+    /// Reads the footer's offset from the last bytes of a file. Returns `None` if the file has no footer.
     pub(super) fn offset(mut trailer: &[u8]) -> Option<u64> {
         (trailer.len() == TRAILER_BYTES && trailer.ends_with(MAGIC)).then(|| trailer.get_u64())
     }
 
-    /// The contents that these bytes are, of a file that begins with this revision; none when they are none.
+    /// Decodes the footer of the segment that starts at revision `segment_start`. Returns `None` if it is invalid.
     pub(super) fn decode(bytes: &[u8], segment_start: u64) -> Option<Footer> {
         let (content, mut checksum) = bytes
             .strip_suffix(MAGIC)?

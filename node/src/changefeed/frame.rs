@@ -1,5 +1,5 @@
-//! The bytes of a change in a file, and of the mark that ends a batch (docs/formats.md, "History"). In: a change. Out: a head of fixed length
-//! with a checksum of its own, so that a reader passes what is another tenant's without reading it, and a body.
+//! Frame encoding for changes and for the mark that ends a batch (docs/formats.md, "History"). The fixed-length header has its own
+//! checksum, so a reader can skip other tenants' frames without reading their bodies.
 
 use std::{convert::Infallible, sync::Arc};
 
@@ -8,9 +8,8 @@ use bytes::{Buf, BufMut, Bytes};
 use super::footer::Position;
 use crate::state::{Change, ChangeBatch, ChangeKind, TenantId};
 
-/// The bytes of a head.
 pub(super) const HEADER_BYTES: usize = 40;
-/// Of a body that is copied with others before it is written; a longer value is written from where it is.
+/// Values up to this length are copied into the write buffer. Longer ones are written directly.
 const MAX_COPY_BYTES: usize = 32 << 10;
 
 const MARK: u8 = 0;
@@ -18,29 +17,28 @@ const PUT: u8 = 1;
 const DELETE: u8 = 2;
 const EXPIRE: u8 = 3;
 const EVICT: u8 = 4;
-/// The put has a value that lies apart.
+/// The put's value is stored separately from the record's row.
 const HAS_VALUE: u8 = 1;
 /// The put overwrote an expired record. Readers ignore flags that they do not know.
 const REPLACES_EXPIRED: u8 = 2;
 
-/// What a frame is, and how long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FrameHeader {
-    /// None: a mark.
+    /// `None` for a mark.
     pub(super) kind: Option<ChangeKind>,
     flags: u8,
     key_len: u16,
     header_len: u32,
     value_len: u32,
     pub(super) tenant: TenantId,
-    /// Of a mark: that of the state with the batch.
+    /// For a mark, the state's revision after the batch.
     pub(super) revision: u64,
     pub(super) time_ms: u64,
     crc: u32,
 }
 
 impl FrameHeader {
-    /// The head that these bytes are; none when they are none.
+    /// Returns `None` if the header is truncated or invalid.
     pub(super) fn decode(mut bytes: &[u8]) -> Option<FrameHeader> {
         if bytes.len() < HEADER_BYTES {
             return None;
@@ -92,7 +90,6 @@ impl FrameHeader {
         out.extend_from_slice(&header);
     }
 
-    /// When it was.
     pub(super) fn position(&self) -> Position {
         Position {
             revision: self.revision,
@@ -100,17 +97,16 @@ impl FrameHeader {
         }
     }
 
-    /// The bytes behind the head.
     pub(super) fn body_len(&self) -> u64 {
         u64::from(self.key_len) + u64::from(self.header_len) + u64::from(self.value_len)
     }
 
-    /// Whether this is the body that was written with the head.
+    /// Verifies the body's checksum.
     pub(super) fn matches_body(&self, body: &[u8]) -> bool {
         crc32c::crc32c(body) == self.crc
     }
 
-    /// The change, of a body that [`FrameHeader::matches_body`].
+    /// Decodes a change from a body that has passed [`FrameHeader::matches_body`].
     pub(super) fn to_change(&self, kind: ChangeKind, mut body: Bytes) -> Option<Change> {
         let key = body.split_to(usize::from(self.key_len));
         let header = body.split_to(usize::try_from(self.header_len).ok()?);
@@ -127,17 +123,17 @@ impl FrameHeader {
     }
 }
 
-/// The revision before a batch, as its mark says.
+/// Decodes a mark's body: the revision before its batch.
 pub(super) fn mark_start(mut mark: &[u8]) -> Option<u64> {
     (mark.len() >= 8).then(|| mark.get_u64())
 }
 
-/// The bytes of a change's frame.
+/// Returns the length of a change's frame.
 pub(super) fn encoded_len(change: &Change) -> u64 {
     HEADER_BYTES as u64 + change.bytes()
 }
 
-/// A batch in one piece, for another member.
+/// Encodes a batch for transfer to another member.
 pub(crate) fn encode_batch(changes: &ChangeBatch) -> Bytes {
     let (mut encoded, mut buffer) = (Vec::new(), Vec::new());
     let written = write(changes, &mut buffer, |chunk| {
@@ -150,7 +146,7 @@ pub(crate) fn encode_batch(changes: &ChangeBatch) -> Bytes {
     }
 }
 
-/// The batch that was packed; none when this is none.
+/// Decodes the output of `encode_batch`. Returns `None` if it is invalid.
 pub(crate) fn decode_batch(mut bytes: Bytes) -> Option<ChangeBatch> {
     let mut changes = Vec::new();
     loop {
@@ -176,13 +172,13 @@ pub(crate) fn decode_batch(mut bytes: Bytes) -> Option<ChangeBatch> {
     }
 }
 
-/// The same frame again.
+/// Appends an existing frame unchanged.
 pub(super) fn write_frame(header: &FrameHeader, body: &[u8], out: &mut Vec<u8>) {
     header.encode(out);
     out.extend_from_slice(body);
 }
 
-/// The end of a batch that lies behind the revision `before`.
+/// Appends the mark for a batch that follows revision `before`.
 pub(super) fn write_mark(before: u64, end: Position, out: &mut Vec<u8>) {
     let before = before.to_be_bytes();
     let mark = FrameHeader {
@@ -200,14 +196,14 @@ pub(super) fn write_mark(before: u64, end: Position, out: &mut Vec<u8>) {
     out.extend_from_slice(&before);
 }
 
-/// Gives the frames of a batch to `write`, in pieces. `spare` is memory for them.
+/// Passes the frames of a batch to `write` in chunks, using `buffer` as scratch space.
 pub(super) fn write<E>(changes: &ChangeBatch, buffer: &mut Vec<u8>, mut write: impl FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
     buffer.clear();
     for change in &changes.changes {
         let value = change.value.as_deref().unwrap_or_default();
         let crc = crc32c::crc32c(change.key.as_bytes());
         let crc = crc32c::crc32c_append(crc32c::crc32c_append(crc, &change.header), value);
-        // A key has 2,048 bytes at most, a value 8 MiB.
+        // Keys are at most 2,048 bytes long, and values 8 MiB.
         let length = |bytes: &[u8]| u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         let header = FrameHeader {
             kind: Some(change.kind),

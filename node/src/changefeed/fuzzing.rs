@@ -1,4 +1,4 @@
-//! The parser of the files that keep changes, as a function of any bytes (`crate::fuzzing`).
+//! Fuzz target for the history frame parser (see `crate::fuzzing`).
 
 use bytes::Bytes;
 
@@ -7,7 +7,7 @@ use crate::state::ChangeBatch;
 
 pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("history", history)];
 
-/// A head without its checksum, which is made to fit, and what stands behind it.
+/// Treats the input as a header without its checksum, followed by a body. The checksum is computed so that the header is accepted.
 fn history(bytes: &[u8]) {
     let _ = mark_start(bytes);
     let Some((header, rest)) = bytes.split_at_checked(HEADER_BYTES - 4) else {

@@ -1,12 +1,13 @@
-//! Which files there are, what each tenant has in them, and what of it goes. In: what is written, and what is owed. Out: from where on a tenant's
-//! changes are all there; work for who rewrites files ([`CompactionTask`]). Absent: reading and writing.
+//! In-memory index of the segment files and of each tenant's data in them. It enforces retention and plans each [`CompactionTask`], but
+//! does no IO.
 //!
-//! A tenant's history goes from its oldest end, in parts: what one file has of it. It goes when the rest is as much as the tenant is owed, when
-//! it is too old, or when all histories together are above their bound: then who has most loses first, so a busy tenant costs a quiet one nothing.
-//! From then on no reader gets the part. Its bytes go when the file is rewritten: when half of it has gone, when all files are above the bound, or
-//! at once when a tenant was deleted.
+//! A tenant's history is dropped oldest first, one extent (its changes in one segment) at a time. An extent is dropped when the remaining
+//! ones cover the tenant's retained bytes, when it is too old, or when total history exceeds its limit. In the last case the largest tenant
+//! is trimmed first, so a busy tenant cannot evict a quiet one. A dropped extent is hidden from readers at once. Its bytes are reclaimed
+//! when the segment is rewritten: when half of it is dead, when the files exceed the limit, or immediately when a tenant is deleted.
 //!
-//! Files without a living change stay, as a header and a mark, until they are too old: a reader whose tenant has written nothing can begin in them.
+//! A segment without live changes is kept, as a header and a mark, until it is too old, because a reader whose tenant wrote nothing may
+//! start there.
 
 use std::{
     collections::{BinaryHeap, HashMap, HashSet, VecDeque},
@@ -20,11 +21,12 @@ use super::{
 };
 use crate::state::TenantId;
 
-/// Files that may be open. Above that, neighbours are made one.
+/// Maximum number of open segments. Above it, adjacent segments are merged.
 const MAX_SEGMENTS: usize = 64;
-/// Neighbours are made one only if they span no more than this part of the retention: a file is too old when its last change is.
+/// Merges prefer segments that together span at most this fraction of the retention period, because a segment expires only with its last
+/// change.
 const MERGE_SPAN_DIVISOR: u64 = 8;
-/// This part of the bound is for what has gone and is in files still. Without it, each file in which a little goes would be rewritten at once.
+/// This fraction of the size limit is reserved for dead bytes. Without it, every small drop would trigger a rewrite.
 const SLACK_DIVISOR: u64 = 8;
 
 #[derive(Default)]
@@ -32,22 +34,21 @@ struct TenantHistory {
     bytes: u64,
     /// Oldest first.
     extents: VecDeque<Extent>,
-    /// The last change that has gone.
+    /// The last dropped change.
     dropped_through: Position,
 }
 
 struct Entry {
     segment: Arc<Segment>,
-    /// The last revision in it, and its time.
+    /// The segment's last revision and its time.
     through: Position,
-    /// Bytes of changes that are there for readers.
+    /// Bytes of changes that are visible to readers.
     live: u64,
-    /// Bytes of changes that have gone, and are in the file still.
+    /// Bytes of dropped changes that are still in the file.
     dead: u64,
     gaps: HashMap<TenantId, Position>,
     /// Deleted tenants whose changes are in the file.
     deleted: HashSet<TenantId>,
-    /// Whether its contents are in it.
     has_footer: bool,
 }
 
@@ -68,13 +69,13 @@ impl Entry {
         self.dead > 0 && self.dead * 2 >= self.segment.end()
     }
 
-    /// Its bytes once it is rewritten.
+    /// Returns the segment's size after a rewrite.
     fn compacted_len(&self) -> u64 {
         self.segment.end().saturating_sub(self.dead)
     }
 }
 
-/// Adds gaps. Of a tenant's, the later one counts.
+/// Merges `more` into `gaps`, keeping the later gap of each tenant.
 fn merge_gaps(gaps: &mut HashMap<TenantId, Position>, more: impl IntoIterator<Item = (TenantId, Position)>) {
     for (tenant, gap) in more {
         let current = gaps.entry(tenant).or_default();
@@ -82,33 +83,32 @@ fn merge_gaps(gaps: &mut HashMap<TenantId, Position>, more: impl IntoIterator<It
     }
 }
 
-/// All files, oldest first, and all tenants that have something in them.
+/// All segments, oldest first, and the tenants that have changes in them.
 #[derive(Default)]
 pub(super) struct SegmentIndex {
     entries: VecDeque<Entry>,
     tenants: HashMap<TenantId, TenantHistory>,
-    /// The revision up to which all changes are known here, kept or not.
+    /// The last applied revision, whether or not its changes are stored.
     end: u64,
 }
 
-/// What is to be done to files.
 pub(super) enum CompactionTask {
-    /// Write this behind the frames of a finished file.
+    /// Append the footer to a sealed segment.
     WriteFooter(Arc<Segment>, Footer),
-    /// Write what is left of these neighbours into one file.
+    /// Copy the live changes of adjacent segments into one new segment.
     Rewrite(Rewrite),
 }
 
-/// What is left of some neighbours.
+/// A plan for rewriting one or more adjacent segments.
 pub(super) struct Rewrite {
     /// Oldest first.
     pub(super) old: Vec<Arc<Segment>>,
     pub(super) through: Position,
-    /// Bytes of changes that stay.
+    /// Bytes of changes to keep.
     pub(super) live: u64,
-    /// Of these tenants, the changes up to here go …
+    /// Each tenant's changes up to this position are dropped.
     pub(super) gaps: HashMap<TenantId, Position>,
-    /// … and of these all.
+    /// All changes of these tenants are dropped.
     pub(super) deleted: HashSet<TenantId>,
 }
 
@@ -117,7 +117,7 @@ impl SegmentIndex {
         self.entries.push_back(Entry::new(segment));
     }
 
-    /// A file that was there, with what it has.
+    /// Adds a segment that was found at startup.
     pub(super) fn restore(&mut self, segment: Arc<Segment>, footer: Footer, has_footer: bool) {
         let mut entry = Entry::new(segment);
         entry.through = footer.through;
@@ -135,7 +135,8 @@ impl SegmentIndex {
         }
     }
 
-    /// A file says that a tenant's changes up to here have gone. Older files may have some still, if they were not rewritten: no reader gets them.
+    /// Applies a gap from a footer. Older segments that were not rewritten may still hold changes before the gap; these are hidden from
+    /// readers.
     fn apply_gap(&mut self, tenant: TenantId, gap: Position) {
         let history = self.tenants.entry(tenant).or_default();
         history.dropped_through = history.dropped_through.max(gap);
@@ -148,12 +149,12 @@ impl SegmentIndex {
         }
     }
 
-    /// The file that is written to.
+    /// Returns the segment that is being written.
     pub(super) fn active(&self) -> Option<&Arc<Segment>> {
         self.entries.back().map(|entry| &entry.segment)
     }
 
-    /// The store has reached this.
+    /// Records that the store has reached `position`.
     pub(super) fn advance(&mut self, position: Position) {
         self.end = position.revision;
         if let Some(last) = self.entries.back_mut() {
@@ -161,7 +162,7 @@ impl SegmentIndex {
         }
     }
 
-    /// So many bytes of a tenant's changes are in the last file, up to this one.
+    /// Accounts for `bytes` of a tenant's changes, ending with `last`, in the active segment.
     pub(super) fn record_write(&mut self, tenant: TenantId, bytes: u64, last: Position) {
         let Some(entry) = self.entries.back_mut() else { return };
         entry.live += bytes;
@@ -181,7 +182,7 @@ impl SegmentIndex {
         }
     }
 
-    /// They are not: the store has not taken them.
+    /// Reverts `record_write` for a batch that the store did not commit.
     pub(super) fn undo_write(&mut self, tenant: TenantId, bytes: u64) {
         let (Some(entry), Some(history)) = (self.entries.back_mut(), self.tenants.get_mut(&tenant)) else {
             return;
@@ -198,12 +199,13 @@ impl SegmentIndex {
         }
     }
 
-    /// Bytes of a tenant's changes that readers can have.
+    /// Returns the bytes of a tenant's changes that are visible to readers.
     pub(super) fn used(&self, tenant: TenantId) -> u64 {
         self.tenants.get(&tenant).map_or(0, |history| history.bytes)
     }
 
-    /// Lets go of what is more than owed, older than this, or beyond the bound of all. The last file is empty or stays. Answers the files that go.
+    /// Drops extents that exceed a tenant's retained bytes, are older than `cutoff_ms`, or exceed the total of `max_bytes`. The active
+    /// segment is never trimmed. Returns the segments to delete.
     pub(super) fn trim(&mut self, retained: &dyn Fn(TenantId) -> u64, cutoff_ms: u64, max_bytes: u64) -> Vec<Arc<Segment>> {
         let Some(active) = self.active().map(|active| active.first.revision) else {
             return Vec::new();
@@ -226,7 +228,7 @@ impl SegmentIndex {
         self.remove_oldest(old.min(self.entries.len().saturating_sub(1)))
     }
 
-    /// Who has most loses first.
+    /// Trims the largest tenants first.
     fn trim_to(&mut self, max_bytes: u64, active: u64) {
         let max_bytes = max_bytes - max_bytes / SLACK_DIVISOR;
         let compacted_len = |entries: &VecDeque<Entry>| entries.iter().map(Entry::compacted_len).sum::<u64>();
@@ -257,7 +259,7 @@ impl SegmentIndex {
         self.entries.get_mut(next.checked_sub(1)?)
     }
 
-    /// Notes in its file that a part has gone.
+    /// Moves a dropped extent from its segment's live bytes to its dead bytes.
     fn mark_dead(&mut self, tenant: TenantId, extent: Extent) {
         if let Some(entry) = self.entry_of(&extent) {
             entry.live = entry.live.saturating_sub(extent.bytes);
@@ -266,7 +268,7 @@ impl SegmentIndex {
         }
     }
 
-    /// Lets go of all that a deleted tenant has. Answers whether some of it is in the file that is written to.
+    /// Drops all history of a deleted tenant. Returns whether some of it is in the active segment.
     pub(super) fn remove_tenant(&mut self, tenant: TenantId) -> bool {
         let Some(history) = self.tenants.remove(&tenant) else {
             return false;
@@ -276,7 +278,7 @@ impl SegmentIndex {
         for extent in history.extents {
             self.mark_dead(tenant, extent);
         }
-        // Also where it has only a part that has gone: the bytes are there still.
+        // Includes segments that hold only dropped extents of the tenant, because their bytes are still on disk.
         for entry in &mut self.entries {
             if entry.gaps.remove(&tenant).is_some() {
                 entry.deleted.insert(tenant);
@@ -285,12 +287,12 @@ impl SegmentIndex {
         is_in_active
     }
 
-    /// The tenants that have something here.
+    /// Returns the tenants that have history.
     pub(super) fn tenants(&self) -> Vec<TenantId> {
         self.tenants.keys().copied().collect()
     }
 
-    /// Takes the oldest files away, with what tenants have in them.
+    /// Removes the oldest `count` segments and their extents.
     pub(super) fn remove_oldest(&mut self, count: usize) -> Vec<Arc<Segment>> {
         let dropped: Vec<_> = self
             .entries
@@ -310,7 +312,7 @@ impl SegmentIndex {
         dropped
     }
 
-    /// All files up to this one; none when it is not there any more.
+    /// Removes `segment` and all older ones. Returns `None` if it was already removed.
     pub(super) fn remove_through(&mut self, segment: &Arc<Segment>) -> Option<Vec<Arc<Segment>>> {
         let last = self.entries.iter().position(|entry| Arc::ptr_eq(&entry.segment, segment))?;
         Some(self.remove_oldest(last + 1))
@@ -321,34 +323,34 @@ impl SegmentIndex {
         self.entries.drain(..).map(|entry| entry.segment).collect()
     }
 
-    /// How many files there are.
     pub(super) fn segment_count(&self) -> usize {
         self.entries.len()
     }
 
-    /// The revision after which the files begin.
+    /// Returns the revision after which the segments start.
     pub(super) fn oldest(&self) -> u64 {
         self.entries.front().map_or(self.end, |entry| entry.segment.first.revision)
     }
 
-    /// Bytes of all files.
+    /// Returns the total size of all segments.
     pub(super) fn bytes(&self) -> u64 {
         self.entries.iter().map(|entry| entry.segment.end()).sum()
     }
 
-    /// The last change of a tenant that has gone.
+    /// Returns the tenant's last dropped change.
     pub(super) fn dropped_through(&self, tenant: TenantId) -> Position {
         self.tenants.get(&tenant).map(|history| history.dropped_through).unwrap_or_default()
     }
 
-    /// What a tenant is told that asks for more than there is.
+    /// Builds the error for a request for changes that are no longer stored.
     pub(super) fn compacted_error(&self, tenant: TenantId) -> Compacted {
         Compacted {
             oldest: self.oldest().max(self.dropped_through(tenant).revision),
         }
     }
 
-    /// The files from the last one on that is good for this; none when there are no files and nothing comes after `after` anyway.
+    /// Returns the last segment that satisfies `can_start` and all later ones. The list is empty if there are no segments and no change
+    /// follows `after`.
     pub(super) fn segments_from(
         &self,
         tenant: TenantId,
@@ -364,19 +366,19 @@ impl SegmentIndex {
 }
 
 impl TenantHistory {
-    /// The oldest part goes.
     fn pop_oldest(&mut self, tenant: TenantId) -> Option<(TenantId, Extent)> {
         let extent = self.extents.pop_front()?;
         self.bytes -= extent.bytes;
-        // Never back: what lies between would be missing, and no reader told.
+        // Must never move backwards, or readers would silently miss the changes in between.
         self.dropped_through = self.dropped_through.max(extent.last);
         Some((tenant, extent))
     }
 }
 
-/// Work on files that are finished.
+/// Compaction of sealed segments.
 impl SegmentIndex {
-    /// What is to be done next, if anything. `full` is the size of a file, `most` the bound of all, `retention_ms` how long changes are kept.
+    /// Returns the next compaction task, if any. `segment_bytes` is the target size of a segment and `max_bytes` the limit for all
+    /// segments.
     pub(super) fn next_task(&self, segment_bytes: u64, max_bytes: u64, retention_ms: u64) -> Option<CompactionTask> {
         let sealed = self.entries.len().saturating_sub(1);
         let find = |is_due: fn(&Entry) -> bool| self.entries.iter().take(sealed).position(is_due);
@@ -386,7 +388,7 @@ impl SegmentIndex {
         if let Some(entry) = find(|entry| !entry.has_footer).and_then(|index| self.entries.get(index)) {
             return Some(CompactionTask::WriteFooter(Arc::clone(&entry.segment), self.build_footer(entry)));
         }
-        // After the descriptions: contents that are written before a part goes tell the next start of its bytes.
+        // Footers come first: a footer written before an extent is dropped lets the next start account for its bytes.
         if let Some(index) = self.largest_dead(sealed, max_bytes) {
             return Some(CompactionTask::Rewrite(self.plan_rewrite(index, 1)));
         }
@@ -395,14 +397,14 @@ impl SegmentIndex {
         Some(CompactionTask::Rewrite(self.plan_rewrite(index?, 2)))
     }
 
-    /// Where most has gone, while all are above their bound.
+    /// Returns the segment with the most dead bytes, if the total size exceeds the limit.
     fn largest_dead(&self, sealed: usize, max_bytes: u64) -> Option<usize> {
         let entries = self.entries.iter().take(sealed).enumerate();
         let (index, entry) = entries.max_by_key(|(_, entry)| entry.dead)?;
         (entry.dead > 0 && self.bytes() > max_bytes).then_some(index)
     }
 
-    /// The two that cost least to be made one.
+    /// Returns the index of the adjacent pair that is cheapest to merge.
     fn cheapest_pair(&self, sealed: usize, segment_bytes: u64, span_ms: u64) -> Option<usize> {
         let pairs = self
             .entries
@@ -450,22 +452,21 @@ impl SegmentIndex {
         }
     }
 
-    /// The contents are written.
     pub(super) fn set_has_footer(&mut self, segment: &Arc<Segment>) {
         if let Some(entry) = self.entries.iter_mut().find(|entry| Arc::ptr_eq(&entry.segment, segment)) {
             entry.has_footer = true;
         }
     }
 
-    /// Where the files stand that were rewritten; none when some have gone since.
+    /// Returns the index of the rewrite's first source segment, or `None` if a source has been removed since.
     pub(super) fn index_of(&self, rewrite: &Rewrite) -> Option<usize> {
         let first = rewrite.old.first()?;
         let index = self.entries.iter().position(|entry| Arc::ptr_eq(&entry.segment, first))?;
-        // They go from the oldest on, so those behind the first are there too.
+        // Segments are removed oldest first, so the other sources are still present too.
         (index + rewrite.old.len() < self.entries.len()).then_some(index)
     }
 
-    /// Puts the new file in the place of the old ones.
+    /// Replaces the source segments of a rewrite with `new`.
     pub(super) fn replace(&mut self, index: usize, rewrite: &Rewrite, new: Arc<Segment>) {
         let first = new.first.revision;
         let mut entry = Entry::new(new);
@@ -473,10 +474,10 @@ impl SegmentIndex {
         for old in self.entries.drain(index..index + rewrite.old.len()) {
             entry.live += old.live;
             merge_gaps(&mut entry.gaps, old.gaps);
-            // Those that were deleted meanwhile.
+            // Tenants that were deleted during the rewrite.
             entry.deleted.extend(old.deleted.difference(&rewrite.deleted));
         }
-        // What has gone meanwhile.
+        // Bytes that were dropped during the rewrite.
         entry.dead = rewrite.live.saturating_sub(entry.live);
         let through = entry.through.revision;
         self.entries.insert(index, entry);
@@ -489,7 +490,7 @@ impl SegmentIndex {
 }
 
 impl TenantHistory {
-    /// Makes one part of those that are in one file now.
+    /// Combines the extents of segments that were merged.
     fn merge_extents(&mut self, segment_start: u64, through: u64) {
         let begin = self.extents.partition_point(|extent| extent.segment_start < segment_start);
         let end = self.extents.partition_point(|extent| extent.segment_start < through);

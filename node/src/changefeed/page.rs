@@ -1,30 +1,30 @@
-//! What a reader asks for, and what it gets: some changes, and from where to go on. Absent: where they come from.
+//! Pages of changes, their size limits, and the outcomes of a read.
 
 use crate::state::{Change, ChangeBatch};
 
-/// How much at a time. The first change comes whatever its size.
+/// The maximum size of a page. The first change is returned regardless of its size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadLimits {
-    /// Changes, at least 1.
+    /// Number of changes, at least 1.
     pub changes: usize,
     /// Bytes of keys, headers and values.
     pub bytes: u64,
 }
 
-/// Changes of a tenant, in the order of their revisions.
+/// A tenant's changes in revision order.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ChangePage {
-    /// They may be none although there are more: then much of other tenants was passed.
+    /// May be empty even if more changes follow, when the read skipped many changes of other tenants.
     pub changes: Vec<Change>,
-    /// What comes next lies after this revision.
+    /// The next page starts after this revision.
     pub through: u64,
-    /// Whether that was all there is at the moment.
+    /// Whether the page reaches the current end of the feed.
     pub is_last: bool,
     bytes: u64,
 }
 
 impl ChangePage {
-    /// An empty one after this revision.
+    /// Creates an empty page that starts after `revision`.
     pub(super) fn after(revision: u64) -> Self {
         ChangePage {
             through: revision,
@@ -32,12 +32,13 @@ impl ChangePage {
         }
     }
 
-    /// Whether a change of so many bytes may still come.
+    /// Checks whether another change of `bytes` fits.
     pub(super) fn fits(&self, limits: ReadLimits, bytes: u64) -> bool {
         self.changes.is_empty() || (self.changes.len() < limits.changes && self.bytes + bytes <= limits.bytes)
     }
 
-    /// What another member has, as far as this one is: who may see later changes is not known here yet.
+    /// Builds a page from another member's changes, truncated to `end`, the last revision applied here. Access to later changes cannot be
+    /// authorized yet.
     pub fn from_remote(changes: ChangeBatch, end: u64) -> Self {
         let ChangeBatch {
             after, changes: mut list, ..
@@ -58,20 +59,20 @@ impl ChangePage {
     }
 }
 
-/// What memory has.
+/// The result of a read from the in-memory cache.
 #[derive(Debug, PartialEq, Eq)]
 pub enum CacheRead {
-    /// All there is after the revision, or a part of it.
+    /// Some or all of the changes after the revision.
     Page(ChangePage),
-    /// Not everything after the revision: the files may have it.
+    /// The cache does not reach back to the revision. The segment files may.
     Behind,
-    /// The member follows the group no longer.
+    /// The member no longer applies the group's log.
     Closed,
 }
 
-/// The changes after a revision are not all kept.
+/// Some of the requested changes are no longer stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compacted {
-    /// Those after this one are.
+    /// History is complete after this revision.
     pub oldest: u64,
 }

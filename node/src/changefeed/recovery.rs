@@ -1,5 +1,4 @@
-//! Takes over the files that a start finds. In: a directory, and where the state is. Out: the files that lead there, and what tenants have in them.
-//! Absent: what happens when they do not (`writer`).
+//! Recovers the segment files at startup and rebuilds the index from them.
 
 use std::{
     collections::HashMap,
@@ -15,21 +14,20 @@ use super::{
     segment::{Frame, Segment, TEMP_FILE},
 };
 
-/// What was found.
 pub(super) struct Recovered {
-    /// Whether the files lead to the state's revision.
+    /// Whether the segments reach the state's revision.
     pub(super) is_complete: bool,
-    /// The file to go on with; none when the last one is finished.
+    /// The segment to append to, or `None` if the last one is sealed.
     pub(super) active: Option<Arc<Segment>>,
 }
 
 struct OpenedSegment {
     segment: Arc<Segment>,
-    /// None: it was not finished.
+    /// `None` if the segment has no footer.
     footer: Option<Footer>,
 }
 
-/// Takes over the files that are there, up to where the state is.
+/// Loads the existing segments up to the state's position, `applied`.
 pub(super) fn recover(directory: &Path, files: &SegmentFiles, applied: Position) -> io::Result<Recovered> {
     std::fs::create_dir_all(directory)?;
     let mut segments = open_segments(directory, applied.revision)?;
@@ -47,7 +45,7 @@ pub(super) fn recover(directory: &Path, files: &SegmentFiles, applied: Position)
         match summary.filter(|summary| summary.through.revision == end.revision) {
             Some(summary) => files.index().restore(segment, summary, has_footer),
             None => {
-                // A hole. What lies before it helps no one.
+                // History has a gap here, so everything before it is useless.
                 files.index().add(Arc::clone(&segment));
                 files.discard_damaged(&segment, None);
             }
@@ -56,11 +54,11 @@ pub(super) fn recover(directory: &Path, files: &SegmentFiles, applied: Position)
     recover_last(files, last, applied)
 }
 
-/// What was written after the last flush may be there in part, or the state may have gone back.
+/// Recovers the last segment. Its unflushed tail may be torn, or the state may be behind it.
 fn recover_last(files: &SegmentFiles, last: OpenedSegment, applied: Position) -> io::Result<Recovered> {
     let OpenedSegment { segment, footer } = last;
     if let Some(footer) = footer.filter(|footer| footer.through.revision == applied.revision || !footer.gaps.is_empty()) {
-        // What is missing in it is told by its contents, so it is not written to any more.
+        // Only the footer records the segment's gaps, so it must not be appended to.
         let is_complete = footer.through.revision == applied.revision;
         files.index().restore(segment, footer, true);
         return Ok(Recovered { is_complete, active: None });
@@ -81,7 +79,7 @@ fn recover_last(files: &SegmentFiles, last: OpenedSegment, applied: Position) ->
     })
 }
 
-/// All files up to a revision, oldest first. Others are removed.
+/// Opens all segments that start at or before `revision`, oldest first, and deletes the rest.
 fn open_segments(directory: &Path, revision: u64) -> io::Result<Vec<OpenedSegment>> {
     let mut segments = Vec::new();
     for path in list_segments(directory)? {
@@ -94,7 +92,7 @@ fn open_segments(directory: &Path, revision: u64) -> io::Result<Vec<OpenedSegmen
         }
     }
     segments.sort_by_key(|segments| segments.segment.first.revision);
-    // Made one with the file before, just before the end.
+    // A crash during compaction can leave a segment that was already merged into its predecessor.
     let mut through = 0;
     segments.retain(|opened| {
         let is_merged = opened.segment.first.revision < through;
@@ -121,15 +119,15 @@ fn list_segments(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Where the batch ends that has led to this revision, and what is there up to it; none when there is no such batch, or what stands before it
-/// cannot be read.
+/// Scans a segment up to the batch that ends at `revision`. Returns that batch's end offset and a summary, or `None` if there is no such
+/// batch or an earlier frame is unreadable.
 fn scan(segment: &Segment, revision: u64) -> Option<(u64, Footer)> {
     let mut cursor = segment.cursor(segment.first);
     let mut extents = HashMap::new();
     while cursor.reached.revision < revision {
         match cursor.next_frame().ok()? {
             Frame::Change(header) => {
-                // Read, because a power cut may have left a head and no body.
+                // Verify the body, because a power failure may have left a header without one.
                 cursor.read_body(&header).ok()?;
                 let extent = extents.entry(header.tenant).or_insert(Extent {
                     segment_start: segment.first.revision,

@@ -1,19 +1,19 @@
-//! What each tenant is owed of history: as many bytes as it may store, and so much time. In: the latest view. Out: the two. Absent: what happens
-//! to more (`ledger`).
+//! History retention policy, read from the latest view. A tenant retains as many bytes as its storage quota, for the cluster's retention
+//! period.
 
 use std::time::Duration;
 
 use crate::state::{TenantId, Views};
 
-/// A tenant with a smaller quota has so much nevertheless, bytes.
+/// Bytes that a tenant retains even if its quota is smaller.
 const MIN_RETAINED_BYTES: u64 = 16 << 20;
 
-/// Who says it.
+/// Provides the retention limits for history.
 pub trait RetentionPolicy: Send {
-    /// Bytes of a tenant's changes; none when there is no such tenant any more.
+    /// Returns the bytes of history to retain for a tenant, or `None` if it was deleted.
     fn bytes(&self, tenant: TenantId) -> Option<u64>;
 
-    /// What is older may go.
+    /// Returns the age after which changes may be dropped.
     fn retention(&self) -> Duration;
 }
 

@@ -1,5 +1,4 @@
-//! One file of history: the changes from one revision on. In: bytes at its end. Out: frames, one after the other, and where a revision lies.
-//! Absent: which files there are.
+//! A segment: one append-only history file that holds the changes after a given revision.
 
 use std::{
     fs::File,
@@ -21,14 +20,13 @@ use super::{
 
 const MAGIC: &[u8; 8] = b"kvfl-chg";
 const FORMAT: u32 = 1;
-/// The bytes before the first frame.
+/// Length of the file header, and offset of the first frame.
 pub(super) const FILE_HEADER_BYTES: u64 = 32;
-/// Between two places that are remembered.
+/// Minimum distance between two indexed batch boundaries.
 const SEEK_INTERVAL_BYTES: u64 = 64 << 10;
-/// What a reader takes from the file at once.
 const READ_BUFFER_BYTES: usize = 32 << 10;
 
-/// A place between two batches.
+/// A boundary between two batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Boundary {
     pub(super) revision: u64,
@@ -45,33 +43,33 @@ impl Boundary {
     }
 }
 
-/// The file, open. It stays readable when its name is gone.
+/// An open segment file. It stays readable after it is unlinked.
 pub(super) struct Segment {
     path: PathBuf,
     file: File,
-    /// Where it begins.
+    /// The start of the first batch.
     pub(super) first: Boundary,
-    /// Up to where readers may read.
+    /// The offset up to which frames are visible to readers.
     end: AtomicU64,
-    /// Some places in it, as far as anyone has come.
+    /// A sparse index of batch boundaries, filled in as the segment is read.
     boundaries: Mutex<Vec<Boundary>>,
 }
 
 impl Segment {
-    /// A new one, for what comes after this.
+    /// Creates a segment for the changes after `after`.
     pub(super) fn create(directory: &Path, after: Position) -> io::Result<Segment> {
         let path = path_of(directory, after.revision);
         Segment::create_at(&path, path.clone(), after)
     }
 
-    /// The same under another name, until it is given its own: [`Segment::persist`].
+    /// Creates a segment under a temporary name. [`Segment::persist`] gives it its final name.
     pub(super) fn create_temp(directory: &Path, after: Position) -> io::Result<Segment> {
         Segment::create_at(&directory.join(TEMP_FILE), path_of(directory, after.revision), after)
     }
 
     fn create_at(create_path: &Path, path: PathBuf, after: Position) -> io::Result<Segment> {
         let Position { revision, time_ms } = after;
-        // Not truncated: someone may still read the one before.
+        // Unlink instead of truncating, because a reader may still have the old file open.
         match std::fs::remove_file(create_path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -87,12 +85,12 @@ impl Segment {
         Ok(Segment::new(path, file, revision, time_ms))
     }
 
-    /// Takes the place of the file whose name it is to have.
+    /// Renames the temporary file to its final name, replacing any existing file.
     pub(super) fn persist(&self) -> io::Result<()> {
         std::fs::rename(self.path.with_file_name(TEMP_FILE), &self.path)
     }
 
-    /// The one that this file is, and what it has if that stands in it; none when it is none, or of another format.
+    /// Opens a segment and reads its footer, if it has one. Returns `None` if the file is not a segment or has another format.
     pub(super) fn open(path: PathBuf) -> io::Result<Option<(Segment, Option<Footer>)>> {
         let file = File::options().read(true).write(true).open(&path)?;
         let mut bytes = [0; 32];
@@ -119,7 +117,7 @@ impl Segment {
         Ok(Some((segment, footer.map(|(_, footer)| footer))))
     }
 
-    /// What stands behind the frames of a finished file, and where.
+    /// Returns the offset and the footer of a sealed segment.
     fn read_footer(&self) -> io::Result<Option<(u64, Footer)>> {
         let end = self.end();
         let Some(trailer_offset) = end.checked_sub(TRAILER_BYTES as u64).filter(|start| *start >= FILE_HEADER_BYTES) else {
@@ -149,12 +147,12 @@ impl Segment {
         }
     }
 
-    /// Up to where readers may read.
+    /// Returns the offset up to which frames are visible to readers.
     pub(super) fn end(&self) -> u64 {
         self.end.load(Ordering::Acquire)
     }
 
-    /// Lets readers read up to here.
+    /// Makes the frames up to `end` visible to readers.
     pub(super) fn publish(&self, end: u64) {
         self.end.store(end, Ordering::Release);
     }
@@ -163,7 +161,7 @@ impl Segment {
         self.file.write_all_at(bytes, offset)
     }
 
-    /// Takes away what lies behind the place up to which readers may read.
+    /// Discards everything after the published end.
     pub(super) fn truncate(&self) -> io::Result<()> {
         self.file.set_len(self.end())
     }
@@ -172,23 +170,23 @@ impl Segment {
         self.file.sync_data()
     }
 
-    /// Writes behind the frames what they are. Nothing is written to it after that.
+    /// Appends the footer and flushes. Nothing may be written afterwards.
     pub(super) fn write_footer(&self, footer: &Footer) -> io::Result<()> {
         let end = self.end();
         self.write(&footer.encode(end), end)?;
         self.flush()
     }
 
-    /// Takes its name away; who reads it goes on.
+    /// Unlinks the file. Open readers are not affected.
     pub(super) fn remove(&self) {
         if let Err(error) = std::fs::remove_file(&self.path)
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(%error, path = %self.path.display(), "a file of history cannot be removed");
+            tracing::warn!(%error, path = %self.path.display(), "cannot delete a history segment");
         }
     }
 
-    /// The last place that is known and is good for this.
+    /// Returns the last indexed boundary that satisfies `is_before`, or the start of the segment.
     pub(super) fn seek(&self, is_before: impl Fn(&Boundary) -> bool) -> Boundary {
         let boundaries = self.boundaries.lock().unwrap_or_else(PoisonError::into_inner);
         let next = boundaries.partition_point(is_before);
@@ -205,7 +203,7 @@ impl Segment {
         }
     }
 
-    /// Its frames from this place on.
+    /// Returns a cursor over the frames that follow `from`.
     pub(super) fn cursor(&self, from: Boundary) -> Cursor<'_> {
         Cursor {
             segment: self,
@@ -223,30 +221,30 @@ impl Segment {
     }
 }
 
-/// The name of a file that is not whole yet.
+/// The name of a segment while it is being rewritten.
 pub(super) const TEMP_FILE: &str = "next.part";
 
 fn path_of(directory: &Path, revision: u64) -> PathBuf {
     directory.join(format!("{revision:020}.seg"))
 }
 
-/// What stands at a place.
+/// An item read by a `Cursor`.
 pub(super) enum Frame {
     /// A change; its body has not been read.
     Change(FrameHeader),
     /// The end of a batch.
     Mark(Boundary),
-    /// The end of what may be read.
+    /// The end of the published frames.
     End,
 }
 
-/// A way through the frames of a segment.
+/// A sequential reader of a segment's frames.
 pub(super) struct Cursor<'s> {
     segment: &'s Segment,
     file: BufReader<OffsetReader<'s>>,
     offset: u64,
     end: u64,
-    /// The last place between two batches.
+    /// The last batch boundary that was read.
     pub(super) reached: Boundary,
 }
 
@@ -255,19 +253,16 @@ fn corrupt(message: &str) -> io::Error {
 }
 
 impl Cursor<'_> {
-    /// The next frame. The body of a change must then be taken or passed.
-    ///
-    /// # Errors
-    /// When it cannot be read, or is not what was written.
+    /// Reads the next frame. After a change, the caller must read or skip its body.
     pub(super) fn next_frame(&mut self) -> io::Result<Frame> {
         if self.offset >= self.end {
             return Ok(Frame::End);
         }
         let mut header = [0; HEADER_BYTES];
         self.file.read_exact(&mut header)?;
-        let header = FrameHeader::decode(&header).ok_or_else(|| corrupt("a frame has no head"))?;
+        let header = FrameHeader::decode(&header).ok_or_else(|| corrupt("invalid frame header"))?;
         if self.offset + HEADER_BYTES as u64 + header.body_len() > self.end {
-            return Err(corrupt("a frame is longer than its file"));
+            return Err(corrupt("frame extends past the end of the segment"));
         }
         self.offset += HEADER_BYTES as u64;
         if header.kind.is_some() {
@@ -275,7 +270,7 @@ impl Cursor<'_> {
         }
         let mark = self.read_body(&header)?;
         if mark_start(&mark) != Some(self.reached.revision) {
-            return Err(corrupt("a batch does not begin where the one before has ended"));
+            return Err(corrupt("batch does not start where the previous one ended"));
         }
         self.reached = Boundary {
             revision: header.revision,
@@ -286,7 +281,6 @@ impl Cursor<'_> {
         Ok(Frame::Mark(self.reached))
     }
 
-    /// Takes the body of the change.
     pub(super) fn read_body(&mut self, header: &FrameHeader) -> io::Result<Bytes> {
         let mut body = vec![0; usize::try_from(header.body_len()).unwrap_or_default()];
         self.file.read_exact(&mut body)?;
@@ -294,23 +288,22 @@ impl Cursor<'_> {
         if header.matches_body(&body) {
             Ok(body.into())
         } else {
-            Err(corrupt("a body is not the one that was written"))
+            Err(corrupt("frame body checksum mismatch"))
         }
     }
 
-    /// Passes the body of the change.
     pub(super) fn skip_body(&mut self, header: &FrameHeader) -> io::Result<()> {
         self.offset += header.body_len();
         self.file.seek_relative(i64::try_from(header.body_len()).unwrap_or(i64::MAX))
     }
 
-    /// How far it has come, bytes.
+    /// Returns the current file offset.
     pub(super) fn offset(&self) -> u64 {
         self.offset
     }
 }
 
-/// A reader of a shared file with a place of its own.
+/// Reads a shared file at an independent offset.
 struct OffsetReader<'f> {
     file: &'f File,
     offset: u64,

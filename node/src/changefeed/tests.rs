@@ -1,4 +1,4 @@
-//! History alone, without a state machine: what a reader finds after restarts, torn ends, batches that never were, and too much of it.
+//! Tests of history without a state machine: restarts, torn tails, uncommitted batches and retention.
 
 use std::{
     sync::{
@@ -24,11 +24,11 @@ const ALL: ReadLimits = ReadLimits {
     bytes: u64::MAX,
 };
 
-/// What tenants are owed: an hour, and so many bytes.
+/// Retains one hour and a configurable number of bytes.
 #[derive(Clone, Default)]
 struct FakePolicy {
     bytes: Arc<AtomicU64>,
-    /// Is no more, from the next start on.
+    /// A tenant that counts as deleted after the next restart.
     deleted: Option<TenantId>,
 }
 
@@ -55,7 +55,7 @@ fn change(tenant: TenantId, revision: u64, value: usize) -> Change {
     }
 }
 
-/// A batch of one change of this tenant for each revision after `before`.
+/// Builds a batch with one change for each revision in `before + 1..=after`.
 fn batch(tenant: TenantId, before: u64, after: u64, value: usize) -> ChangeBatch {
     ChangeBatch {
         before,
@@ -93,14 +93,14 @@ impl Fixture {
         self.writer.as_mut().unwrap()
     }
 
-    /// The state machine applies a batch.
+    /// Applies a batch as the state machine would.
     fn apply(&mut self, changes: ChangeBatch) {
         let after = changes.after;
         self.writer().prepare(changes);
         self.writer().commit(after);
     }
 
-    /// The member starts again, and its store is at this revision.
+    /// Reopens history with the store at `revision`.
     fn restart(&mut self, revision: u64) {
         self.writer = None;
         let policy = Box::new(self.policy.clone());
@@ -114,7 +114,7 @@ impl Fixture {
         (self.writer, self.feeds) = (Some(writer), feeds);
     }
 
-    /// What the files have after a revision, all pages together.
+    /// Reads all pages after a revision from the files, and returns the revisions of their changes.
     fn revisions(&self, tenant: TenantId, mut after: u64, limits: ReadLimits) -> Result<Vec<u64>, Compacted> {
         let subscriber = self.feeds.subscribe(tenant, 100).unwrap();
         let mut revisions = Vec::new();
@@ -128,21 +128,25 @@ impl Fixture {
         }
     }
 
-    /// Waits for the thread that rewrites files.
+    /// Waits for the compactor to make `condition` true.
     fn wait_until(&self, what: &str, condition: impl Fn(&Fixture) -> bool) {
         let deadline = Instant::now() + Duration::from_secs(30);
         while !condition(self) {
-            assert!(Instant::now() < deadline, "not {what}: {:?}", self.feeds.stats());
+            assert!(
+                Instant::now() < deadline,
+                "timed out waiting until history is {what}: {:?}",
+                self.feeds.stats()
+            );
             std::thread::yield_now();
         }
     }
 
-    /// The bound of all, and the file that is written to.
+    /// Checks the size limit, allowing for the active segment.
     fn is_within_limit(&self) -> bool {
         self.feeds.stats().bytes <= self.history_limits.bytes + (128 << 10)
     }
 
-    /// Whether any file has these bytes.
+    /// Checks whether any segment file contains `needle`.
     fn contains_bytes(&self, needle: &[u8]) -> bool {
         let files = self.segments().into_iter().filter_map(|path| std::fs::read(path).ok());
         files
@@ -164,7 +168,7 @@ fn changes_survive_a_restart() {
     let large = 3 << 20;
     for (tenant, before, after, value) in [(ACME, 0, 3, 5), (OTHER, 3, 5, 2_000), (ACME, 5, 6, large), (ACME, 7, 9, 0)] {
         if before == 7 {
-            // A tenant's configuration takes a revision, and changes no record.
+            // A tenant configuration change uses a revision without changing a record.
             fixture.apply(batch(ACME, 6, 6, 0));
             fixture.apply(ChangeBatch {
                 changes: Vec::new(),
@@ -198,13 +202,17 @@ fn changes_survive_a_restart() {
 fn uncommitted_changes_are_discarded() {
     let mut fixture = Fixture::new(LIMITS);
     fixture.apply(batch(ACME, 0, 2, 5));
-    // The disk was full, and the store is opened again without the batch.
+    // The disk was full, and the store is reopened without the batch.
     fixture.writer().prepare(batch(ACME, 2, 9, 3_000));
-    assert_eq!(fixture.revisions(ACME, 0, ALL), Ok(vec![1, 2]), "not before the store has them");
+    assert_eq!(
+        fixture.revisions(ACME, 0, ALL),
+        Ok(vec![1, 2]),
+        "changes are invisible until the store commits them"
+    );
     fixture.writer().commit(2);
     fixture.apply(batch(OTHER, 2, 3, 5));
     assert_eq!(fixture.revisions(ACME, 0, ALL), Ok(vec![1, 2]));
-    // The process is killed between the file and the store.
+    // The process is killed between the file write and the store write.
     fixture.writer().prepare(batch(ACME, 3, 5, 5));
     fixture.restart(3);
     assert_eq!(fixture.revisions(ACME, 0, ALL), Ok(vec![1, 2]));
@@ -214,7 +222,7 @@ fn uncommitted_changes_are_discarded() {
     assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok(vec![3]));
 }
 
-/// After a power cut the file may end anywhere, and the store's rows may be on disk without their changes.
+/// After a power failure the file may end anywhere, and the store's rows may be on disk without their changes.
 #[test]
 fn torn_tail_is_truncated_or_reported() {
     let mut fixture = Fixture::new(LIMITS);
@@ -239,14 +247,14 @@ fn torn_tail_is_truncated_or_reported() {
             assert_eq!(
                 fixture.revisions(ACME, 0, ALL),
                 Ok(vec![1, 2]),
-                "the store has gone back, too: cut at {cut}"
+                "the store lost the batch too: cut at {cut}"
             );
             std::fs::write(&path, &torn).unwrap();
             fixture.restart(4);
             assert_eq!(
                 fixture.revisions(ACME, 0, ALL),
                 Err(Compacted { oldest: 4 }),
-                "a hole: cut at {cut}"
+                "history has a gap: cut at {cut}"
             );
             fixture.apply(batch(ACME, 4, 5, 5));
             assert_eq!(fixture.revisions(ACME, 4, ALL), Ok(vec![5]));
@@ -264,14 +272,14 @@ fn corruption_is_reported_and_never_skipped() {
         fixture.apply(batch(ACME, before, before + 1, 40_000));
     }
     let segments = fixture.segments();
-    assert_eq!(segments.len(), 4, "a file holds two: {segments:?}");
-    // One bit of another tenant's eyes would not matter: this one is of a value.
+    assert_eq!(segments.len(), 4, "each segment holds two batches: {segments:?}");
+    // Corrupt a value of the tenant that reads. Other tenants' bodies are skipped without verification.
     let mut bytes = std::fs::read(&segments[1]).unwrap();
     bytes[30_000] ^= 1;
     std::fs::write(&segments[1], bytes).unwrap();
     assert_eq!(fixture.revisions(ACME, 0, ALL), Err(Compacted { oldest: 4 }));
     assert_eq!(fixture.revisions(ACME, 4, ALL), Ok(vec![5, 6, 7]));
-    // A file that is missing between two others.
+    // A segment is missing between two others.
     std::fs::remove_file(&segments[2]).unwrap();
     fixture.writer = None;
     std::fs::write(&segments[0], b"no segment").unwrap();
@@ -290,7 +298,7 @@ fn oldest_changes_are_dropped_by_size_and_age() {
     assert!((70..80).contains(&oldest), "{oldest}");
     assert_eq!(fixture.revisions(ACME, oldest, ALL), Ok((oldest + 1..=100).collect()));
     fixture.wait_until("small", Fixture::is_within_limit);
-    // An hour is kept, and a revision is a second here.
+    // Retention is one hour, and each revision takes one second.
     fixture.apply(ChangeBatch {
         time_ms: 4_000_000,
         ..batch(ACME, 100, 101, 80_000)
@@ -301,11 +309,7 @@ fn oldest_changes_are_dropped_by_size_and_age() {
     });
     assert_eq!(fixture.revisions(ACME, 100, ALL), Err(Compacted { oldest: 101 }));
     fixture.feeds.free_disk();
-    assert_eq!(
-        fixture.revisions(ACME, 101, ALL),
-        Ok(vec![102]),
-        "the file that is written to stays"
-    );
+    assert_eq!(fixture.revisions(ACME, 101, ALL), Ok(vec![102]), "the active segment is kept");
 }
 
 #[test]
@@ -322,18 +326,18 @@ fn finds_the_revision_before_a_time() {
     assert_eq!(
         before(&fixture, 50_000),
         Err(Compacted { oldest: 50 }),
-        "something may have been at that very moment"
+        "a change may have happened at exactly that time"
     );
     assert_eq!(before(&fixture, 50_001), Ok(50));
 }
 
-/// A disk that takes nothing costs the files, and no reader that keeps up.
+/// A failing disk loses the segments, but does not affect subscribers that keep up.
 #[test]
 fn failed_write_does_not_end_cached_feeds() {
     let mut fixture = Fixture::new(LIMITS);
     fixture.apply(batch(ACME, 0, 1, 5));
     fixture.writer().reset(1, 1_000);
-    // No file can be made there any more.
+    // Replace the directory with a file, so that no segment can be created.
     std::fs::remove_dir_all(fixture.directory.path()).unwrap();
     std::fs::write(fixture.directory.path(), b"").unwrap();
     fixture.writer().reset(1, 1_000);
@@ -341,12 +345,12 @@ fn failed_write_does_not_end_cached_feeds() {
     fixture.apply(batch(ACME, 1, 3, 5));
     fixture.writer().flush();
     let CacheRead::Page(page) = subscriber.read_cached("", 1, ALL) else {
-        panic!("it keeps up")
+        panic!("expected a cache hit")
     };
     assert_eq!(page.changes.iter().map(|change| change.revision).collect::<Vec<_>>(), [2, 3]);
     assert_eq!(subscriber.read_cached("", 0, ALL), CacheRead::Behind);
     assert_eq!(subscriber.reader().read("", 0, ALL, &|| true), Err(Compacted { oldest: 1 }));
-    assert_eq!(fixture.feeds.stats().lost, 1, "told once");
+    assert_eq!(fixture.feeds.stats().lost, 1, "the loss is counted once");
     std::fs::remove_file(fixture.directory.path()).unwrap();
     std::fs::create_dir(fixture.directory.path()).unwrap();
     let mut last = 3;
@@ -369,23 +373,23 @@ async fn cache_isolates_tenants_and_reports_lag() {
     fixture.apply(batch(ACME, 0, 3, 5));
     subscriber.changed().await;
     let CacheRead::Page(page) = subscriber.read_cached("k2", 0, ALL) else {
-        panic!("all is there")
+        panic!("expected a cache hit")
     };
     assert_eq!((page.changes.len(), page.through, page.is_last), (1, 3, true));
     let sleeping = tokio::time::timeout(Duration::from_millis(20), quiet.changed());
-    assert!(sleeping.await.is_err(), "no follower is woken for another tenant");
+    assert!(sleeping.await.is_err(), "a subscriber is not woken for another tenant");
     fixture.apply(batch(ACME, 3, 19, 5));
     assert!(
         matches!(subscriber.read_cached("", 3, ALL), CacheRead::Page(_)),
-        "the last batch is there, however large"
+        "the latest batch is cached regardless of its size"
     );
     fixture.apply(batch(ACME, 19, 20, 5));
     assert_eq!(subscriber.read_cached("", 3, ALL), CacheRead::Behind);
     let CacheRead::Page(page) = quiet.read_cached("", 0, ALL) else {
-        panic!("it has missed nothing")
+        panic!("the quiet tenant has missed nothing")
     };
     assert_eq!((page.changes.len(), page.through), (0, 20));
-    // A copy of the whole state has come.
+    // A snapshot is installed.
     fixture.writer().reset(50, 0);
     quiet.changed().await;
     assert_eq!(quiet.read_cached("", 20, ALL), CacheRead::Behind);
@@ -405,14 +409,14 @@ fn feed_limit_is_per_tenant() {
     assert!(fixture.feeds.subscribe(ACME, 100).is_ok());
 }
 
-/// What makes one tenant's history short is its own writes alone, across restarts too.
+/// Only a tenant's own writes shorten its history, also across restarts.
 #[test]
 fn busy_tenant_does_not_evict_other_history() {
     let mut fixture = Fixture::new(HistoryLimits { bytes: 1 << 20, ..LIMITS });
     fixture.feeds.0.cache().set_max_bytes(0);
     fixture.apply(batch(OTHER, 0, 1, 5));
     let mut last = 1;
-    // Many times the bound; now and then the quiet one writes.
+    // Write many times the limit, with an occasional write by the quiet tenant.
     for round in 0..4 {
         for _ in 0..100 {
             fixture.apply(batch(ACME, last, last + 1, 40_000));
@@ -424,8 +428,15 @@ fn busy_tenant_does_not_evict_other_history() {
         let quiet: Vec<_> = (0..=round + 1)
             .map(|written| if written == 0 { 1 } else { 1 + written * 101 })
             .collect();
-        assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok(quiet), "its first change, and all others");
-        assert!(fixture.revisions(ACME, 0, ALL).is_err(), "the busy one has lost its own");
+        assert_eq!(
+            fixture.revisions(OTHER, 0, ALL),
+            Ok(quiet),
+            "the quiet tenant keeps all its changes"
+        );
+        assert!(
+            fixture.revisions(ACME, 0, ALL).is_err(),
+            "the busy tenant has lost its oldest changes"
+        );
         let begins = fixture.feeds.subscribe(OTHER, 100).unwrap().reader().revision_before(500);
         assert_eq!(begins, Ok(0));
         assert!(fixture.feeds.subscribe(ACME, 100).unwrap().reader().revision_before(3_000).is_err());
@@ -434,7 +445,7 @@ fn busy_tenant_does_not_evict_other_history() {
         fixture.feeds.0.cache().set_max_bytes(0);
         assert_eq!(fixture.feeds.used(OTHER), used);
     }
-    // Who has written nothing at all goes on from wherever it was.
+    // A tenant that has written nothing can resume from any revision.
     assert_eq!(fixture.revisions(TenantId(3), 7, ALL), Ok(Vec::new()));
 }
 
@@ -445,24 +456,24 @@ fn history_is_trimmed_to_the_retained_bytes() {
     for before in 0..40 {
         fixture.apply(batch(ACME, before, before + 1, 40_000));
     }
-    // The next file has begun: nothing else goes with the next batch.
+    // A new segment has just started, so the next batch trims nothing more.
     fixture.apply(batch(ACME, 40, 41, 5));
     let used = fixture.feeds.used(ACME);
     assert!((300_000..420_000).contains(&used), "{used}");
     assert_eq!(fixture.feeds.used(OTHER), 0);
-    // A batch that the store has not taken counts for nothing.
+    // An uncommitted batch is not counted.
     fixture.writer().prepare(batch(ACME, 41, 42, 40_000));
     fixture.writer().commit(41);
     assert_eq!(fixture.feeds.used(ACME), used);
 }
 
-/// A file that was rewritten knows what has gone from it; one that was not has it back after a restart.
+/// A rewritten segment records its gaps. One that was not rewritten still holds its dropped changes after a restart.
 #[test]
 fn dropped_changes_stay_dropped_after_a_restart() {
     let mut fixture = Fixture::new(HistoryLimits { bytes: 1 << 20, ..LIMITS });
     fixture.feeds.0.cache().set_max_bytes(0);
     let [first, deleted, second, third, fourth] = [2, 3, 4, 5, 6].map(TenantId);
-    // Three files, each with a part of one tenant's, and most of it others'.
+    // Three segments, each with one extent of `ACME` and a majority of other tenants' data.
     let writes = [(ACME, 20_000), (first, 50_000)]
         .into_iter()
         .chain([(ACME, 20_000), (deleted, 5_000), (second, 50_000)])
@@ -471,8 +482,8 @@ fn dropped_changes_stay_dropped_after_a_restart() {
         fixture.apply(batch(tenant, before, before + 1, value));
     }
     let is_sealed = |path: &std::path::PathBuf| std::fs::read(path).is_ok_and(|bytes| bytes.ends_with(b"kvfl-end"));
-    fixture.wait_until("finished", |fixture| fixture.segments().iter().take(2).all(is_sealed));
-    // With the next file, the first two parts go, and the files stay as they are.
+    fixture.wait_until("sealed", |fixture| fixture.segments().iter().take(2).all(is_sealed));
+    // The next rotation drops the first two extents without rewriting their segments.
     fixture.policy.bytes.store(15_000, Ordering::Relaxed);
     fixture.apply(batch(fourth, 7, 8, 5));
     assert_eq!(fixture.revisions(ACME, 2, ALL), Err(Compacted { oldest: 3 }));
@@ -483,7 +494,7 @@ fn dropped_changes_stay_dropped_after_a_restart() {
     });
     let length = |fixture: &Fixture, index: usize| std::fs::metadata(&fixture.segments()[index]).map_or(u64::MAX, |file| file.len());
     fixture.wait_until("rewritten", |fixture| length(fixture, 1) < 60_000);
-    assert!(length(&fixture, 0) > 70_000, "the first file has all that it had");
+    assert!(length(&fixture, 0) > 70_000, "the first segment was not rewritten");
     let used = fixture.feeds.used(ACME);
     fixture.restart(9);
     fixture.feeds.0.cache().set_max_bytes(0);
@@ -493,13 +504,13 @@ fn dropped_changes_stay_dropped_after_a_restart() {
     assert_eq!(
         fixture.revisions(ACME, 2, ALL),
         Err(Compacted { oldest: 3 }),
-        "no page without the third change"
+        "a page must not skip the third change"
     );
     assert_eq!(fixture.revisions(ACME, 3, ALL), Ok(vec![6]));
     assert_eq!(fixture.feeds.used(ACME), used);
 }
 
-/// Who has a little less than half of each file loses no more than makes room, and others nothing.
+/// A tenant that holds just under half of each segment loses only enough to meet the limit, and the others lose nothing.
 #[test]
 fn space_is_reclaimed_from_segments_less_than_half_dead() {
     let mut fixture = Fixture::new(HistoryLimits { bytes: 1 << 20, ..LIMITS });
@@ -532,7 +543,7 @@ fn deleted_tenant_is_erased_from_disk() {
         fixture.apply(batch(ACME, 4, 5, 2_000));
         assert!(fixture.contains_bytes(&[b'v'; 2_000]));
         if at_startup {
-            // The member ended just after the deletion.
+            // The member stopped right after the deletion.
             fixture.policy.deleted = Some(ACME);
             fixture.restart(5);
         } else {
@@ -542,7 +553,7 @@ fn deleted_tenant_is_erased_from_disk() {
                 ..batch(ACME, 5, 6, 0)
             });
         }
-        fixture.wait_until("without its values", |fixture| !fixture.contains_bytes(&[b'v'; 100]));
+        fixture.wait_until("free of the tenant's values", |fixture| !fixture.contains_bytes(&[b'v'; 100]));
         assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok(vec![4]));
         assert_eq!(fixture.feeds.used(ACME), 0);
     }
@@ -557,13 +568,13 @@ fn segment_count_is_bounded() {
         fixture.apply(batch(OTHER, last + 1, last + 2, 5));
         last += 2;
     }
-    fixture.wait_until("few", |fixture| fixture.segments().len() <= 66);
+    fixture.wait_until("merged", |fixture| fixture.segments().len() <= 66);
     assert_eq!(fixture.revisions(OTHER, 0, ALL), Ok((1..=300).map(|written| written * 2).collect()));
     fixture.restart(last);
     assert_eq!(fixture.revisions(OTHER, 0, ALL).map(|revisions| revisions.len()), Ok(300));
 }
 
-/// Without files a live feed has nothing but memory.
+/// Without files, a live feed depends on the cache alone.
 #[test]
 fn large_batch_does_not_end_a_current_feed() {
     let mut fixture = Fixture::new(HistoryLimits { bytes: 0, ..LIMITS });
@@ -571,7 +582,7 @@ fn large_batch_does_not_end_a_current_feed() {
     for before in [0, 5] {
         fixture.apply(batch(ACME, before, before + 5, 8 << 20));
         let CacheRead::Page(page) = subscriber.read_cached("", before, ALL) else {
-            panic!("it was there a moment ago")
+            panic!("expected a cache hit")
         };
         assert_eq!(page.changes.len(), 5);
     }

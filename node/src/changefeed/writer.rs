@@ -1,5 +1,5 @@
-//! The one who writes history: the apply thread, batch by batch. In: changes, before and after the store has them. Out: frames at the end of the
-//! last file, and the changes in memory. Absent: errors. What cannot be written is dropped with all that came before it, and readers are told.
+//! Writes history on the apply thread: appends each batch to the active segment, and publishes it once the store has committed it. Errors
+//! are not propagated. A failed write discards all segments, and reads of them fail.
 
 use std::{
     io,
@@ -21,51 +21,51 @@ use super::{
 };
 use crate::state::{ChangeBatch, ChangeSink, TenantId};
 
-/// After a failed write, when the next one is tried.
+/// Delay before the next attempt after a failed write.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// A file's size: a part of all, so that little goes at a time.
+/// A segment covers this fraction of the size limit or of the retention period, so that little is dropped at a time.
 const SEGMENT_DIVISOR: u64 = 16;
 const MIN_SEGMENT_BYTES: u64 = 64 << 10;
 const MAX_SEGMENT_BYTES: u64 = 64 << 20;
 
-/// How much is kept.
+/// Size and age limits for history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HistoryLimits {
-    /// Bytes of all files, and up to one file and one batch more, and what is being rewritten; 0: no files.
+    /// Total size of the segments; 0 disables them. It may be exceeded by one segment, one batch and a rewrite in progress.
     pub bytes: u64,
-    /// What is older may go; none: as the cluster's settings say.
+    /// The age after which changes may be dropped. `None` uses the cluster's setting.
     pub retention: Option<Duration>,
 }
 
 impl HistoryLimits {
-    /// The size at which a file is finished.
+    /// Returns the size at which a segment is sealed.
     fn segment_bytes(self) -> u64 {
         (self.bytes / SEGMENT_DIVISOR).clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES)
     }
 }
 
-/// The state machine's end of history. When it goes, every feed ends.
+/// Receives changes from the state machine. Dropping it ends all feeds.
 pub struct HistoryWriter {
     shared: Arc<FeedState>,
     directory: PathBuf,
     limits: HistoryLimits,
     policy: Box<dyn RetentionPolicy>,
-    /// None: there are no files.
+    /// `None` if segment files are disabled.
     compactor: Option<Compactor>,
-    /// The file that is written to; none after a failure.
+    /// The active segment, or `None` after a failure.
     segment: Option<Arc<Segment>>,
-    /// Written since the last flush.
+    /// Segments written since the last flush.
     unflushed: Vec<Arc<Segment>>,
-    /// What the store has not confirmed yet, and where its frames end.
+    /// The batch that the store has not committed yet, and the end offset of its frames.
     prepared: Option<(ChangeBatch, Option<u64>)>,
-    /// What the store has reached.
+    /// The position that the store has reached.
     applied: Position,
     failed_at: Option<Instant>,
     buffer: Vec<u8>,
 }
 
-/// Opens the history in `directory` of a state that is at this revision, of this moment. What does not fit the state is dropped. Blocks. There is
-/// no failure: without files there is the history in memory.
+/// Opens the history in `directory` for a state at `revision` and `time_ms`, and drops whatever does not match that state. Blocks. It
+/// cannot fail: if the files are unusable, history is kept in memory only.
 pub fn open(
     directory: PathBuf,
     mut limits: HistoryLimits,
@@ -77,7 +77,7 @@ pub fn open(
     let shared = FeedState::new(revision, has_files);
     let start = || Compactor::start(Arc::clone(&shared), directory.clone(), limits.segment_bytes(), limits.bytes);
     let compactor = (limits.bytes > 0).then(start).transpose().unwrap_or_else(|error| {
-        tracing::warn!(%error, "history has no thread: only the last changes are kept, in memory");
+        tracing::warn!(%error, "cannot start the history compaction thread; keeping only recent changes in memory");
         None
     });
     if compactor.is_none() {
@@ -101,7 +101,7 @@ pub fn open(
 }
 
 impl HistoryWriter {
-    /// Takes over the files that are there.
+    /// Loads the existing segments.
     fn recover(&mut self) {
         let recovered = recover(&self.directory, &self.shared.files, self.applied);
         match recovered {
@@ -115,7 +115,7 @@ impl HistoryWriter {
                     tracing::warn!(
                         oldest,
                         revision = self.applied.revision,
-                        "history does not lead to the state's revision: it begins again there, and readers that want more are told"
+                        "history does not reach the state's revision; restarting it there and dropping older changes"
                     );
                     self.shared.files.record_loss();
                 }
@@ -124,7 +124,7 @@ impl HistoryWriter {
             Err(error) => self.handle_error(&error),
         }
         self.shared.files.index().advance(self.applied);
-        // They were deleted just before the end.
+        // Tenants may have been deleted just before the previous shutdown.
         let tenants = self.shared.files.index().tenants();
         let deleted: Vec<_> = tenants.into_iter().filter(|tenant| self.policy.bytes(*tenant).is_none()).collect();
         self.remove_tenants(&deleted);
@@ -142,7 +142,7 @@ impl HistoryWriter {
         }
     }
 
-    /// Begins again in files, here.
+    /// Drops all segments and starts a new one at `position`.
     fn reset_files(&mut self, position: Position) {
         self.drop_files();
         if self.limits.bytes > 0
@@ -167,20 +167,20 @@ impl HistoryWriter {
         Ok(())
     }
 
-    /// Drops all files. The changes in memory stay, and so does every feed that keeps up.
+    /// Drops all segments after an IO error. The cache and the feeds that keep up are not affected.
     fn handle_error(&mut self, error: &io::Error) {
-        // Told once, not at each try.
+        // Log only the first failure, not every retry.
         if self.failed_at.is_none() {
-            tracing::warn!(%error, "history cannot be written: its files are dropped, and readers that are behind are told; writes go on");
+            tracing::warn!(%error, "cannot write history; dropping its files, which ends lagging feeds but does not affect writes");
             self.shared.files.record_loss();
         }
         self.failed_at = Some(Instant::now());
         self.drop_files();
     }
 
-    /// Writes a batch behind what readers may see. Answers where it ends; none when there is no file.
+    /// Appends a batch without publishing it. Returns its end offset, or `None` if there is no usable segment.
     fn write(&mut self, changes: &ChangeBatch) -> Option<u64> {
-        // A reader may have found it damaged.
+        // A reader may have discarded the segment as damaged.
         let is_active = |segment: &Arc<Segment>| self.shared.files.index().active().is_some_and(|last| Arc::ptr_eq(last, segment));
         if !self.segment.as_ref().is_some_and(is_active) {
             if self.failed_at.is_some_and(|failed_at| failed_at.elapsed() < RETRY_DELAY) || self.limits.bytes == 0 {
@@ -211,7 +211,7 @@ impl HistoryWriter {
         }
     }
 
-    /// Notes whose bytes they are. Before the store has them, so that no reader of the new state finds the old count.
+    /// Adds the batch to each tenant's usage. This precedes the store write, so that no reader of the new state sees the old usage.
     fn account(&self, changes: &ChangeBatch) {
         let mut index = self.shared.files.index();
         for (tenant, bytes, last) in by_tenant(changes) {
@@ -219,13 +219,13 @@ impl HistoryWriter {
         }
     }
 
-    /// Whether nothing is in the file that is written to.
+    /// Checks whether the active segment is empty.
     fn is_empty(&self) -> bool {
         let first = self.segment.as_ref().map(|segment| segment.first.revision);
         first.is_none_or(|first| first == self.applied.revision)
     }
 
-    /// The next file, when this one is full or old; and what is more than tenants are owed goes.
+    /// Starts a new segment if the active one is full or old, and then enforces retention.
     fn rotate(&mut self, time_ms: u64) {
         let Some(segment) = &self.segment else { return };
         let retention_ms = self.retention_ms();
@@ -244,7 +244,7 @@ impl HistoryWriter {
         self.wake();
     }
 
-    /// The values of deleted tenants are their data: they go soon.
+    /// Schedules prompt erasure of deleted tenants' history, which contains their data.
     fn remove_tenants(&mut self, deleted: &[TenantId]) {
         if deleted.is_empty() {
             return;
@@ -254,7 +254,7 @@ impl HistoryWriter {
             is_in_active |= self.shared.files.index().remove_tenant(*tenant);
             self.shared.cache().remove_tenant(*tenant);
         }
-        // Only finished files are rewritten.
+        // Only sealed segments are rewritten.
         if is_in_active
             && !self.is_empty()
             && let Err(error) = self.add_segment(self.applied)
@@ -265,7 +265,7 @@ impl HistoryWriter {
     }
 }
 
-/// How many bytes of frames each run of changes of one tenant has, and its last change.
+/// Yields the tenant, frame bytes and last position of each run of one tenant's changes.
 fn by_tenant(changes: &ChangeBatch) -> impl Iterator<Item = (TenantId, u64, Position)> {
     let runs = changes.changes.chunk_by(|previous, next| previous.tenant == next.tenant);
     runs.filter_map(|run| {
@@ -280,7 +280,7 @@ fn by_tenant(changes: &ChangeBatch) -> impl Iterator<Item = (TenantId, u64, Posi
 
 impl ChangeSink for HistoryWriter {
     fn prepare(&mut self, changes: ChangeBatch) {
-        // Each record's change takes a revision of its own.
+        // Every change has its own revision, so this batch is empty.
         if changes.before == changes.after {
             return;
         }
@@ -292,7 +292,7 @@ impl ChangeSink for HistoryWriter {
     fn commit(&mut self, revision: u64) {
         let Some((changes, end)) = self.prepared.take() else { return };
         if changes.after != revision {
-            // The store has not taken the batch. Its frames must not stand behind shorter ones.
+            // The store did not commit the batch. Truncate it, or its tail could remain after a shorter batch.
             if end.is_some() {
                 let mut index = self.shared.files.index();
                 by_tenant(&changes).for_each(|(tenant, bytes, _)| index.undo_write(tenant, bytes));

@@ -1,4 +1,4 @@
-//! The settings that belong to a cluster. In: their texts. Out: what they say; or, for a member alone, a refusal of each that was given.
+//! Parses the settings that apply only to a cluster member, and rejects them in single-node mode.
 
 use super::{
     arguments::{RawValue, required},
@@ -7,17 +7,17 @@ use super::{
     value,
 };
 
-/// A setting that no member of a cluster can do without.
 pub(super) fn required_in_cluster(field: &'static str, raw: Option<RawValue>) -> Result<RawValue, ConfigError> {
-    required(field, raw, "in a cluster (`kvnode --dev` runs one member alone)")
+    required(field, raw, "in a cluster (`kvnode --dev` runs a single node)")
 }
 
-/// A member alone has no use for them, and must not seem to obey them. A switch has a value always: it is given when it is on.
+/// Rejects cluster settings in single-node mode instead of silently ignoring them. A switch always has a value, so it counts as set only if
+/// it is on.
 pub(super) fn reject_cluster_settings(raw: impl IntoIterator<Item = Option<RawValue>>, switches: [RawValue; 2]) -> Result<(), ConfigError> {
     let conflict = |raw: RawValue| ConfigError::Conflict {
         field: raw.field,
         with: "dev",
-        reason: "a member alone has no peers and makes its own certificates, keys and tenant; drop one of the two",
+        reason: "a single node has no peers and generates its own certificates, keys and tenant; remove one of the two settings",
     };
     if let Some(raw) = raw.into_iter().flatten().next() {
         return Err(conflict(raw));
@@ -30,7 +30,7 @@ pub(super) fn reject_cluster_settings(raw: impl IntoIterator<Item = Option<RawVa
     Ok(())
 }
 
-/// What the member of this name does where there is no operator; `credentials` are the signing key and the directory of the tokens.
+/// Parses the settings for running without an operator. `credentials` are the signing key and the token directory.
 pub(super) fn standalone(
     name: &str,
     bootstrap: &RawValue,
@@ -68,7 +68,8 @@ pub(super) fn standalone(
     })
 }
 
-/// What the others dial is its own setting, else its place among the members, else its name with the port that it listens on.
+/// Resolves the peer port. The advertised address is `--peer-advertise`, else this member's entry in `--members`, else its name with the
+/// listen port.
 pub(super) fn peer_port(
     name: &str,
     listen: Option<RawValue>,
@@ -86,10 +87,10 @@ pub(super) fn peer_port(
 }
 
 pub(super) fn parse_join_token(text: &str) -> Result<JoinToken, String> {
-    JoinToken::parse(text).ok_or_else(|| "is no join token: `kvnode join-token` makes one".to_owned())
+    JoinToken::parse(text).ok_or_else(|| "is not a join token: `kvnode join-token` makes one".to_owned())
 }
 
-/// `a=host:7400,b=host:7401,c=host:7402`.
+/// Parses `a=host:7400,b=host:7401,c=host:7402`.
 fn parse_members(text: &str) -> Result<Vec<Peer>, String> {
     let mut members: Vec<Peer> = Vec::new();
     for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
@@ -106,7 +107,7 @@ fn parse_members(text: &str) -> Result<Vec<Peer>, String> {
     match members.len() {
         1 | 3 | 5 | 7 => Ok(members),
         count => Err(format!(
-            "lists {count} members: a group has 1, 3, 5 or 7, so that a majority can always be told"
+            "lists {count} members: a group has 1, 3, 5 or 7, so that a vote cannot tie"
         )),
     }
 }

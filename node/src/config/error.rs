@@ -1,8 +1,8 @@
-//! Why a configuration is refused. Each message names the field as the user wrote it and says what to do.
+//! Configuration errors. Each message names the field and the remedy.
 
 use std::path::PathBuf;
 
-/// Where a value came from.
+/// The source of a setting's value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// `--a-b`.
@@ -11,7 +11,6 @@ pub enum Origin {
     Variable(String),
     /// The file of `--config`.
     File(PathBuf),
-    /// It was not set.
     Default,
 }
 
@@ -26,58 +25,50 @@ impl std::fmt::Display for Origin {
     }
 }
 
-/// A configuration that cannot be used.
+/// An invalid configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    /// The file cannot be read.
     #[error("config file {}: cannot be read; check the path of --config and its permissions", path.display())]
     Unreadable {
-        /// The file.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// The file is no YAML mapping of known fields.
+    /// The file is not a YAML mapping of known fields.
     #[error("config file {}: {message}", path.display())]
     File {
-        /// The file.
         path: PathBuf,
-        /// What is wrong, with the field's name where there is one.
+        /// The problem, with the field's name if there is one.
         message: String,
     },
-    /// A field's value cannot be used.
+    /// A field has an invalid value.
     #[error("{field}: {value:?} ({origin}) {problem}")]
     Value {
         /// The field, in the file's spelling.
         field: &'static str,
-        /// What was given.
         value: String,
-        /// Who gave it.
         origin: Origin,
-        /// What is wrong and what to write, as the end of the sentence that begins with the value.
+        /// The problem and the remedy, phrased to follow the value: "must be …".
         problem: String,
     },
-    /// A field is needed.
+    /// A required field is not set.
     #[error("{field}: is required {condition}; set {field} in the file, --{flag} or {variable}")]
     Missing {
         /// The field, in the file's spelling.
         field: &'static str,
-        /// Its flag.
         flag: String,
-        /// Its variable.
         variable: String,
-        /// When it is required.
+        /// Completes the phrase "is required …".
         condition: &'static str,
     },
-    /// Two fields cannot go together.
-    #[error("{field}: does not go together with {with}: {reason}")]
+    /// Two fields conflict.
+    #[error("{field}: conflicts with {with}: {reason}")]
     Conflict {
         /// The field, in the file's spelling.
         field: &'static str,
         /// The other field.
         with: &'static str,
-        /// Why, and which to drop.
+        /// The explanation and the remedy.
         reason: &'static str,
     },
 }

@@ -1,4 +1,4 @@
-//! The YAML file of `--config`.
+//! Reads the YAML file of `--config`.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use kvfleet_units::encoding;
 
 use super::{arguments::FileSettings, error::ConfigError};
 
-/// Reads the file; an unknown field, a field that is no scalar, and a text that is no YAML are refused with their place.
+/// Reads the file. Invalid YAML, an unknown field and a non-scalar value are rejected with their location.
 pub(super) fn read(path: &Path) -> Result<FileSettings, ConfigError> {
     let bytes = std::fs::read(path).map_err(|source| ConfigError::Unreadable {
         path: path.to_owned(),
@@ -25,7 +25,7 @@ pub(super) fn parse(text: &str) -> Result<FileSettings, String> {
     if value.is_null() {
         return Ok(FileSettings::default());
     }
-    // From the text again, not from the value: only so the message has the line.
+    // Parse the text again rather than the value, so that errors include the line number.
     serde_yaml::from_str(text).map_err(|error| error.to_string())
 }
 

@@ -1,4 +1,4 @@
-//! The file of `--config`, as a function of any bytes (`crate::fuzzing`).
+//! Fuzz target for the configuration file (see `crate::fuzzing`).
 
 use std::{path::Path, sync::OnceLock};
 

@@ -1,4 +1,4 @@
-//! From the command line, the variables and the file to the texts in force, and from those to a checked [`Config`].
+//! Merges the command line, the environment and the file, and validates the result into a [`Config`].
 
 use clap::{CommandFactory, FromArgMatches};
 
@@ -12,7 +12,7 @@ use super::{
 };
 
 impl Arguments {
-    /// Reads the command line and the variables; what clap refuses it explains itself, and the process ends.
+    /// Parses the command line and the environment. On an error, clap prints it and exits the process.
     pub fn from_environment() -> (Arguments, clap::ArgMatches) {
         let matches = Arguments::command().get_matches();
         let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
@@ -21,10 +21,7 @@ impl Arguments {
 }
 
 impl Config {
-    /// The configuration that these arguments, the variables and the file give, and its print-out for `--print-config`.
-    ///
-    /// # Errors
-    /// The first field that cannot be used.
+    /// Loads the configuration, and returns it with the output for `--print-config`. Fails on the first invalid field.
     pub fn load(arguments: Arguments, matches: &clap::ArgMatches) -> Result<(Config, String), ConfigError> {
         let Arguments {
             subcommand: _,
@@ -41,7 +38,7 @@ impl Config {
     }
 }
 
-/// A member runs alone with `--dev`, or when it is given a name at the command line and nothing that belongs to a cluster.
+/// Single-node mode applies with `--dev`, or with a name but neither a configuration file nor cluster settings.
 fn is_single_node(merged: &Merged, has_file: bool) -> Result<bool, ConfigError> {
     if let Some(dev) = &merged.dev
         && dev.parse(value::boolean)?
@@ -58,16 +55,16 @@ fn is_single_node(merged: &Merged, has_file: bool) -> Result<bool, ConfigError> 
         &merged.tenants,
         &merged.peer_advertise,
     ];
-    // A pod always has a file: one without its clusterId is a mistake, and must not start a cluster of its own.
+    // A pod always has a file. If that lacks `clusterId`, it is a mistake and must not start a separate cluster.
     Ok(merged.name.is_some() && !has_file && cluster_only.iter().all(|raw| raw.is_none()))
 }
 
-/// `field: value  # origin`, one line per setting that has a value: a file that `--config` takes.
+/// Renders one line `field: value  # origin` per setting that has a value. The output is a valid `--config` file.
 fn render(merged: &Merged) -> String {
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let lines = merged.list().into_iter().filter_map(|(field, raw)| {
         let RawValue { text, origin, .. } = raw?;
-        // It lets its reader into the group.
+        // The token is a secret: it lets anyone join the group.
         let text = if field == "joinToken" { "(hidden)" } else { text };
         Some(format!("{field}: {}  # {origin}\n", quoted(text)))
     });

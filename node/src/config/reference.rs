@@ -1,27 +1,28 @@
-//! The reference page `docs/node-flags.md`, made from the table that makes the flags.
+//! Generates the reference page `docs/node-flags.md` from the table of settings.
 
 use std::fmt::Write;
 
 use super::arguments::{TABLE, is_switch};
 
-/// The page; a test compares the committed file with it, `KVNODE_BLESS=1 cargo test -p kvfleet-node --test config` writes it.
+/// Renders the page. A test compares it with the committed file, and `KVNODE_BLESS=1 cargo test -p kvfleet-node --test config` updates
+/// that.
 pub fn markdown() -> String {
     let mut page = String::from(
         "# Settings of `kvnode`\n\n\
-         Made from the program (`node/src/config/arguments.rs`); a test keeps it up to date.\n\n\
+         Generated from the source (`node/src/config/arguments.rs`); a test keeps it up to date.\n\n\
          Every setting is a flag, an environment variable, and a field of the YAML file that `--config` (or `KVNODE_CONFIG`) names. The flag\n\
-         wins over the variable, and the variable over the file. `kvnode --print-config` prints the values in force and where they came from.\n\n\
-         - An unknown flag, an unknown field or a bad value ends the process. The message names it and says what to write.\n\
+         overrides the variable, which overrides the file. `kvnode --print-config` prints the effective values and their sources.\n\n\
+         - An unknown flag, an unknown field or an invalid value stops the process. The message names the setting and the remedy.\n\
          - A duration is numbers with the units `w`, `d`, `h`, `m`, `s` or `ms`, largest first: `1m30s`, `1.5h`, `7d`.\n\
          - A quantity is a whole number of bytes, or a number with a unit: `65536`, `64Ki`, `1.5Gi`.\n\
-         - A boolean is `true` or `false`, `yes` or `no`, `on` or `off`, `1` or `0`, in any case. `--flag[=BOOL]` alone means `true`.\n\
+         - A boolean is `true` or `false`, `yes` or `no`, `on` or `off`, `1` or `0`, in any case. A bare `--flag` means `true`.\n\
          - Files are UTF-8 or UTF-16, with or without a byte order mark.\n\
-         - The column *alone* is for a single member: one with `--dev`, or with a `--name` and nothing that belongs to a cluster.\n\n\
-         | flag | variable | field | default | alone | what it is |\n|---|---|---|---|---|---|\n",
+         - The column *single-node* has the defaults with `--dev`, or with a `--name` but neither `--config` nor cluster settings.\n\n\
+         | flag | variable | field | default | single-node | description |\n|---|---|---|---|---|---|\n",
     );
     for spec in TABLE {
         let cell = |value: Option<&str>| value.map_or(String::from("–"), |text| format!("`{text}`"));
-        // A switch takes its value behind `=` only.
+        // A switch accepts a value only after `=`.
         let value = if is_switch(spec.placeholder) {
             "[=BOOL]".to_owned()
         } else {
@@ -41,10 +42,10 @@ pub fn markdown() -> String {
     }
     page.push_str(
         "\n## Other commands\n\n\
-         `kvnode certs --out DIR [--cluster-id UUID] [--host HOST]…` makes what a cluster without Kubernetes needs: `ca.crt`, `ca.key`,\n\
+         `kvnode certs --out DIR [--cluster-id UUID] [--host HOST]…` generates the files that a cluster without Kubernetes needs: `ca.crt`, `ca.key`,\n\
          `tls.crt`, `tls.key` (members), `operator.crt`, `operator.key` (admin port), `jwt.pem` (signs tokens) and `jwks.json` (checks them).\n\n\
          `kvnode dump-log --data-dir DIR [--from INDEX] [--to INDEX] [--values]` prints a stopped member's log as NDJSON; it only reads.\n\n\
-         `kvnode join-token --cluster-id UUID --signing-key FILE [--valid-for DURATION]` prints a token with which one new process may join, once.\n",
+         `kvnode join-token --cluster-id UUID --signing-key FILE [--valid-for DURATION]` prints a single-use token that lets a new member join.\n",
     );
     page
 }

@@ -1,4 +1,4 @@
-//! A value of a YAML file, whichever way it is written.
+//! Deserialises any YAML scalar as text.
 
 use serde::{Deserialize, Deserializer, de::Visitor};
 

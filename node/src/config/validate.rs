@@ -1,4 +1,4 @@
-//! From the texts in force to a checked [`Config`]: each field alone, then what must hold between fields.
+//! Parses the raw settings into a [`Config`], validating each field and the constraints between fields.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -11,7 +11,7 @@ use super::{
 };
 use crate::state::{Level, LevelSupport};
 
-/// An election must survive a few lost heartbeats, or the shard changes its leader for nothing.
+/// The election timeout must cover a few lost heartbeats, or the shard would change its leader needlessly.
 const HEARTBEATS_PER_ELECTION: u32 = 6;
 
 pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, ConfigError> {
@@ -115,8 +115,8 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
     } else {
         if in_memory {
             return Err(engine.invalid(
-                "is for a member alone (`kvnode --dev`, or --name and nothing of a cluster): in a cluster name a directory in memory, \
-                 --data-dir=/dev/shm/NAME, and --self-replace, so that a member that lost it gets its place back",
+                "requires single-node mode (`kvnode --dev`, or --name without cluster settings): in a cluster, use a directory in \
+                 memory, --data-dir=/dev/shm/NAME, with --self-replace, so that a member that loses it rejoins the group",
             ));
         }
         let standalone = standalone(&name, &bootstrap, members, tenants, (signing_key, credentials_dir))?;
@@ -182,7 +182,9 @@ fn parse_drain_delay(text: &str) -> Result<Duration, String> {
 
 fn parse_disk_timeout(text: &str) -> Result<Duration, String> {
     match value::duration(text)? {
-        short if short.as_secs() < 2 => Err("is too short: at least 2s, so that a leader can hand over before it exits".to_owned()),
+        short if short.as_secs() < 2 => {
+            Err("is too short: at least 2s, so that a leader can transfer leadership before it exits".to_owned())
+        }
         timeout => Ok(timeout),
     }
 }
@@ -210,14 +212,14 @@ fn single_node_data(raw: Option<RawValue>, dev: bool, name: &str) -> Result<Data
     }
 }
 
-/// A directory that is named is one to be kept.
+/// Rejects an explicit data directory, which implies that the data should persist.
 fn data_in_memory(data_dir: Option<RawValue>) -> Result<DataLocation, ConfigError> {
     match data_dir {
         None => Ok(DataLocation::InMemory),
         Some(raw) => Err(ConfigError::Conflict {
             field: raw.field,
             with: "engine",
-            reason: "data in memory is kept in no directory that you name; drop one of the two",
+            reason: "the memory engine does not use a data directory; remove one of the two settings",
         }),
     }
 }
@@ -262,12 +264,12 @@ fn raft_timing(heartbeat: &RawValue, election: &RawValue, max_batch: &RawValue) 
     })
 }
 
-/// Checks each address, and that no two ports are one.
+/// Validates each listen address and rejects duplicates.
 fn check_ports<'a>(raw: impl IntoIterator<Item = &'a RawValue>) -> Result<(), ConfigError> {
     let mut used: Vec<(&'static str, String)> = Vec::new();
     for port in raw {
         let address = port.parse(value::address)?;
-        // `[::]` takes the port in IPv4 too.
+        // `[::]` also binds the IPv4 port.
         let address = address.replace("[::]:", "0.0.0.0:");
         if let Some((other, _)) = used
             .iter()

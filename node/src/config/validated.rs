@@ -1,4 +1,4 @@
-//! The checked configuration.
+//! Types of the validated configuration.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -9,34 +9,27 @@ use kvfleet_identity::ClusterId;
 
 use crate::state::LevelSupport;
 
-/// Everything that the process needs to know before it starts; every value has been checked.
+/// The validated startup configuration of a member.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Part of a cluster, or alone.
     pub mode: Mode,
-    /// The index of the shard.
     pub shard: u32,
-    /// This member's name.
     pub name: String,
-    /// The ports.
     pub addresses: Addresses,
-    /// Raft's timing.
     pub raft: RaftTiming,
-    /// From which size on messages between members are compressed, bytes; 0: none is.
+    /// Minimum size in bytes at which peer messages are compressed. 0 disables compression.
     pub compress_above: u64,
-    /// What is kept free on the disk, bytes; none: chosen by the size of the file system.
+    /// Bytes to keep free on the disk. `None` derives it from the size of the file system.
     pub disk_reserve: Option<u64>,
-    /// Time for which a call to the disk may hang, while another member leads, before the process exits.
+    /// Time that a disk operation may hang, while another member leads, before the process exits.
     pub disk_timeout: Duration,
-    /// What is kept of the changes of records.
     pub history: HistoryConfig,
-    /// The feature levels that the program knows, or pretends to.
+    /// The feature levels that this member supports, possibly lowered by `--max-level`.
     pub levels: LevelSupport,
-    /// How long requests are still taken after SIGTERM.
+    /// Time to keep accepting requests after SIGTERM.
     pub drain_delay: Duration,
-    /// The process's own log.
     pub logging: LoggingConfig,
-    /// The OpenTelemetry collector; none: telemetry is not sent anywhere.
+    /// The OpenTelemetry collector. `None` disables the export.
     pub otlp: Option<OtlpConfig>,
 }
 
@@ -45,7 +38,7 @@ pub struct Config {
 pub struct OtlpConfig {
     /// The base URL, without a trailing slash.
     pub endpoint: String,
-    /// The PEM file of the authorities to trust; none: those of the system.
+    /// PEM file with the CA certificates to trust. `None` uses the system's.
     pub ca_file: Option<PathBuf>,
     /// The file of extra request headers.
     pub headers_file: Option<PathBuf>,
@@ -58,48 +51,43 @@ impl OtlpConfig {
     }
 }
 
-/// What kind of life the member leads.
+/// Whether the process is a cluster member or a self-contained single node.
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant)] // There is one per process.
 pub enum Mode {
-    /// A member of a cluster whose certificates and keys are made elsewhere.
+    /// A cluster member, whose certificates and keys are provided.
     Cluster {
-        /// The cluster.
         cluster_id: ClusterId,
-        /// The data directory.
         data_dir: PathBuf,
-        /// `ca.crt`, `tls.crt`, `tls.key`.
+        /// Directory with `ca.crt`, `tls.crt` and `tls.key`.
         tls_dir: PathBuf,
         /// The JWK set.
         token_keys: PathBuf,
-        /// Whether it asks by itself to be replaced when it cannot vouch for its data, or has lost it.
+        /// Whether the member requests its own replacement when its data is damaged or lost.
         self_replace: bool,
-        /// Lets a new member into the group.
+        /// Lets a new member join the group.
         join_token: Option<JoinToken>,
-        /// A name, `host:port`, whose addresses are peer ports of this group.
+        /// A `host:port` that resolves to the peer ports of this group.
         discover: Option<String>,
-        /// Without Kubernetes: what an operator would do.
+        /// Tasks that the operator would perform on Kubernetes.
         standalone: StandaloneConfig,
     },
-    /// One member that makes its own cluster, certificates, key and demo tenant.
-    SingleNode {
-        /// Where its data is.
-        data: DataLocation,
-    },
+    /// A single member that generates its own cluster id, certificates, signing key and demo tenant.
+    SingleNode { data: DataLocation },
 }
 
-/// Where a member alone has its data.
+/// The location of a single node's data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DataLocation {
-    /// In this directory, which stays.
+    /// In this directory, which outlives the process.
     Persistent(PathBuf),
-    /// In a new directory that goes with the process.
+    /// In a new directory that is deleted on exit.
     Temporary,
-    /// The same, in memory.
+    /// In a temporary directory in memory.
     InMemory,
 }
 
-/// The text of a join token. Who made it is for the group to check.
+/// An encoded join token. The group verifies its signature.
 #[derive(Clone, PartialEq, Eq)]
 pub struct JoinToken(pub String);
 
@@ -112,101 +100,84 @@ impl JoinToken {
 }
 
 impl std::fmt::Debug for JoinToken {
-    /// Hidden: the text lets its reader into the group.
+    /// Hides the token, which lets anyone join the group.
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.write_str("a join token")
     }
 }
 
-/// What a member does itself where there is no operator. On Kubernetes all of it is empty.
+/// Settings for running without an operator. All are empty on Kubernetes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StandaloneConfig {
     /// All members, in the order given.
     pub members: Vec<Peer>,
     /// Whether this member forms the group.
     pub bootstrap: bool,
-    /// Tenants to put in force.
+    /// The file of tenants to provision.
     pub tenants: Option<PathBuf>,
-    /// The key that signs their tokens, and where the tokens go.
+    /// The key that signs their tokens, and the directory to write the tokens to.
     pub credentials: Option<(PathBuf, PathBuf)>,
 }
 
-/// One of `--members`.
+/// An entry of `--members`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// Its name.
     pub name: String,
-    /// `host:port` of its peer port.
+    /// The peer address, as `host:port`.
     pub peer: String,
 }
 
-/// Where the ports listen, as `host:port`.
+/// The listen addresses, as `host:port`.
 #[derive(Clone, Debug)]
 pub struct Addresses {
-    /// REST.
     pub data: String,
-    /// Health.
     pub health: String,
-    /// Metrics.
     pub metrics: String,
-    /// Admin.
     pub admin: String,
-    /// Peers; a member alone has no such port.
+    /// `None` in single-node mode.
     pub peer: Option<PeerPort>,
-    /// The fields whose address was not chosen, on a member alone: such a port moves to a free one when it is taken.
+    /// The fields that were left at their defaults in single-node mode. These fall back to a free port if theirs is in use.
     pub movable: Vec<&'static str>,
 }
 
-/// The peer port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerPort {
-    /// Where it listens, `host:port`.
+    /// The listen address, as `host:port`.
     pub listen: String,
-    /// Where the other members reach it, `host:port`.
+    /// The address that other members dial, as `host:port`.
     pub advertise: String,
 }
 
-/// Raft's timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTiming {
-    /// Between two heartbeats.
     pub heartbeat_interval: Duration,
-    /// The least time without a heartbeat before an election.
+    /// Minimum time without a heartbeat before an election.
     pub election_timeout: Duration,
-    /// Entries per write or message.
+    /// Maximum entries per write or message.
     pub max_batch: u64,
 }
 
-/// What is kept of the changes of records.
+/// Limits of the change history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HistoryConfig {
-    /// Bytes of files; none: chosen by the size of the file system.
+    /// Maximum size of the files. `None` derives it from the size of the file system.
     pub bytes: Option<u64>,
-    /// For how long; none: as the cluster's settings say.
+    /// `None` uses the cluster's setting.
     pub retention: Option<Duration>,
 }
 
-/// The process's own log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoggingConfig {
-    /// From which level on.
     pub level: LogLevel,
-    /// How a line looks.
     pub format: LogFormat,
 }
 
-/// From which level on the process logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogLevel {
-    /// Everything.
     Trace,
-    /// For debugging.
     Debug,
-    /// What a person who runs the service wants to know.
     Info,
-    /// What may need attention.
     Warn,
-    /// Failures only.
     Error,
 }
 
@@ -218,12 +189,11 @@ impl std::str::FromStr for LogLevel {
     }
 }
 
-/// How a line of the log looks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
     /// One JSON object per line.
     Json,
-    /// For a person at a terminal.
+    /// Human-readable text.
     Text,
 }
 

@@ -1,4 +1,4 @@
-//! From text to a value. Each parser's error is the end of a sentence that begins with the value: "`5` must be …".
+//! Parsers for setting values. Each error message is phrased to follow the value: "`5` must be …".
 
 use std::{path::PathBuf, time::Duration};
 
@@ -6,12 +6,12 @@ use super::{arguments::RawValue, error::ConfigError};
 use crate::state::Level;
 
 impl RawValue {
-    /// The value, or an error that names the field.
+    /// Parses the value. The error names the field.
     pub(super) fn parse<T>(&self, parser: impl FnOnce(&str) -> Result<T, String>) -> Result<T, ConfigError> {
         parser(self.text.trim()).map_err(|problem| self.invalid(problem))
     }
 
-    /// An error about this field.
+    /// Returns an error about this value.
     pub(super) fn invalid(&self, problem: impl Into<String>) -> ConfigError {
         ConfigError::Value {
             field: self.field,
@@ -22,12 +22,12 @@ impl RawValue {
     }
 }
 
-/// As in the custom resources: `75ms`, `1m30s`.
+/// Parses a duration as in the custom resources: `75ms`, `1m30s`.
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
     kvfleet_units::duration::parse(text).map_err(|error| error.problem().to_owned())
 }
 
-/// As in the custom resources: `16Ki`, `1e9`.
+/// Parses a quantity as in the custom resources: `16Ki`, `1e9`.
 pub(super) fn quantity(text: &str) -> Result<u64, String> {
     kvfleet_units::quantity::parse(text).map_err(|error| error.problem().to_owned())
 }
@@ -47,7 +47,7 @@ pub(super) fn path(text: &str) -> Result<PathBuf, String> {
     Ok(PathBuf::from(text))
 }
 
-/// `HOST:PORT`; the host may be a name, an IPv4 address or an IPv6 address in brackets.
+/// Parses `HOST:PORT`. The host may be a name, an IPv4 address or an IPv6 address in brackets.
 pub(super) fn address(text: &str) -> Result<String, String> {
     let invalid = || "must be HOST:PORT, such as 0.0.0.0:8080, localhost:12345 or [::]:8080".to_owned();
     let (host, port) = text.rsplit_once(':').ok_or_else(invalid)?;
@@ -58,7 +58,7 @@ pub(super) fn address(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// The base URL of an OTLP collector, without a trailing slash.
+/// Parses the base URL of an OTLP collector and strips any trailing slash.
 pub(super) fn collector_url(text: &str) -> Result<String, String> {
     let is_base = |url: &reqwest::Url| {
         let has_credentials = !url.username().is_empty() || url.password().is_some();
@@ -75,20 +75,20 @@ pub(super) fn collector_url(text: &str) -> Result<String, String> {
     Ok(base.to_owned())
 }
 
-/// A feature level that this program knows.
+/// Parses a feature level that this binary supports.
 pub(super) fn level(text: &str) -> Result<Level, String> {
     let supported = Level::FIRST..=Level::NEWEST;
     let level = text.parse().map(Level).ok().filter(|level| supported.contains(level));
     level.ok_or_else(|| {
         format!(
-            "must be a feature level between {} and {}, which this program knows",
+            "must be a feature level between {} and {}, which this release supports",
             Level::FIRST,
             Level::NEWEST
         )
     })
 }
 
-/// A member's name: what may be a DNS name, because it goes into addresses, messages and file names.
+/// Parses a member name. It must be a DNS name, because it appears in addresses, messages and file names.
 pub(super) fn name(text: &str) -> Result<String, String> {
     let is_allowed = |character: char| character.is_ascii_lowercase() || character.is_ascii_digit() || character == '-' || character == '.';
     if text.is_empty() || text.len() > 253 || !text.chars().all(is_allowed) || text.starts_with(['-', '.']) || text.ends_with(['-', '.']) {
@@ -97,7 +97,7 @@ pub(super) fn name(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// Whether a tenant may have this name.
+/// Whether `text` is a DNS label, as a tenant name must be.
 pub(crate) fn is_dns_label(text: &str) -> bool {
     text.len() <= 63 && !text.contains('.') && name(text).is_ok()
 }
@@ -106,7 +106,6 @@ pub(crate) fn is_dns_label(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// One parser for all: `1e3` was good in a custom resource and refused here.
     #[test]
     fn units_match_the_custom_resources() {
         assert_eq!(duration("1m30s"), Ok(Duration::from_secs(90)));

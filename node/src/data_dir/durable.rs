@@ -1,5 +1,4 @@
-//! Files and directories that are there after a power cut: the content is flushed before the name, the name before we go on. And how they
-//! are read again.
+//! Crash-safe file and directory operations. A file is flushed before it is renamed, and its directory before the call returns.
 
 use std::{
     fs::File,
@@ -11,7 +10,7 @@ use serde::Serialize;
 
 use super::error::{DataDirError, io_error};
 
-/// Puts a whole file of JSON in place, or leaves what was there.
+/// Atomically replaces a file with the JSON encoding of `content`.
 pub(super) fn write_json(path: &Path, content: &(impl Serialize + ?Sized)) -> Result<(), DataDirError> {
     let text = serde_json::to_string_pretty(content).expect("numbers and text serialise");
     let temporary = path.with_extension("tmp");
@@ -22,7 +21,7 @@ pub(super) fn write_json(path: &Path, content: &(impl Serialize + ?Sized)) -> Re
     sync_parent(path)
 }
 
-/// A whole file, if it is there. As bytes: a flipped bit need not leave UTF-8 behind, and that is damage, not a failed read.
+/// Reads a whole file, if it exists. Returns bytes, because invalid UTF-8 must be reported as damage, not as an I/O error.
 pub(super) fn read_file(path: &Path) -> Result<Option<Vec<u8>>, DataDirError> {
     match std::fs::read(path) {
         Ok(content) => Ok(Some(content)),
@@ -31,7 +30,7 @@ pub(super) fn read_file(path: &Path) -> Result<Option<Vec<u8>>, DataDirError> {
     }
 }
 
-/// Makes a directory, if need be.
+/// Durably creates a directory, unless it exists.
 pub(super) fn create_directory(path: &Path) -> Result<(), DataDirError> {
     if path.is_dir() {
         return Ok(());
@@ -47,7 +46,7 @@ fn sync_parent(path: &Path) -> Result<(), DataDirError> {
     })
 }
 
-/// Makes the names in a directory durable.
+/// Makes the entries of a directory durable.
 pub(super) fn flush_directory(path: &Path) -> Result<(), DataDirError> {
     let flushed = File::open(path).and_then(|directory| directory.sync_all());
     flushed.map_err(io_error("flush", path))

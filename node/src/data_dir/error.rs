@@ -1,20 +1,16 @@
-//! Why a data directory cannot be used.
+//! Errors of the data directory.
 
 use std::path::{Path, PathBuf};
 
 use kvfleet_identity::ClusterId;
 
-/// A data directory that this process must not or cannot use.
+/// Reason why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    /// The file system refused.
     #[error("data directory: cannot {action} {}", path.display())]
     Io {
-        /// What was tried.
         action: &'static str,
-        /// On what.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
@@ -23,101 +19,49 @@ pub enum DataDirError {
         "data directory {}: another process has used it for {waited_secs} s; stop that process, or give this member its own --data-dir",
         path.display()
     )]
-    Locked {
-        /// The directory.
-        path: PathBuf,
-        /// Seconds waited.
-        waited_secs: u64,
-    },
-    /// It was written by a newer version.
+    Locked { path: PathBuf, waited_secs: u64 },
+    /// A newer release wrote the directory.
     #[error(
         "data directory {}: has format {found}, this version reads up to {supported}; start the newer version that wrote it, or one after that",
         path.display()
     )]
-    NewerFormat {
-        /// The directory.
-        path: PathBuf,
-        /// Its format.
-        found: u32,
-        /// The newest that this program knows.
-        supported: u32,
-    },
-    /// It belongs to another cluster.
+    NewerFormat { path: PathBuf, found: u32, supported: u32 },
     #[error(
         "data directory {}: belongs to cluster {found}, this member is configured for cluster {configured}; \
          give it the directory of its own cluster, or an empty one (as a new member)",
         path.display()
     )]
     ForeignCluster {
-        /// The directory.
         path: PathBuf,
-        /// Whose it is.
         found: ClusterId,
-        /// Whose it should be.
         configured: ClusterId,
     },
-    /// It belongs to another shard of the cluster.
     #[error(
         "data directory {}: belongs to shard {found}, this member is configured for shard {configured}; give it the directory of its own shard",
         path.display()
     )]
-    ForeignShard {
-        /// The directory.
-        path: PathBuf,
-        /// Whose it is.
-        found: u32,
-        /// Whose it should be.
-        configured: u32,
-    },
-    /// `identity.json` cannot be understood.
+    ForeignShard { path: PathBuf, found: u32, configured: u32 },
     #[error("data directory {}: identity.json is damaged ({problem}); restore the file, or replace this member while a majority of its group runs", path.display())]
-    BadIdentity {
-        /// The directory.
-        path: PathBuf,
-        /// What is wrong.
-        problem: String,
-    },
-    /// There is data, and no identity.
+    BadIdentity { path: PathBuf, problem: String },
     #[error(
-        "data directory {}: holds `{subdir}` but no identity.json, so it cannot be told whose data it is; restore identity.json, \
-         or replace this member while a majority of its group runs",
+        "data directory {}: holds `{subdir}` but no identity.json, so the owner of the data is unknown; restore identity.json, or \
+         replace this member while a majority of its group runs",
         path.display()
     )]
-    IdentityMissing {
-        /// The directory.
-        path: PathBuf,
-        /// What was found.
-        subdir: &'static str,
-    },
-    /// `aside.json` cannot be understood.
+    IdentityMissing { path: PathBuf, subdir: &'static str },
     #[error(
-        "data directory {}: aside.json is damaged ({problem}), so a replacement that was under way cannot be finished; replace this \
-         member while a majority of its group runs",
+        "data directory {}: aside.json is damaged ({problem}), so an interrupted replacement cannot be finished; replace this member \
+         while a majority of its group runs",
         path.display()
     )]
-    BadAsideFile {
-        /// The directory.
-        path: PathBuf,
-        /// What is wrong.
-        problem: String,
-    },
-    /// `quarantine.json` is there.
+    BadAsideFile { path: PathBuf, problem: String },
+    /// `quarantine.json` exists.
     #[error("data directory {}: is quarantined: {reason}", path.display())]
-    Quarantined {
-        /// The directory.
-        path: PathBuf,
-        /// What the member found when it wrote the file.
-        reason: String,
-    },
-    /// The system gave no random number.
-    #[error("data directory {}: the operating system gave no randomness for a member id", path.display())]
-    NoRandomness {
-        /// The directory.
-        path: PathBuf,
-    },
+    Quarantined { path: PathBuf, reason: String },
+    #[error("data directory {}: the system's random number generator failed to produce a member id", path.display())]
+    NoRandomness { path: PathBuf },
 }
 
-/// What the file system's refusal becomes.
 pub(super) fn io_error(action: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> DataDirError {
     move |source| DataDirError::Io {
         action,
@@ -127,8 +71,8 @@ pub(super) fn io_error(action: &'static str, path: &Path) -> impl FnOnce(std::io
 }
 
 impl DataDirError {
-    /// Whether the data is this member's own and cannot be vouched for. Anything else (another cluster's data, a newer format, a disk that
-    /// does not answer) is for a person, and the data may be whole.
+    /// Whether this member's own data is damaged. Other errors (another cluster's data, a newer format, an I/O error) need an
+    /// administrator, and the data may be intact.
     pub fn is_damage(&self) -> bool {
         use DataDirError::{BadAsideFile, BadIdentity, IdentityMissing, Quarantined};
         matches!(

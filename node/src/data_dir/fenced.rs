@@ -1,4 +1,4 @@
-//! `fenced.json`: whether this member is fenced. A restart must not bring it back into service.
+//! Persists the fenced flag in `fenced.json`, so that a restart does not return a fenced member to service.
 
 use std::path::Path;
 
@@ -6,15 +6,12 @@ use super::{durable, error::DataDirError};
 
 const FILE: &str = "fenced.json";
 
-/// Keeps it for the next start. Blocking.
-///
-/// # Errors
-/// When the file cannot be written.
+/// Durably stores the flag. Blocking.
 pub fn save_fenced(directory: &Path, fenced: bool) -> Result<(), DataDirError> {
     durable::write_json(&directory.join(FILE), &fenced)
 }
 
-/// False if the file cannot be read: the operator sees that, and fences again. Blocking.
+/// Returns false if the file is missing or unreadable: the operator notices, and fences the member again. Blocking.
 pub fn load_fenced(directory: &Path) -> bool {
     serde_json::from_slice(&std::fs::read(directory.join(FILE)).unwrap_or_default()).unwrap_or_default()
 }

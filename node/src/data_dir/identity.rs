@@ -1,4 +1,4 @@
-//! `identity.json`: which cluster, which shard, which member. A member id is made with the directory and never used again.
+//! Cluster, shard and member id of a data directory, stored in `identity.json`. A member id is random and never reused.
 
 use std::path::Path;
 
@@ -8,25 +8,22 @@ use serde::{Deserialize, Serialize};
 
 use super::{durable, error::DataDirError};
 
-/// The format of the data directory that this program writes.
+/// Data directory format that this release writes.
 pub const FORMAT: u32 = 1;
 
-/// Who the member is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberIdentity {
-    /// The format of the directory.
+    /// Format of the data directory.
     pub format: u32,
-    /// The cluster.
     pub cluster: ClusterId,
-    /// The shard.
     pub shard: u32,
-    /// The member's id, not zero.
+    /// Member id, never zero.
     pub member: u64,
-    /// The member whose place this one takes; none once it votes, and for a member that never replaced another.
+    /// The member that this one is replacing. Cleared once this member is a voter.
     pub replaces: Option<u64>,
 }
 
-/// The file. Unknown members are ignored: an older program may meet them in a format that it knows.
+/// Contents of `identity.json`. Unknown fields are ignored, because a newer release may add fields without raising the format.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct IdentityFile {
@@ -35,10 +32,10 @@ struct IdentityFile {
     shard: u32,
     #[serde(with = "kvfleet_api::admin::id_string")]
     member_id: u64,
-    /// As text, as every member id.
+    /// Member id, encoded as a string.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replaces: Option<String>,
-    /// Over the fields above: a flipped digit is another number, and JSON all the same. Files of earlier versions have none.
+    /// Covers the fields above, because a corrupted digit is still valid JSON. Absent in files of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     checksum: Option<String>,
 }
@@ -59,14 +56,14 @@ impl IdentityFile {
     }
 }
 
-/// Read first and alone, so that a newer file is told from a damaged one.
+/// Parsed first, to distinguish a newer format from a damaged file.
 #[derive(Deserialize)]
 struct FormatOnly {
     format: u32,
 }
 
 impl MemberIdentity {
-    /// The identity in this directory, if there is one.
+    /// Reads `identity.json`, if it exists.
     pub(super) fn read(directory: &Path) -> Result<Option<MemberIdentity>, DataDirError> {
         let Some(text) = durable::read_file(&directory.join("identity.json"))? else {
             return Ok(None);
@@ -85,12 +82,12 @@ impl MemberIdentity {
         }
         let file: IdentityFile = serde_json::from_slice(&text).map_err(|error| damaged(error.to_string()))?;
         if file.checksum.as_ref().is_some_and(|found| *found != file.expected_checksum()) {
-            return Err(damaged("its checksum does not fit".to_owned()));
+            return Err(damaged("checksum mismatch".to_owned()));
         }
         let cluster = file
             .cluster_id
             .parse()
-            .map_err(|_| damaged(format!("clusterId `{}` is no UUID", file.cluster_id)))?;
+            .map_err(|_| damaged(format!("clusterId `{}` is not a UUID", file.cluster_id)))?;
         if file.member_id == 0 {
             return Err(damaged("memberId is 0".to_owned()));
         }
@@ -100,11 +97,11 @@ impl MemberIdentity {
             cluster,
             shard: file.shard,
             member: file.member_id,
-            replaces: replaces.map_err(|_| damaged("replaces is no member id".to_owned()))?,
+            replaces: replaces.map_err(|_| damaged("replaces is not a member id".to_owned()))?,
         }))
     }
 
-    /// This identity, if the configuration means the same cluster and shard.
+    /// Returns this identity if it matches the configured cluster and shard.
     pub(super) fn check_owner(self, directory: &Path, cluster: Option<ClusterId>, shard: u32) -> Result<MemberIdentity, DataDirError> {
         let path = directory.to_owned();
         match cluster {
@@ -122,7 +119,7 @@ impl MemberIdentity {
         }
     }
 
-    /// Makes a new member.
+    /// Generates and stores the identity of a new member.
     pub(super) fn create(directory: &Path, cluster: Option<ClusterId>, shard: u32) -> Result<MemberIdentity, DataDirError> {
         let cluster = match cluster {
             Some(cluster) => cluster,
@@ -141,17 +138,17 @@ impl MemberIdentity {
         Ok(identity)
     }
 
-    /// A member id that no member has.
+    /// Generates a random member id.
     pub(super) fn new_member_id(directory: &Path) -> Result<u64, DataDirError> {
         let mut bytes = [0; 8];
         SystemRandom::new().fill(&mut bytes).map_err(|_| DataDirError::NoRandomness {
             path: directory.to_owned(),
         })?;
-        // Zero stands for "no member" in places; one in 2^64 directories gets 1 instead.
+        // Zero means "no member" in some places, so it is mapped to 1.
         Ok(u64::from_be_bytes(bytes).max(1))
     }
 
-    /// Puts the identity in place.
+    /// Atomically writes `identity.json`.
     pub(super) fn write(&self, directory: &Path) -> Result<(), DataDirError> {
         let mut file = IdentityFile {
             format: FORMAT,
@@ -166,15 +163,11 @@ impl MemberIdentity {
     }
 }
 
-/// The operating system gave no randomness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the operating system gave no randomness")]
+#[error("the system's random number generator failed")]
 pub struct NoRandomness;
 
-/// A random cluster id (UUID version 4, RFC 9562).
-///
-/// # Errors
-/// [`NoRandomness`].
+/// Generates a random cluster id (UUID version 4, RFC 9562).
 pub fn new_cluster_id() -> Result<ClusterId, NoRandomness> {
     let mut bytes = [0; 16];
     SystemRandom::new().fill(&mut bytes).map_err(|_| NoRandomness)?;

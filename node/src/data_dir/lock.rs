@@ -1,4 +1,4 @@
-//! The lock of a data directory. Two processes on one log would both acknowledge, and each overwrite the other.
+//! Exclusive lock on a data directory. Two processes on one log would both acknowledge writes and overwrite each other.
 
 use std::{
     fs::{File, TryLockError},
@@ -12,7 +12,7 @@ use super::{
     error::{DataDirError, io_error},
 };
 
-/// The lock, held until its last clone is dropped or the process ends, however it ends.
+/// A held lock. Released when the last clone is dropped, or when the process exits for any reason.
 #[derive(Clone, Debug)]
 pub struct DirLock {
     directory: PathBuf,
@@ -20,17 +20,13 @@ pub struct DirLock {
 }
 
 impl DirLock {
-    /// The directory that it is for.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 }
 
-/// Takes the lock of this directory (made when missing), waiting at most `patience` for another process to let go: a pod that was deleted
-/// by force goes on running while its successor starts.
-///
-/// # Errors
-/// When the directory cannot be made, or the other process does not let go.
+/// Locks the directory, creating it if needed. Waits up to `timeout` for another process to release the lock, because a force-deleted pod
+/// keeps running while its replacement starts.
 pub async fn acquire_lock(directory: &Path, timeout: Duration) -> Result<DirLock, DataDirError> {
     durable::create_directory(directory)?;
     let path = directory.join("lock");
@@ -43,24 +39,24 @@ pub async fn acquire_lock(directory: &Path, timeout: Duration) -> Result<DirLock
     match file.try_lock() {
         Ok(()) => return Ok(lock(file)),
         Err(TryLockError::WouldBlock) => {
-            tracing::warn!(directory = %directory.display(), "another process uses the data directory; waiting for it to end");
+            tracing::warn!(directory = %directory.display(), "another process uses the data directory; waiting for it to exit");
         }
         Err(TryLockError::Error(source)) => return Err(fail(source)),
     }
     let (sender, receiver) = tokio::sync::oneshot::channel();
-    // A thread of its own, not the runtime's: a wait that is given up would keep the runtime from ending.
+    // Use a dedicated thread: a blocking task that outlives the timeout would prevent the runtime from shutting down.
     std::thread::Builder::new()
         .name("data-lock".to_owned())
         .spawn(move || {
             let locked = file.lock().map(|()| file);
-            // No start waits any more: the file closes and the lock goes with it.
+            // If the caller has timed out, the file is dropped, which releases the lock.
             let _ = sender.send(locked);
         })
         .map_err(fail)?;
     match tokio::time::timeout(timeout, receiver).await {
         Ok(Ok(Ok(file))) => Ok(lock(file)),
         Ok(Ok(Err(source))) => Err(fail(source)),
-        Ok(Err(_)) => Err(fail(std::io::Error::other("the waiting thread ended"))),
+        Ok(Err(_)) => Err(fail(std::io::Error::other("the thread that waits for the lock exited"))),
         Err(_) => Err(DataDirError::Locked {
             path: directory.to_owned(),
             waited_secs: timeout.as_secs(),

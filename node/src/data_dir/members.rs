@@ -1,5 +1,5 @@
-//! `members.json`: the members of the group as this one last knew them. In: the members whenever they change. Out: whom to ask when log and
-//! state machine cannot be read any more, and that this directory has been part of a group. Absent: authority; the log says who votes.
+//! Persists the last known group members in `members.json`, as peers to contact when the log and the state machine are unreadable. The file
+//! also shows that the directory has belonged to a group. It is only a hint: the log decides who votes.
 
 use std::path::{Path, PathBuf};
 
@@ -11,15 +11,12 @@ fn path(directory: &Path) -> PathBuf {
     directory.join("members.json")
 }
 
-/// Keeps the members for the next start. Blocking.
-///
-/// # Errors
-/// When the file cannot be written.
+/// Durably stores the members. Blocking.
 pub fn save_members(directory: &Path, members: &[MemberAddress]) -> Result<(), DataDirError> {
     durable::write_json(&path(directory), members)
 }
 
-/// The members as they were last known; empty if there were none, or the file cannot be read. Blocking.
+/// Returns an empty list if the file is missing or unreadable. Blocking.
 pub fn load_members(directory: &Path) -> Vec<MemberAddress> {
     let text = std::fs::read(path(directory)).unwrap_or_default();
     serde_json::from_slice(&text).unwrap_or_default()

@@ -1,8 +1,8 @@
-//! Putting a member's data aside: what it holds is renamed into `damaged-<seconds>/` or `removed-<seconds>/`, and the directory becomes a new
-//! member's. In: the permission of a leader, which the caller holds. Out: a blank directory with a new id. Absent: the decision.
+//! Moves a member's data into `damaged-<seconds>/` or `removed-<seconds>/`, and leaves a blank directory with a new member id. The caller
+//! must have the leader's permission.
 //!
-//! `aside.json` is written first and removed last; a start that finds it finishes what was begun. So a crash leaves the old member whole,
-//! or the new one, and never parts of both under one identity.
+//! `aside.json` is written first and removed last, and a start that finds it completes the move. A crash therefore leaves either the old
+//! member or the new one, never parts of both under one identity.
 
 use std::{
     fs,
@@ -21,7 +21,7 @@ use super::{
     lock::DirLock,
 };
 
-/// What makes up a member. `identity.json` last: as long as it is there, the rest is still known to be a member's.
+/// Files and directories to move. `identity.json` comes last, so that the remaining data always has an identity.
 const MEMBER_FILES: [&str; 7] = [
     "rebuild.json",
     "quarantine.json",
@@ -32,10 +32,9 @@ const MEMBER_FILES: [&str; 7] = [
     "identity.json",
 ];
 
-/// Why a member's data is put aside.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AsideReason {
-    /// It cannot be vouched for.
+    /// The data is damaged.
     Damaged,
     /// The member has left its group.
     Removed,
@@ -50,24 +49,22 @@ impl AsideReason {
     }
 }
 
-/// What follows the cause in the name of a directory that data was put into.
+/// Strips the `damaged-` or `removed-` prefix from a directory name.
 fn strip_reason(name: &str) -> Option<&str> {
     let reasons = [AsideReason::Damaged, AsideReason::Removed];
     reasons.into_iter().find_map(|reason| name.strip_prefix(reason.prefix()))
 }
 
-/// Who the directory becomes.
+/// The new member that takes over the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Successor {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// The shard.
     pub shard: u32,
-    /// The member whose place the new one asks for; none to wait, blank, until a group takes it in.
+    /// The member to replace. With `None`, the new member stays blank until a group adds it.
     pub replaces: Option<u64>,
 }
 
-/// What is under way.
+/// Contents of `aside.json`.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct AsideFile {
@@ -76,7 +73,7 @@ struct AsideFile {
     shard: u32,
     #[serde(with = "kvfleet_api::admin::id_string")]
     member_id: u64,
-    /// As text, as every member id.
+    /// Member id, encoded as a string.
     replaces: Option<String>,
 }
 
@@ -84,10 +81,7 @@ fn path(directory: &Path) -> PathBuf {
     directory.join("aside.json")
 }
 
-/// Puts the data of the locked directory aside and makes it a new member's. Blocking.
-///
-/// # Errors
-/// When the directory cannot be written, or there is no randomness for an id.
+/// Moves the data of the locked directory aside, and returns the identity of the new member. Blocking.
 pub fn move_aside(lock: &DirLock, reason: AsideReason, successor: Successor) -> Result<MemberIdentity, DataDirError> {
     let directory = lock.directory();
     let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
@@ -103,7 +97,7 @@ pub fn move_aside(lock: &DirLock, reason: AsideReason, successor: Successor) -> 
     finish(directory, &aside)
 }
 
-/// Finishes what a crash has interrupted. Blocking.
+/// Completes a move that a crash has interrupted. Blocking.
 pub(super) fn resume(directory: &Path) -> Result<(), DataDirError> {
     let Some(bytes) = durable::read_file(&path(directory))? else {
         return Ok(());
@@ -129,12 +123,12 @@ fn finish(directory: &Path, aside: &AsideFile) -> Result<MemberIdentity, DataDir
         cluster: aside
             .cluster_id
             .parse()
-            .map_err(|_| bad_file(directory, "`clusterId` is no UUID"))?,
+            .map_err(|_| bad_file(directory, "`clusterId` is not a UUID"))?,
         shard: aside.shard,
         member: aside.member_id,
-        replaces: replaces.map_err(|_| bad_file(directory, "`replaces` is no member id"))?,
+        replaces: replaces.map_err(|_| bad_file(directory, "`replaces` is not a member id"))?,
     };
-    // Once the new identity stands, everything under its name is the new member's.
+    // Once the new identity is written, all data in the directory belongs to the new member and must not be moved.
     if MemberIdentity::read(directory).ok().flatten() != Some(identity) {
         let target = directory.join(&aside.into);
         durable::create_directory(&target)?;
@@ -155,7 +149,7 @@ fn finish(directory: &Path, aside: &AsideFile) -> Result<MemberIdentity, DataDir
     Ok(identity)
 }
 
-/// Only the newest is kept: each may be as large as the data. One that cannot be removed is left for a person.
+/// Keeps only the newest directory, because each can be as large as the data. A failed removal is only logged.
 fn remove_older(directory: &Path, newest: &str) {
     let Ok(names) = fs::read_dir(directory) else { return };
     for name in names.flatten().filter_map(|item| item.file_name().into_string().ok()) {
@@ -164,7 +158,7 @@ fn remove_older(directory: &Path, newest: &str) {
             && name != newest
             && let Err(error) = fs::remove_dir_all(directory.join(&name))
         {
-            tracing::warn!(name, %error, "data that was put aside earlier cannot be removed");
+            tracing::warn!(name, %error, "cannot remove data that was moved aside earlier");
         }
     }
 }

@@ -1,5 +1,4 @@
-//! `quarantine.json`: a member that met damage in its own data while it ran says so to its next start. In: a reason. Out: the reason again.
-//! Absent: what follows from it (`lifecycle`).
+//! Records in `quarantine.json` that a running member has found its own data damaged. `lifecycle` acts on it at the next start.
 
 use std::path::{Path, PathBuf};
 
@@ -16,10 +15,7 @@ pub(super) fn path(directory: &Path) -> PathBuf {
     directory.join("quarantine.json")
 }
 
-/// Has the next start of the member in `directory` quarantine it. The first reason is kept. Blocking.
-///
-/// # Errors
-/// When the file cannot be written.
+/// Marks the directory as quarantined. An earlier reason is not overwritten. Blocking.
 pub fn quarantine(directory: &Path, reason: &str) -> Result<(), DataDirError> {
     if path(directory).exists() {
         return Ok(());
@@ -27,13 +23,13 @@ pub fn quarantine(directory: &Path, reason: &str) -> Result<(), DataDirError> {
     durable::write_json(&path(directory), &QuarantineFile { reason: reason.to_owned() })
 }
 
-/// Why the member is quarantined, if it is. A file that cannot be understood is a reason too.
+/// Returns the reason if the directory is quarantined. A file that cannot be parsed also counts as a quarantine.
 pub(super) fn reason(directory: &Path) -> Result<Option<String>, DataDirError> {
     let Some(bytes) = durable::read_file(&path(directory))? else {
         return Ok(None);
     };
     Ok(Some(match serde_json::from_slice(&bytes) {
         Ok(QuarantineFile { reason }) => reason,
-        Err(error) => format!("quarantine.json is there and cannot be read ({error})"),
+        Err(error) => format!("quarantine.json exists but cannot be parsed ({error})"),
     }))
 }

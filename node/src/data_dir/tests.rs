@@ -1,4 +1,4 @@
-//! What a data directory accepts and refuses.
+//! Tests of opening, locking and replacing a data directory.
 
 use super::*;
 use std::time::Duration;
@@ -116,7 +116,7 @@ const SUCCESSOR: Successor = Successor {
     replaces: Some(42),
 };
 
-/// A member with something in every part.
+/// Creates a quarantined member with a log, a state store and a member list.
 async fn populated_member(path: &Path) -> MemberIdentity {
     let opened = open(path, Some(SUCCESSOR.cluster), 0).await.expect("a new member");
     std::fs::write(path.join("raft/log"), "old").expect("written");
@@ -126,7 +126,7 @@ async fn populated_member(path: &Path) -> MemberIdentity {
     opened.identity()
 }
 
-/// What is there after the data was put aside, however often that was interrupted.
+/// Asserts that the old data was moved aside intact, and returns the new identity.
 async fn assert_moved_aside(path: &Path, old: MemberIdentity) -> MemberIdentity {
     let opened = open(path, Some(SUCCESSOR.cluster), 0).await.expect("a new member");
     let new = opened.identity();
@@ -159,16 +159,15 @@ async fn moving_quarantined_data_aside_creates_a_new_member() {
     assert!(!error.is_damage(), "a foreign directory is never touched: {error}");
 
     let lock = acquire_lock(directory.path(), LOCK_TIMEOUT).await.expect("the lock");
-    let created = move_aside(&lock, AsideReason::Damaged, SUCCESSOR).expect("put aside");
+    let created = move_aside(&lock, AsideReason::Damaged, SUCCESSOR).expect("moved aside");
     drop(lock);
     assert_eq!(assert_moved_aside(directory.path(), old).await, created);
-    // And it is a member like any other.
+    // The new member opens like any other.
     DataDir::set_replaces(directory.path(), created, None).expect("written");
     let reopened = open(directory.path(), Some(SUCCESSOR.cluster), 0).await.expect("its own directory");
     assert_eq!(reopened.identity(), MemberIdentity { replaces: None, ..created });
 }
 
-/// Wherever a crash falls, the next start ends with the old member whole beside the new one.
 #[tokio::test]
 async fn move_aside_resumes_after_a_crash_at_any_step() {
     const MEMBER_FILES: [&str; 5] = ["quarantine.json", "members.json", "raft", "sm", "identity.json"];
@@ -208,18 +207,20 @@ async fn move_aside_keeps_only_the_newest_data() {
     }
     let old = populated_member(path).await;
     let lock = acquire_lock(path, LOCK_TIMEOUT).await.expect("the lock");
-    move_aside(&lock, AsideReason::Damaged, SUCCESSOR).expect("put aside");
+    move_aside(&lock, AsideReason::Damaged, SUCCESSOR).expect("moved aside");
     drop(lock);
     let exists = |name: &str| path.join(name).exists();
     assert!(!exists("damaged-1") && !exists("removed-2"));
-    assert!(exists("damaged-by-me") && exists("damaged-"), "a person's own names are left alone");
+    assert!(
+        exists("damaged-by-me") && exists("damaged-"),
+        "directories with other names are kept"
+    );
     std::fs::remove_dir(path.join("damaged-by-me")).expect("removed");
     std::fs::remove_dir(path.join("damaged-")).expect("removed");
     assert_moved_aside(path, old).await;
 }
 
-/// Every byte of every small file, flipped: read as before, or damage; never another member's identity, and never an error that a restart
-/// would not mend.
+/// A flipped bit must never yield another member's identity, or an error that is not classified as damage and would recur at every start.
 #[tokio::test]
 async fn bit_flip_in_identity_is_detected_or_harmless() {
     let directory = tempfile::tempdir().expect("a directory");
@@ -234,7 +235,7 @@ async fn bit_flip_in_identity_is_detected_or_harmless() {
             std::fs::write(&file, &bytes).expect("written");
             match open(path, Some(SUCCESSOR.cluster), 0).await {
                 Ok(opened) => assert_eq!(opened.identity(), identity, "byte {offset} bit {bit}"),
-                // A digit of the format: the program that wrote that format knows how to check it.
+                // The format number changed. Only a release that knows that format can verify the checksum.
                 Err(DataDirError::NewerFormat { .. }) => {}
                 Err(error) => assert!(error.is_damage(), "byte {offset} bit {bit}: {error}"),
             }

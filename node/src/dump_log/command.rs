@@ -1,5 +1,4 @@
-//! A command in JSON for a person. In: a decoded command. Out: its fields under the names of the REST interface. Absent: a way back; what
-//! is printed is not read again.
+//! Output-only JSON form of a command for `dump-log`. Field names follow the REST API.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
@@ -10,13 +9,12 @@ use crate::state::{
     Add, Check, Command, Condition, Delete, Level, ListEnd, Operation, Pop, Push, Put, TenantId, Timed, Ttl, Update, WorkLimit, Write,
 };
 
-/// A command.
 #[derive(Serialize)]
 #[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(super) enum ReadableCommand {
     Write {
         tenant: u32,
-        /// The hash of the request's key, hexadecimal.
+        /// Hash of the idempotency key, in hexadecimal.
         #[serde(skip_serializing_if = "Option::is_none")]
         request: Option<String>,
         #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -57,7 +55,7 @@ pub(super) enum ReadableCommand {
     PutSettings {
         settings: Settings,
     },
-    /// Numbers of 64 bits go as text, as in `GET /admin/members`.
+    /// 64-bit ids are printed as strings, as in `GET /admin/members`.
     SpendToken {
         token: String,
         member: String,
@@ -92,7 +90,6 @@ pub(super) struct ReadableCheck {
     condition: Condition,
 }
 
-/// One operation of a write.
 #[derive(Serialize)]
 #[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(super) enum ReadableOperation {
@@ -101,7 +98,7 @@ pub(super) enum ReadableOperation {
         kind: &'static str,
         #[serde(skip_serializing_if = "Option::is_none")]
         content_type: Option<String>,
-        /// Pairs, not an object: the order is part of the command.
+        /// A list of pairs, because their order is part of the command.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         metadata: Vec<(String, String)>,
         #[serde(with = "ReadableTtl")]
@@ -187,7 +184,7 @@ impl Value {
     }
 }
 
-/// How an [`ListEnd`] is written.
+/// JSON form of [`ListEnd`].
 #[derive(Serialize)]
 #[serde(remote = "ListEnd", rename_all = "camelCase")]
 enum ReadableEnd {
@@ -195,7 +192,7 @@ enum ReadableEnd {
     Tail,
 }
 
-/// How a [`Ttl`] is written.
+/// JSON form of [`Ttl`].
 #[derive(Serialize)]
 #[serde(remote = "Ttl", rename_all = "camelCase")]
 enum ReadableTtl {
@@ -207,7 +204,7 @@ enum ReadableTtl {
     Until(u64),
 }
 
-/// How a [`Condition`] is written.
+/// JSON form of [`Condition`].
 #[derive(Serialize)]
 #[serde(remote = "Condition", rename_all = "camelCase")]
 enum ReadableCondition {
@@ -307,7 +304,7 @@ impl ReadableOperation {
 }
 
 impl ReadableCommand {
-    /// With the value itself only if `values`: otherwise a log can be shown without showing what tenants keep.
+    /// Includes record values only with `show_values`, so that a log can be shared without exposing tenant data.
     pub(super) fn new(command: Command, show_values: bool) -> ReadableCommand {
         match command {
             Command::Write(Write {

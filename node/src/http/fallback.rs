@@ -1,5 +1,5 @@
-//! A request that no handler of this member has answered. In: the call, and why not. Out: the answer of the tenant's shard, or to a member's
-//! greeting; else the failure. A request for a tenant of this shard that succeeds never comes here.
+//! Fallback for requests that no local handler served: forwards them to the tenant's shard, or responds to another member's probe.
+//! Otherwise the original failure stands. Successful local requests never get here.
 
 use axum::response::Response;
 use kvfleet_api::path;

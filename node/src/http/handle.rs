@@ -1,8 +1,7 @@
-//! One request, from its head to its answer: finds the resource, runs its handler, describes a failure, counts and logs.
+//! Entry point of every request: routes it, runs its handler, renders a failure, and records metrics and logs.
 //!
-//! What is logged of a request that failed is the tenant, the code and the trace id: never a key, a value or a token. A key that is absent
-//! and a condition that does not hold are what programs ask for on purpose: they are logged at `debug` only. Of the others one a second is
-//! logged for each code.
+//! A failed request is logged with its tenant, code and trace id, never with a key, a value or a token. A missing key and a failed
+//! precondition are normal outcomes, and are logged at `debug` only. Other failures are logged at most once per second for each code.
 
 use std::{sync::Arc, time::Instant};
 
@@ -36,7 +35,7 @@ use crate::{
 };
 
 impl DataPort {
-    /// The answer to a request, whatever it asks for. No router stands before this: a path is taken apart once, and only here.
+    /// Handles any request. No router runs before this: the path is parsed once, here.
     pub async fn handle(self: Arc<Self>, request: Request) -> Response {
         let start = Instant::now();
         let method = RequestMetrics::method_label(request.method());
@@ -53,7 +52,7 @@ impl DataPort {
         let outcome = match outcome {
             Err(failure) if ctx.forward_claims.is_some() || failure.0.code == Code::RouteNotFound => {
                 match Box::pin(fallback::handle(&mut ctx, label, failure)).await {
-                    // The member that has answered it has counted and logged it.
+                    // The member that served the request has counted and logged it.
                     Ok(mut response) => {
                         response::headers::limit_metadata(response.headers_mut());
                         return response;
@@ -112,17 +111,17 @@ impl DataPort {
     }
 }
 
-/// Boxed for the reads that do not ask for it, and that would carry the room.
+/// Boxed, so that the encoder does not enlarge the future of every uncompressed read.
 fn compress(ctx: &RequestContext, response: Response) -> impl Future<Output = Response> {
     let memory = ctx.memory_tenant.map(|tenant| ctx.port.app.tenant_memory(tenant));
     Box::pin(response::compression::compress(ctx.headers(), response, memory))
 }
 
-/// One line a second for each code; `left_out` is how many were not written since the last.
+/// Logs at most one line per second for each code; `left_out` counts the lines suppressed since the last one.
 fn log_failure(ctx: &RequestContext, tenant: &str, code: Code, observation: Observation) {
     let (name, trace_id) = (code.as_str(), ctx.trace.id());
     let Observation { method, route, status, .. } = observation;
-    // What a program asks for on purpose: a cache miss is no event.
+    // These are expected outcomes, like a cache miss.
     if matches!(code, Code::KeyNotFound | Code::PreconditionFailed) {
         tracing::debug!(tenant, code = name, trace_id, method, route, status, "request refused");
         return;
@@ -137,7 +136,7 @@ fn log_failure(ctx: &RequestContext, tenant: &str, code: Code, observation: Obse
     }
 }
 
-/// The length of a body says what a GET would have brought.
+/// Drops the body of a response to HEAD, and keeps the `Content-Length` that a GET would have had.
 fn strip_body(response: &mut Response) {
     let body = std::mem::take(response.body_mut());
     let has_content = !matches!(response.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
@@ -146,7 +145,7 @@ fn strip_body(response: &mut Response) {
     }
 }
 
-/// Checks what holds for the head of every call.
+/// Runs the checks that apply to every request head.
 fn check_head(ctx: &RequestContext) -> Result<(), Failure> {
     check_size(&ctx.head)?;
     headers::check_write(&ctx.head.method, ctx.headers())
@@ -156,7 +155,7 @@ async fn dispatch(ctx: &mut RequestContext, route: Route) -> Result<Response<Bod
     let Route { resource, tenant } = route;
     let method = ctx.head.method.clone();
     let is_read = matches!(method, Method::GET | Method::HEAD);
-    // Everything but a read of one record is boxed: hyper moves the whole of this future at every request, however little of it is used.
+    // Everything but a single-record read is boxed: hyper moves this whole future for every request, so it must stay small.
     match resource {
         Resource::ErrorPage(code) if is_read => error_pages::read(ctx, &code),
         Resource::OpenApi if is_read => openapi::read(ctx),
@@ -195,7 +194,7 @@ async fn dispatch(ctx: &mut RequestContext, route: Route) -> Result<Response<Bod
 
 fn method_not_allowed(ctx: &RequestContext) -> Failure {
     let detail = format!(
-        "{} is no call of this resource; the header Allow names those that are",
+        "this resource does not support {}; the Allow header lists the supported methods",
         ctx.head.method
     );
     Failure::new(Code::MethodNotAllowed, detail)

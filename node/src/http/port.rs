@@ -1,4 +1,4 @@
-//! What every handler shares.
+//! State shared by all handlers of the data port.
 
 use std::sync::Arc;
 
@@ -11,18 +11,15 @@ use crate::{
     telemetry::{metrics::RequestMetrics, otlp::SpanSender},
 };
 
-/// What the data port serves from. [`DataPort::answer`] answers a request.
+/// State of the data port. [`DataPort::handle`] serves a request.
 pub struct DataPort {
-    /// The calls.
     pub app: App,
-    /// Who calls.
     pub auth: Authenticator,
-    /// The way to the tenants of other shards.
+    /// Forwards requests for tenants of other shards.
     pub relay: Arc<Relay>,
-    /// Where answers are counted.
     pub metrics: RequestMetrics,
-    /// The member's name, for answers that tell who gave them; none when it is no header value.
+    /// The member's name for `KV-Node`; `None` if it is not a valid header value.
     pub name: Option<HeaderValue>,
-    /// Where requests go whose callers record their traces; none: nowhere.
+    /// Receives the spans of sampled requests; `None` if tracing is off.
     pub spans: Option<SpanSender>,
 }

@@ -1,7 +1,7 @@
-//! Requests for tenants of other shards, forwarded to a member of theirs (docs/adr/0030).
+//! Forwards requests for tenants of other shards to a member of that shard (docs/adr/0030).
 //!
-//! In: a request whose token is genuine and names another shard. Out: that shard's answer; both bodies are streamed. Absent: a table of
-//! routes, and every decision about the tenant: the member that answers checks the token again, and admits and counts the request.
+//! The verified token names the shard, so there is no routing table. Both bodies are streamed. The relay decides nothing about the tenant:
+//! the serving member verifies the token again, and admits and counts the request.
 
 mod addresses;
 mod connection;
@@ -28,37 +28,36 @@ use tokio::sync::watch;
 use self::{connection::probe_path, link::Links, relayed_body::RelayedBody, share_keys::ShareKeys};
 use crate::{limits::fair_share::SharePool, net::tls::TlsDirectory, protocol::problem::Failure, telemetry::metrics::MetricSample};
 
-/// Members that one request is offered to.
+/// Maximum number of members that one request is tried on.
 const MAX_ATTEMPTS: usize = 3;
 
-/// Among the extensions of a request that came from a member, which has shown its certificate.
+/// Request extension that marks a request from a member, authenticated by its certificate.
 #[derive(Clone, Copy, Debug)]
 pub struct Forwarded;
 
-/// When an answer ends.
+/// Distinguishes responses that end by themselves from those that shutdown must end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResponseKind {
-    /// By itself.
     Finite,
-    /// When this member goes, at the latest: a feed.
+    /// A change feed, which ends at the latest when this member shuts down.
     Feed,
 }
 
-/// This member's way to the other shards.
+/// Proxy to the other shards.
 pub struct Relay {
     shard: u32,
-    /// None for a member that knows of no other shard.
+    /// `None` if this member knows no other shard.
     links: Option<Links>,
-    /// One for each request under way. Each has a connection with buffers of a fixed size, so this bounds memory too.
+    /// One slot per request in flight. Each request has a connection with fixed-size buffers, so this also bounds memory.
     slots: Arc<SharePool>,
     share_keys: ShareKeys,
-    /// Requests that found no place.
+    /// Requests rejected because no slot was free.
     rejected: AtomicU64,
     closed: watch::Sender<bool>,
 }
 
 impl Relay {
-    /// For a member of `shard` that may hold so many connections to the others.
+    /// Creates the relay of a member of `shard`, with at most `connections` connections to other shards.
     pub fn new(shard: u32, others: Option<(ShardAddresses, TlsDirectory)>, connections: usize) -> Arc<Self> {
         let idle = connections / 5;
         Arc::new(Relay {
@@ -83,21 +82,24 @@ impl Relay {
         claimed == self.shard || (claimed == 0 && self.links.is_none() && head.extensions.get::<Forwarded>().is_none())
     }
 
-    /// For the metrics port.
     pub fn metrics(&self) -> [MetricSample; 2] {
         let rejected = self.rejected.load(Ordering::Relaxed);
         [
-            MetricSample::gauge("relay_requests", "Requests under way to other shards", self.slots.held()),
-            MetricSample::counter("relay_refused", "Requests for other shards that found no place", rejected),
+            MetricSample::gauge("relay_requests", "Requests in flight to other shards", self.slots.held()),
+            MetricSample::counter(
+                "relay_refused",
+                "Requests for other shards that were rejected for lack of a free slot",
+                rejected,
+            ),
         ]
     }
 
-    /// This member goes: the feeds that it forwards end, and other shards turn to another member.
+    /// Starts shutdown: forwarded feeds end, and other shards switch to another member.
     pub fn close(&self) {
         self.closed.send_replace(true);
     }
 
-    /// The answer to a member that asks whether this one serves its shard; none for any other request.
+    /// Responds to another member's probe of whether this one serves its shard. Returns `None` for any other request.
     pub fn handle_probe(&self, head: &Parts, is_ready: impl FnOnce() -> bool) -> Option<Response> {
         if head.extensions.get::<Forwarded>().is_none() || head.uri.path() != probe_path(self.shard) {
             return None;
@@ -111,26 +113,26 @@ impl Relay {
         Some(status.into_response())
     }
 
-    /// What the tenant's shard answers.
+    /// Forwards a request to the tenant's shard and returns its response.
     ///
     /// # Errors
-    /// `overloaded`, `draining`; `no-leader` when that shard does not answer, with the outcome.
+    /// `overloaded` or `draining`; `no-leader`, with the outcome, if that shard does not respond.
     pub async fn forward(&self, claims: &Claims, head: &Parts, body: Body, kind: ResponseKind) -> Result<Response, Failure> {
         let shard = claims.shard;
         if head.extensions.get::<Forwarded>().is_some() {
-            // An address has passed to a pod of another shard. One hop at most: no request can go round.
+            // The address has been reassigned to a pod of another shard. Allow one hop at most, so that no request can loop.
             return Err(shard_unavailable(shard, Outcome::NotApplied));
         }
         let Some(links) = &self.links else {
             let detail = format!(
-                "the token is for shard {shard}, and this member knows only shard {}: send it to a member of its own",
+                "the token is for shard {shard}, but this member knows only shard {}; send the request to a member of the token's shard",
                 self.shard
             );
             return Err(Failure::new(Code::TokenInvalid, detail));
         };
         let Some(slot) = self.slots.try_acquire(self.share_keys.key_for(claims), 1) else {
             self.rejected.fetch_add(1, Ordering::Relaxed);
-            let detail = "this member forwards too many requests of the tenant to its shard: make fewer at a time, then try again";
+            let detail = "this member is forwarding too many requests of the tenant to its shard; send fewer at a time, then try again";
             return Err(Failure::new(Code::Overloaded, detail).outcome(Outcome::NotApplied));
         };
         let can_retry = matches!(head.method, Method::GET | Method::HEAD) && body.is_end_stream();
@@ -141,11 +143,11 @@ impl Relay {
             let sent = tokio::select! {
                 sent = connection.sender.try_send_request(request) => sent.map_err(|mut error| error.take_message()),
                 () = link.lost() => Err(None),
-                () = self.wait_closed(kind) => return Err(Failure::new(Code::Draining, "this member is shutting down; try again: another one answers")),
+                () = self.wait_closed(kind) => return Err(Failure::new(Code::Draining, "this member is shutting down; retry on another member")),
             };
             request = match sent {
                 Ok(response) => return Ok(RelayedBody::wrap_response(response, link, connection, slot, self.wait_closed(kind))),
-                // No byte of it was sent.
+                // No byte of the request was sent.
                 Err(Some(unsent)) => unsent,
                 Err(None) if can_retry => outgoing_request(head, Body::empty()),
                 Err(None) => return Err(shard_unavailable(shard, Outcome::Unknown)),
@@ -162,7 +164,7 @@ impl Relay {
     }
 }
 
-/// The same request for the next connection, which has its own framing (RFC 9110, 7.6.1).
+/// Copies the request for the next hop, without the hop-by-hop and framing headers (RFC 9110, 7.6.1).
 fn outgoing_request(head: &Parts, body: Body) -> Request {
     let mut headers = head.headers.clone();
     for name in [
@@ -190,7 +192,7 @@ fn outgoing_request(head: &Parts, body: Body) -> Request {
 fn shard_unavailable(shard: u32, outcome: Outcome) -> Failure {
     Failure::new(
         Code::NoLeader,
-        format!("shard {shard}, which holds the tenant, does not answer; try again"),
+        format!("shard {shard}, which holds the tenant, does not respond; try again"),
     )
     .outcome(outcome)
 }

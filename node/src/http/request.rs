@@ -1,7 +1,5 @@
-//! What a request says, read strictly: whatever is not understood is refused by name, never left out.
-//!
-//! In: head and body as they came. Out: parsed values, in the types of `app` and `state`; [`context::Call`] holds the request while it is handled.
-//! Absent: answers.
+//! Strict parsing of requests into the types of `app` and `state`. Anything unsupported is rejected by name, never ignored.
+//! [`context::RequestContext`] holds a request while it is handled.
 
 pub(super) mod body;
 pub(super) mod boolean;

@@ -1,7 +1,7 @@
-//! The calls of the data port, a file for each. In: a [`Call`](super::request::call::Call) and the tenant in its path. Out: the answer, or why there
-//! is none. Each parses strictly, has the caller authenticated and admitted, calls `app` and maps what comes back.
+//! Handlers of the data port, one file per endpoint. Each takes a [`RequestContext`](super::request::context::RequestContext) and the
+//! tenant in the path. It parses strictly, has the caller authenticated and admitted, calls `app` and maps the result.
 //!
-//! A new call is a file here, a path in `route` and a line in `handle`.
+//! A new endpoint needs a file here, a path in `route` and a line in `handle`.
 
 pub(super) mod batch;
 pub(super) mod changes;

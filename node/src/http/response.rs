@@ -1,4 +1,4 @@
-//! What answers are made of. In: records, pages, problems. Out: bodies and headers. Absent: which call answers what (`resource`).
+//! Building blocks of responses: bodies and headers for records, pages, changes and problems. The handlers are in `resource`.
 
 pub(super) mod body;
 pub(super) mod change;

@@ -1,18 +1,15 @@
-//! From a raw path to a resource. In: the path as sent. Out: which resource of which tenant; the key's part still encoded. Absent:
-//! methods, queries.
+//! Maps a raw path to a tenant and a resource. Keys stay percent-encoded; methods and queries are handled later.
 
 use kvfleet_api::{Code, path};
 
 use super::request::key;
 use crate::protocol::problem::Failure;
 
-/// The longest name of a tenant.
 const MAX_TENANT_NAME_BYTES: usize = 63;
 
-/// What a path names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Resource {
-    /// `/keys/{key}`: what follows the slash, as sent.
+    /// `/keys/{key}`, with the key as sent.
     Key(String),
     /// `/keys`.
     Keys,
@@ -30,7 +27,7 @@ pub(super) enum Resource {
     BatchGet,
     /// `/txn`.
     Transaction,
-    /// `/deletions/{revision}`: what follows the slash, as sent.
+    /// `/deletions/{revision}`, with the revision as sent.
     Deletion(String),
     /// `/changes`.
     Changes,
@@ -42,11 +39,11 @@ pub(super) enum Resource {
     OpenApi,
     /// `/api/v1/docs/errors/{code}`.
     ErrorPage(String),
-    /// `/api/v1/docs/swagger/{file}`, and what leads there: what follows `/docs`.
+    /// `/api/v1/docs/swagger/{file}` and the paths that redirect there. Holds the part after `/docs`.
     Docs(String),
 }
 
-/// A resource, and the tenant in the path (empty where the path has none).
+/// A resource and the tenant in its path, which is empty if the path has none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Route {
     pub(super) resource: Resource,
@@ -95,8 +92,8 @@ impl Route {
                 _ => return Err(not_found()),
             },
         };
-        // A name that cannot be decoded, or is longer than a DNS label, is no tenant's; it looks like any other that is not the caller's,
-        // and is not worth a place in the log.
+        // A name that cannot be decoded, or is longer than a DNS label, belongs to no tenant. It is treated like any other foreign name,
+        // and is kept out of the log.
         let tenant = key::decode(tenant)
             .ok()
             .filter(|name| name.len() <= MAX_TENANT_NAME_BYTES)
@@ -104,7 +101,7 @@ impl Route {
         Ok(Route { resource, tenant })
     }
 
-    /// The path as a template, for counting.
+    /// The path template, used as a metric label.
     pub(super) fn label(&self) -> &'static str {
         match &self.resource {
             Resource::Key(_) => path::KEY,

@@ -1,8 +1,8 @@
-//! The connections of a port that speaks plain HTTP. In: a listener, and what answers a request. Out: answers, until the server is closed. Absent: what
-//! is answered, and who has to go when the port is full (`connections`).
+//! HTTP/1.1 server: accepts connections, passes their requests to a handler, and shuts down gracefully. `connections` decides which
+//! connection is shed when the port is full.
 //!
-//! hyper itself, not `axum::serve`, because a slow or silent client must not hold a connection for as long as it likes, and because a member that is
-//! going away tells its clients on every answer (`Connection: close`) some time before it closes the door.
+//! It uses hyper directly instead of `axum::serve` for two reasons. A slow or silent client must not hold a connection indefinitely. And a
+//! draining member sends `Connection: close` with every response for some time before it closes the listener.
 
 mod head;
 mod idle;
@@ -53,46 +53,44 @@ use crate::{
     },
 };
 
-/// How long a request's head may take, and how long a connection may be idle: hyper has one clock for both. Above the 60 s that load
-/// balancers usually keep an idle connection, so that they close it and not we, under a request that is on its way.
+/// Time limit for a request head and for an idle connection: hyper has one timer for both. It exceeds the usual 60 s idle timeout of load
+/// balancers, so that they close first and the server does not race with a request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// The limit at which hyper itself stops reading a head: far above the limits that the handler checks.
 const MAX_HEAD_BYTES: usize = 128 << 10;
 
-/// Time for which a server that shuts down still drains a refused body.
+/// Time for which a server that shuts down still drains a rejected body.
 const SHUTDOWN_DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A running server. Dropping it stops it at once.
+/// A running server. Dropping it stops accepting and shuts its connections down, without waiting for them.
 pub struct Server {
     closing: Arc<AtomicBool>,
     stop: Arc<watch::Sender<Shutdown>>,
     accept_task: tokio::task::JoinHandle<()>,
 }
 
-/// How connections end.
+/// The requested kind of shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Shutdown {
-    /// Not yet.
     None,
-    /// When their requests are answered.
+    /// Connections close after their current response.
     Graceful,
-    /// At once.
     Immediate,
 }
 
-/// Ends a server's connections from a thread that may wait for nothing.
+/// Aborts a server's connections from a thread that must not block.
 #[derive(Clone, Debug)]
 pub struct ServerAborter(Arc<watch::Sender<Shutdown>>);
 
 impl ServerAborter {
-    /// Breaks every connection off: who waits for an answer learns at once that none will come.
+    /// Aborts every connection, so that waiting clients learn immediately that no response will come.
     pub fn abort(&self) {
         self.0.send_replace(Shutdown::Immediate);
     }
 }
 
-/// Serves a listener from now on with what `answer` makes of each request; its connections sit in `roster`.
+/// Starts serving `listener` with `handler`. `limiter` bounds the connections.
 pub fn serve<A, F>(listener: TcpListener, limiter: Arc<ConnectionLimiter>, handler: A) -> Server
 where
     A: Fn(Request<Body>) -> F + Clone + Send + Sync + 'static,
@@ -101,7 +99,7 @@ where
     serve_with_members(listener, limiter, None, handler)
 }
 
-/// The same; with `tls`, a connection that begins with a handshake is a member's, and its requests are [`Forwarded`].
+/// Like `serve`. With `tls`, a connection that starts with a TLS handshake comes from a member, and its requests are [`Forwarded`].
 pub fn serve_with_members<A, F>(listener: TcpListener, limiter: Arc<ConnectionLimiter>, tls: Option<TlsDirectory>, handler: A) -> Server
 where
     A: Fn(Request<Body>) -> F + Clone + Send + Sync + 'static,
@@ -137,20 +135,20 @@ where
 }
 
 impl Server {
-    /// From now on every answer tells its client to connect again. New connections are still taken.
+    /// Makes every further response tell its client to reconnect. New connections are still accepted.
     pub fn close_connections(&self) {
         self.closing.store(true, Ordering::Relaxed);
     }
 
-    /// For an emergency.
+    /// Returns a handle for an emergency stop.
     pub fn aborter(&self) -> ServerAborter {
         ServerAborter(Arc::clone(&self.stop))
     }
 
-    /// Takes no more connections and no more requests; returns when those under way are answered.
+    /// Stops accepting connections and requests, and waits for the requests in flight.
     pub async fn close(self) {
         self.close_connections();
-        // The accepting task has a receiver, and every connection has one.
+        // The accept task and every connection hold a receiver.
         self.stop.send_replace(Shutdown::Graceful);
         self.stop.closed().await;
     }
@@ -169,7 +167,7 @@ impl Drop for Server {
     }
 }
 
-/// What the requests of a connection share.
+/// State shared by the requests of one connection.
 struct ConnectionState {
     activity: Arc<ConnectionActivity>,
     closing: Arc<AtomicBool>,
@@ -195,7 +193,7 @@ impl Persistence {
 }
 
 impl ConnectionState {
-    /// Adds `Connection: close` if the connection ends after this response. hyper adds it if the client has asked for that.
+    /// Adds `Connection: close` if the connection ends after this response. hyper adds it if the client has requested that.
     fn announce_close(&self, persistence: Persistence, response: &mut Response) {
         let is_persistent = match persistence {
             Persistence::Http11 => true,
@@ -230,7 +228,7 @@ async fn serve_connection<A, F>(
     A: Fn(Request<Body>) -> F + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
-    // Answers are small and whole: waiting for more to send would only delay them.
+    // Responses are small and complete, so Nagle's algorithm would only delay them.
     if stream.set_nodelay(true).is_err() {
         return;
     }
@@ -256,7 +254,7 @@ async fn serve_connection<A, F>(
         request.extensions_mut().insert(Forwarded);
         handler(request)
     };
-    // Boxed: the connections of clients would carry the room for it.
+    // Boxed, so that the TLS state does not enlarge the future of every client connection.
     if let Some(stream) = Box::pin(member_tls::accept(stream, &tls)).await {
         Box::pin(serve_requests(stream, forwarded, closing, stopped, slot)).await;
     }
@@ -278,17 +276,17 @@ async fn serve_requests<S, A, F>(
     let shared = Arc::new(ConnectionState { activity, closing, body });
     let service = service_fn(move |request: Request<Incoming>| {
         let persistence = Persistence::for_request(&request);
-        let handler = shared
+        let responding = shared
             .activity
             .begin_request()
             .then(|| handler(request.map(|body| shared.body.track(body))));
         let shared = Arc::clone(&shared);
         async move {
-            let Some(handler) = handler else {
-                // The connection was let go while this head came: its task is about to end, and nothing has begun.
+            let Some(responding) = responding else {
+                // The connection was shed while this head arrived. Its task is about to end, and the request has not started.
                 return std::future::pending().await;
             };
-            let mut response = handler.await;
+            let mut response = responding.await;
             shared.announce_close(persistence, &mut response);
             if response.body().size_hint().exact().is_none() {
                 return Ok(response.map(|body| Body::new(StreamedBody::new(body, Arc::clone(&shared.activity)))));
@@ -302,7 +300,7 @@ async fn serve_requests<S, A, F>(
         .header_read_timeout(HEAD_TIMEOUT)
         .max_buf_size(MAX_HEAD_BYTES)
         .serve_connection(TokioIo::new(socket), service);
-    // Clients break off connections at any moment; that is no news.
+    // Clients may disconnect at any time, so connection errors are not logged.
     tokio::select! {
         _ = &mut conn => {}
         () = watchdog(slot.activity()) => return,
@@ -335,7 +333,7 @@ async fn wait_aborted(stopped: &mut watch::Receiver<Shutdown>) {
     }
 }
 
-/// Also when the server was dropped.
+/// Also returns if the server was dropped.
 async fn wait_until(stopped: &mut watch::Receiver<Shutdown>, predicate: impl Fn(Shutdown) -> bool) {
     let _ = stopped.wait_for(|stop| predicate(*stop)).await;
 }

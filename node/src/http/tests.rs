@@ -1,4 +1,5 @@
-//! The port as its clients see it: the production calls on a real member (`app::tests`), and the production server on a real socket.
+//! Tests of the data port from a client's perspective: the production handlers on a real member (`app::tests`), and the production server
+//! on a real socket.
 
 mod access;
 mod bad_requests;
@@ -64,7 +65,7 @@ impl TestResponse {
         serde_json::from_slice(&self.body).unwrap_or_else(|error| panic!("{error}: {:?}", self.body))
     }
 
-    /// The problem, after a look at what every problem must have.
+    /// Parses the problem document and asserts the fields and headers that every problem must have.
     pub(super) fn problem(&self) -> Problem {
         assert_eq!(self.header("content-type"), Some("application/problem+json"), "{:?}", self.body);
         let problem: Problem = serde_json::from_slice(&self.body).unwrap();
@@ -80,7 +81,7 @@ impl TestResponse {
         (problem.status, problem.code)
     }
 
-    /// The same, and the limit that was met.
+    /// Returns the status, the error code and the limit that was exceeded.
     pub(super) fn limit_error(&self) -> (u16, Code, Option<u64>) {
         let problem = self.problem();
         (problem.status, problem.code, problem.limit)
@@ -92,13 +93,13 @@ impl TestResponse {
     }
 }
 
-/// A caller of the tenant `acme`, unless it is said to be another's.
+/// An in-process client of the data port. Acts as the tenant `acme` by default.
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) member: Arc<TestMember>,
     pub(super) port: Arc<DataPort>,
     pub(super) token: String,
-    /// In its paths.
+    /// The tenant name in request paths.
     tenant: &'static str,
 }
 
@@ -111,7 +112,7 @@ impl Client {
         Self::for_member(TestMember::start().await, limits).await
     }
 
-    /// A caller of this member.
+    /// Creates the tenant `acme` on `member` and returns a client for it.
     pub(super) async fn for_member(member: TestMember, limits: TenantLimits) -> Self {
         let member = Arc::new(member);
         let acme = member.tenant("acme", 1, limits).await;
@@ -131,7 +132,7 @@ impl Client {
         }
     }
 
-    /// A caller of a member that supports everything.
+    /// Creates a client whose member has reached the newest feature level.
     pub(super) async fn upgraded() -> Self {
         Self::upgraded_with(TenantLimits::default()).await
     }
@@ -147,7 +148,7 @@ impl Client {
         client
     }
 
-    /// A caller of a second tenant, `other`.
+    /// Creates a second tenant, `other`, and returns a client for it.
     pub(super) async fn other_tenant(&self) -> Self {
         let status = self.member.tenant("other", 1, TenantLimits::default()).await;
         let token = self.member.token(&status);
@@ -157,12 +158,12 @@ impl Client {
         }
     }
 
-    /// The same caller with this tenant in its paths.
+    /// Returns a client with the same token that uses `tenant` in its paths.
     pub(super) fn at_tenant(&self, tenant: &'static str) -> Self {
         Client { tenant, ..self.clone() }
     }
 
-    /// The same caller with a token that claims something else than is in force now.
+    /// Returns a client whose token has the tenant's current claims with `change` applied.
     pub(super) fn with_claims(&self, change: impl FnOnce(&mut Claims)) -> Self {
         let status = self.member.app.latest_view().tenant_status(self.tenant).unwrap();
         let mut claims = self.member.claims(&status);
@@ -171,7 +172,6 @@ impl Client {
         Client { token, ..self.clone() }
     }
 
-    /// Any request.
     pub(super) async fn send(&self, request: Request<Body>) -> TestResponse {
         let (head, body) = Arc::clone(&self.port).handle(request).await.into_parts();
         TestResponse {
@@ -181,7 +181,7 @@ impl Client {
         }
     }
 
-    /// A request with its token; the path lies below its tenant's unless it begins with a slash.
+    /// Builds a request with the client's token. `path` is relative to the tenant unless it starts with a slash.
     pub(super) fn request(&self, method: &str, path: &str, headers: &[(&str, &str)], body: impl Into<Body>) -> Request<Body> {
         let tenant_path = format!("/api/v1/tenants/{}/{path}", self.tenant);
         let mut request = Request::builder()
@@ -198,13 +198,13 @@ impl Client {
         self.send(self.request(method, path, headers, body)).await
     }
 
-    /// A request without headers and body: `GET keys/a`.
+    /// Sends a request without extra headers or a body, such as `GET keys/a`.
     pub(super) async fn run(&self, request: &str) -> TestResponse {
         let (method, path) = request.split_once(' ').unwrap();
         self.call(method, path, &[], "").await
     }
 
-    /// A POST of JSON.
+    /// Sends a POST with a JSON body.
     pub(super) async fn post(&self, path: &str, body: Value) -> TestResponse {
         self.call("POST", path, &[("content-type", "application/json")], body.to_string())
             .await
@@ -218,7 +218,7 @@ impl Client {
         self.run(&format!("GET keys/{key}")).await
     }
 
-    /// Waits until this record has expired.
+    /// Waits until the record has expired.
     pub(super) async fn wait_expired(&self, key: &str) {
         let expired = async {
             while self.get(key).await.status != 404 {
@@ -228,7 +228,7 @@ impl Client {
         tokio::time::timeout(TEST_TIMEOUT, expired).await.unwrap();
     }
 
-    /// Bytes and keys in use.
+    /// Returns the bytes and keys in use.
     pub(super) async fn usage(&self) -> (u64, u64) {
         let usage = self.run("GET usage").await.json();
         let field = |path| usage.pointer(path).unwrap().as_u64().unwrap();

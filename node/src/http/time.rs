@@ -1,8 +1,8 @@
-//! Moments as text (RFC 3339), and back. Unix milliseconds inside.
+//! Converts between Unix milliseconds and RFC 3339 text.
 
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
-/// `2026-11-21T12:00:00.5Z`. A moment that no calendar has (after the year 9999) is given as its number.
+/// Formats a time as `2026-11-21T12:00:00.5Z`. A time after the year 9999 is formatted as its number.
 pub(super) fn format(unix_ms: u64) -> String {
     let datetime = OffsetDateTime::from_unix_timestamp_nanos(i128::from(unix_ms) * 1_000_000).ok();
     datetime
@@ -10,7 +10,7 @@ pub(super) fn format(unix_ms: u64) -> String {
         .unwrap_or_else(|| unix_ms.to_string())
 }
 
-/// A moment in RFC 3339, or as Unix milliseconds. Parts of a millisecond are dropped; before 1970 is 0, which is as past as any.
+/// Parses RFC 3339 or Unix milliseconds. Fractions of a millisecond are dropped, and a time before 1970 becomes 0.
 pub(super) fn parse(text: &str) -> Option<u64> {
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().ok();

@@ -1,4 +1,4 @@
-//! Opens the admin port, of a member or of a quarantined one.
+//! Serves the admin port, for both normal and quarantined members.
 
 use std::sync::Arc;
 
@@ -8,24 +8,23 @@ use tokio::{sync::oneshot, task::JoinHandle};
 use super::ports::{Port, PortError};
 use crate::{admin, net::tls::TlsDirectory};
 
-/// The port is served until this is dropped.
+/// Handle to the admin server, which stops when this is dropped.
 pub(super) struct AdminPort {
     shutdown: oneshot::Sender<()>,
     task: JoinHandle<()>,
 }
 
-/// Serves from here on.
 pub(super) fn open(port: &Port, tls: TlsDirectory, router: Router) -> Result<AdminPort, PortError> {
     let (shutdown, closed) = oneshot::channel::<()>();
     let task = tokio::spawn(admin::serve(port.listen()?, Arc::clone(&port.limiter), tls, router, async {
-        // Nothing is ever sent: the sender goes.
+        // Nothing is ever sent; dropping the sender is the signal.
         let _ = closed.await;
     }));
     Ok(AdminPort { shutdown, task })
 }
 
 impl AdminPort {
-    /// Takes no more calls; resolves when those under way are answered.
+    /// Stops accepting requests. The returned handle resolves when in-flight requests have completed.
     pub(super) fn close(self) -> JoinHandle<()> {
         drop(self.shutdown);
         self.task

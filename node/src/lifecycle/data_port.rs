@@ -1,4 +1,4 @@
-//! Opens the data port on a running group.
+//! Serves the data port on top of a running group.
 
 use std::{path::Path, sync::Arc};
 
@@ -20,7 +20,7 @@ use crate::{
     state::Views,
 };
 
-/// Serves from here on, on the tenants' threads: the socket, every connection and every request.
+/// Starts serving. The listener, its connections and all requests run on the tenant runtime.
 pub(super) fn open(
     process: &Process,
     cluster: ClusterId,

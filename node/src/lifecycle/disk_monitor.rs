@@ -1,8 +1,8 @@
-//! Two threads that look at the disk from outside of everything that uses it. In: the data directory, the group. Out: the room that the
-//! member tells of, and the end of a process whose disk hangs. Absent: handing leadership over (`raft` does that earlier, at 1.5 s).
+//! Monitors the disk: one thread publishes the free space, and another exits the process if disk I/O stalls. `raft` transfers leadership
+//! earlier, after a stall of 1.5 s.
 //!
-//! Neither is a task: a runtime whose threads all wait for a disk must not keep the process alive. They are two because asking a file
-//! system for its free space may hang with it.
+//! They are threads, not tasks, so that a runtime whose workers are all blocked on the disk cannot keep the process alive. They are
+//! separate because the query for free space can hang too.
 
 use std::{
     path::Path,
@@ -25,15 +25,13 @@ use crate::{
     telemetry::metrics::{MetricSample, components},
 };
 
-/// Interval between two measurements of the free space.
 const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The same while less than [`LOW_SPACE_BYTES`] is left and the free space changes.
+/// Poll interval while less than [`LOW_SPACE_BYTES`] is available and the free space is changing.
 const FAST_SPACE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 const LOW_SPACE_BYTES: u64 = 1 << 30;
-/// How often the writes under way are looked at.
 const STALL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The file system of the data directory as it was last seen, and the transport that tells others of it.
+/// Measures the free space of the data directory's file system, and publishes it to peers through the transport.
 #[derive(Clone)]
 pub(super) struct DiskSpace {
     directory: Arc<Path>,
@@ -46,7 +44,7 @@ pub(super) struct DiskSpace {
 }
 
 impl DiskSpace {
-    /// Looks at the file system of `directory`, before the first request.
+    /// Takes a first measurement, so that the free space is known before the first request.
     pub(super) fn new(directory: &Path, reserve: Option<u64>, feeds: Feeds, maintenance: Maintenance, transport: Transport) -> DiskSpace {
         let space = DiskSpace {
             directory: directory.into(),
@@ -62,7 +60,7 @@ impl DiskSpace {
         if let Some(bytes) = volume.filter(|bytes| reserve.is_none() && *bytes < MIN_FILE_SYSTEM_BYTES) {
             tracing::error!(
                 bytes,
-                "the volume is too small for any data, so writes are refused: expand it to at least 256Mi"
+                "the volume is too small for any data, so writes are rejected: expand it to at least 256Mi"
             );
         }
         space
@@ -77,13 +75,13 @@ impl DiskSpace {
             ),
             MetricSample::gauge(
                 "disk_room_bytes",
-                "Bytes free above the reserve; at 0 writes that add data are refused",
+                "Bytes free above the reserve; at 0, writes that add data are rejected",
                 self.transport.disk_space().local_free(),
             ),
         ]
     }
 
-    /// History's own figures, which take part in the room.
+    /// Metrics of the change history, which shares the volume.
     pub(super) fn history_metrics(&self) -> Vec<MetricSample> {
         components::history(self.feeds.stats())
     }
@@ -94,7 +92,8 @@ impl DiskSpace {
         space.free.saturating_sub(self.reserve.unwrap_or_else(default))
     }
 
-    /// The file system and its room. History is dropped before the room is reported as 0: the records have no other copy here.
+    /// Returns the file system's space and the available bytes. Drops history before it reports 0, because the records take priority: this
+    /// member has no other copy of them.
     fn measure(&self) -> std::io::Result<(FsSpace, u64)> {
         let mut space = storage::fs_space(&self.directory)?;
         let mut available = self.available_bytes(space);
@@ -106,7 +105,7 @@ impl DiskSpace {
         Ok((space, available))
     }
 
-    /// Measures and publishes the room. Returns the pause before the next measurement.
+    /// Measures and publishes the available space. Returns the delay until the next measurement.
     fn poll(&self) -> Duration {
         let measured = self.measure();
         let was_ok = self.last_poll_ok.swap(measured.is_ok(), Ordering::Relaxed);
@@ -121,7 +120,7 @@ impl DiskSpace {
                 }
             }
             Err(error) if was_ok => {
-                tracing::warn!(%error, directory = %self.directory.display(), "the file system does not say how much is free");
+                tracing::warn!(%error, directory = %self.directory.display(), "failed to read the free disk space");
             }
             Err(_) => {}
         }
@@ -129,14 +128,14 @@ impl DiskSpace {
     }
 }
 
-/// The two threads; they end when this is dropped.
+/// Handle to the monitor threads, which exit when it is dropped.
 pub(super) struct DiskMonitor {
     _alive: Arc<()>,
 }
 
 impl DiskMonitor {
-    /// Watches the disk of the member that `group` is; `requests` are those of its data port. A call that hangs for `timeout` ends
-    /// the process, but only while another member leads: otherwise the exit would cost the reads and gain nothing.
+    /// Starts both threads. `requests` closes the connections of the data port. A disk call that stalls for `timeout` exits the process,
+    /// but only while another member leads: otherwise the exit would interrupt reads and gain nothing.
     pub(super) fn start(space: DiskSpace, group: Group, timeout: Duration, requests: ServerAborter) -> std::io::Result<DiskMonitor> {
         let alive = Arc::new(());
         let (weak, transport) = (Arc::downgrade(&alive), space.transport.clone());
@@ -158,18 +157,18 @@ impl DiskMonitor {
     }
 }
 
-/// Ends the process, whatever hangs in it.
+/// Exits the process, even if some of its threads are blocked.
 fn exit_on_stall(stall: &Stall, transport: &Transport, requests: &ServerAborter) -> ! {
-    // The process may stay for as long as the kernel holds one of its threads, and its sockets with it: they are closed first. Without
-    // its peers it leads no group, and a caller that waits for an answer learns that none will come.
+    // The process and its sockets linger for as long as the kernel blocks one of its threads, so close the sockets first. Without peers the
+    // member cannot lead, and waiting clients learn that no response will come.
     transport.close();
     requests.abort();
     let description = stall.to_string();
     tracing::error!(reason = description, "the process ends: its disk hangs");
     logging::print_fatal(format!(
-        "kvnode: the disk hangs: {description}; the process ends, and finds out whether the disk works when it is started again"
+        "kvnode: the disk hangs: {description}; the process ends, and checks the disk again at its next start"
     ));
-    // `exit` flushes standard output, which a thread may hold that waits for the disk.
+    // `exit` flushes stdout, whose lock may be held by a thread that is blocked on the disk.
     let _ = std::thread::Builder::new().name("abort".to_owned()).spawn(|| {
         std::thread::sleep(logging::FLUSH_TIMEOUT);
         std::process::abort()

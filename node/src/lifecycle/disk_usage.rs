@@ -1,5 +1,5 @@
-//! How many bytes the data directory has. In: the directory. Out: what a thread has last counted. A scrape costs no walk through thousands of files, and
-//! none waits for a disk that hangs.
+//! Measures the size of the data directory on a background thread, so that a scrape neither walks thousands of files nor blocks on a
+//! stalled disk.
 
 use std::{
     io,
@@ -13,15 +13,15 @@ use std::{
 
 use crate::data_dir::DataDir;
 
-/// Between two counts: a tenth of a percent of a core with ten thousand files.
+/// Costs 0.1% of a core with ten thousand files.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The figure; its thread ends some time after the last clone is gone.
+/// The last measured size in bytes. The thread exits some time after the last clone is dropped.
 #[derive(Clone)]
 pub(super) struct DiskUsage(Arc<AtomicU64>);
 
 impl DiskUsage {
-    /// Counts in a thread from now on; until it has first counted the figure is 0.
+    /// Starts the thread. The size is 0 until the first measurement completes.
     pub(super) fn start(directory: PathBuf) -> io::Result<DiskUsage> {
         let gauge = Arc::new(AtomicU64::new(0));
         let weak = Arc::downgrade(&gauge);
@@ -33,13 +33,12 @@ impl DiskUsage {
         Ok(DiskUsage(gauge))
     }
 
-    /// As last counted.
     pub(super) fn bytes(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// False when the figure is not wanted any more.
+/// Updates the gauge. Returns false if it has been dropped.
 fn measure(gauge: &Weak<AtomicU64>, directory: &std::path::Path) -> bool {
     let bytes = DataDir::used_bytes(directory);
     gauge.upgrade().is_some_and(|gauge| {

@@ -1,6 +1,7 @@
-//! Taking the place of a lost member. In: a blank member that knows whom it replaces, or finds out: the group is formed, and has a member of
-//! its name with another id; or one that was given a join token. Out: a voter. Absent: the change itself (`raft`), which may be asked for again and again; so a crash at any
-//! point is followed by the same question.
+//! Joins a blank member to an existing group, with a join token or as the replacement of a lost member.
+//!
+//! The member to replace is recorded in `identity.json`, or is discovered as the group's member with the same name and a different id.
+//! `raft` performs the membership change. The request is idempotent, so it is simply sent again after a crash.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -15,24 +16,22 @@ use crate::{
     standalone::discovery,
 };
 
-/// Between two questions.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the group may take to answer: the new member is caught up meanwhile, and asks again if that takes longer.
+/// Timeout of one join request. The leader catches the new member up in that time; if it needs longer, the request is retried.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A member and its way to the others.
 pub(super) struct Joiner {
     pub(super) group: Group,
     pub(super) transport: Transport,
     pub(super) config: Config,
     pub(super) path: PathBuf,
     pub(super) identity: MemberIdentity,
-    /// As the others are to know it.
+    /// The address to advertise to the group.
     pub(super) self_address: MemberAddress,
 }
 
 impl Joiner {
-    /// Until the member has the place, or there is none for it.
+    /// Returns when the member is a voter, or has no way to join.
     pub(super) async fn run(self) {
         let Mode::Cluster {
             join_token, self_replace, ..
@@ -42,7 +41,7 @@ impl Joiner {
         };
         let replaces = match self.identity.replaces {
             Some(replaces) => replaces,
-            // A member that has lost its data and shows the token that once let it in gets its place back like any other.
+            // A member that has lost its data and presents its spent token falls through to replacing its former self.
             None if let Some(token) = join_token
                 && (self.join_with_token(token).await || !self_replace) =>
             {
@@ -54,34 +53,34 @@ impl Joiner {
             },
             None => return,
         };
-        tracing::info!(replaces, "asking to take the place of a lost member");
+        tracing::info!(replaces, "requesting to replace a lost member");
         match self.join_until_voter(JoinCredential::Replaces(replaces)).await {
-            None => tracing::info!(replaces, "the member has taken the place of the lost one, and votes"),
-            Some(_) => tracing::warn!(replaces, "the lost member has left the group: there is no place to take"),
+            None => tracing::info!(replaces, "replaced the lost member and became a voter"),
+            Some(_) => tracing::warn!(replaces, "the lost member has left the group: nothing to replace"),
         }
-        // One small file; the task may be aborted, but never halfway through it.
+        // Writes one small file without an await, so aborting the task cannot interrupt it.
         if let Err(error) = tokio::task::block_in_place(|| DataDir::set_replaces(&self.path, self.identity, None)) {
-            tracing::warn!(%error, "identity.json still names the replaced member; the next start asks once more");
+            tracing::warn!(%error, "identity.json still names the replaced member; the next start repeats the request");
         }
     }
 
-    /// A further voter; false when the group never lets it in.
+    /// Joins as an additional voter. Returns false if the group rejects the token.
     async fn join_with_token(&self, JoinToken(token): &JoinToken) -> bool {
         if let Some(JoinResponse::Rejected(problem)) = self.join_until_voter(JoinCredential::Token(token.clone())).await {
             tracing::error!(problem, "the group does not let this member in");
             return false;
         }
-        tracing::info!("the member has joined the group, and votes");
+        tracing::info!("joined the group as a voter");
         true
     }
 
-    /// Asks again and again; gives back an answer after which there is no use in that.
+    /// Retries until this member is a voter. Returns the response if it makes further retries pointless.
     async fn join_until_voter(&self, credential: JoinCredential) -> Option<JoinResponse> {
         let mut last_problem = None;
         while !self.is_voter(&self.group.status()) {
             match (self.request_join(credential.clone()).await, &credential) {
                 (JoinResponse::Done, _) => {
-                    // The group has said that it votes; its own log says so a moment later.
+                    // The leader has confirmed the promotion, but the local log may lag briefly.
                     let mut status = self.group.watch();
                     let _ = tokio::time::timeout(RETRY_INTERVAL, status.wait_for(|status| self.is_voter(status))).await;
                     continue;
@@ -92,7 +91,7 @@ impl Joiner {
                 }
                 (JoinResponse::RetryLater(problem) | JoinResponse::Rejected(problem), _) => {
                     if last_problem.as_ref() != Some(&problem) {
-                        tracing::warn!(problem, "not taken in yet");
+                        tracing::warn!(problem, "not admitted to the group yet");
                     }
                     last_problem = Some(problem);
                 }
@@ -110,7 +109,8 @@ impl Joiner {
             .any(|member| member.id == self.self_address.id && member.voter)
     }
 
-    /// A blank directory under a name that the group knows by another id: whose place that is. None when this member takes part already.
+    /// Returns the id under which the group knows this blank member's name. Returns `None` if this member already belongs to the group, or
+    /// if the id cannot be saved.
     async fn find_lost_member(&self) -> Option<u64> {
         let request = ReleaseRequest {
             old: None,
@@ -125,20 +125,17 @@ impl Joiner {
                 Ok(ReleaseResponse::Granted { replaces }) => {
                     let saved = tokio::task::block_in_place(|| DataDir::set_replaces(&self.path, self.identity, Some(replaces)));
                     if let Err(error) = saved {
-                        tracing::error!(%error, "the replaced member cannot be remembered; not joining");
+                        tracing::error!(%error, "failed to save the id of the member to replace; not joining");
                         return None;
                     }
                     return Some(replaces);
                 }
                 Ok(ReleaseResponse::StillMember) => return None,
                 Ok(ReleaseResponse::Refused(problem)) if last_problem.as_ref() != Some(&problem) => {
-                    tracing::warn!(
-                        problem,
-                        "the group is formed and has this member's name; its place cannot be taken yet"
-                    );
+                    tracing::warn!(problem, "the group has a member with this name, which cannot be replaced yet");
                     last_problem = Some(problem);
                 }
-                // No member of this name, or no group yet: both may change.
+                // There is no member with this name, or no group yet. Both may change.
                 Ok(ReleaseResponse::Refused(_) | ReleaseResponse::NotMember | ReleaseResponse::NotLeader(_)) | Err(_) => {}
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
@@ -146,7 +143,6 @@ impl Joiner {
         None
     }
 
-    /// Asks the group to take this member in.
     async fn request_join(&self, credential: JoinCredential) -> JoinResponse {
         let addresses = discovery::peers(&self.config, &self.path).await;
         let self_address = self.self_address.clone();
@@ -161,7 +157,7 @@ impl Joiner {
     }
 }
 
-/// Keeps `members.json` up to date, for the day on which the rest cannot be read.
+/// Keeps `members.json` up to date, so that the peers can be found even if the log and the state machine become unreadable.
 pub(super) async fn persist_members(group: Group, path: PathBuf) {
     let mut saved = data_dir::load_members(&path);
     let mut status = group.watch();
@@ -170,7 +166,7 @@ pub(super) async fn persist_members(group: Group, path: PathBuf) {
         if !members.is_empty() && members != saved {
             match tokio::task::block_in_place(|| data_dir::save_members(&path, &members)) {
                 Ok(()) => saved = members,
-                Err(error) => tracing::warn!(%error, "the group's members cannot be remembered"),
+                Err(error) => tracing::warn!(%error, "failed to save the group's members"),
             }
         }
         if status.changed().await.is_err() {

@@ -1,4 +1,4 @@
-//! Lets the metrics port see a member, once there is one.
+//! Registers the metrics of an open or quarantined member with the metrics port.
 
 use std::sync::Arc;
 
@@ -11,7 +11,6 @@ use crate::{
     telemetry::metrics::{MemberMetrics, MetricSample, components},
 };
 
-/// From now on scrapes show these.
 pub(super) fn register(
     metrics: &MemberMetrics,
     member: &AdminContext,
@@ -21,7 +20,7 @@ pub(super) fn register(
     flushes: FlushMonitor,
     relay: Arc<Relay>,
 ) {
-    // Not the member as a whole: through its registry the figures would hold themselves.
+    // Capture only parts of the member. It holds the registry, so capturing all of it would create a reference cycle.
     let (health, group, views, log) = (
         member.health.clone(),
         member.group.clone(),
@@ -42,7 +41,7 @@ pub(super) fn register(
     });
 }
 
-/// A member without a group has no figures of it, and zeros would look like some.
+/// Omits the group's metrics: a quarantined member has no group, and zeros would look like real values.
 pub(super) fn register_quarantined(metrics: &MemberMetrics, usage: DiskUsage) {
     metrics.set_source(move || state_metrics(true, false, &usage));
 }
@@ -51,10 +50,10 @@ fn state_metrics(quarantined: bool, ready: bool, usage: &DiskUsage) -> Vec<Metri
     vec![
         MetricSample::gauge(
             "quarantined",
-            "1 while the member cannot vouch for its data and waits to be replaced",
+            "1 while the member's data is untrusted and the member waits to be replaced",
             quarantined,
         ),
-        MetricSample::gauge("ready", "1 while /readyz answers 200", ready),
-        MetricSample::gauge("storage_bytes", "Bytes of the data directory", usage.bytes()),
+        MetricSample::gauge("ready", "1 while /readyz returns 200", ready),
+        MetricSample::gauge("storage_bytes", "Size of the data directory in bytes", usage.bytes()),
     ]
 }

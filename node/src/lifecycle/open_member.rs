@@ -1,4 +1,4 @@
-//! An open member, as blank, running and draining know it.
+//! The resources of an open member, shared by the Blank, Running and Draining states.
 
 use std::sync::Arc;
 
@@ -21,34 +21,34 @@ use crate::{
     storage::{FlushMonitorGuard, MaintenanceGuard},
 };
 
-/// A member whose stores are open and whose ports serve.
+/// A member whose stores are open and whose ports are served.
 pub(super) struct OpenMember<'a> {
     pub(super) process: &'a Process,
     pub(super) member: AdminContext,
     pub(super) transport: Transport,
     pub(super) data_dir: DataDir,
-    /// As the others know it.
+    /// The address advertised to peers.
     pub(super) self_address: MemberAddress,
     pub(super) data_port: Server,
-    /// Ended before the data port is: they would hold it open.
+    /// Closed before the data port, which open feeds would keep from draining.
     pub(super) feeds: Feeds,
-    /// Closed with them, for the feeds that it forwards.
+    /// Closed together with `feeds`, because it forwards feeds too.
     pub(super) relay: Arc<Relay>,
-    /// What goes on beside serving; ends with the member.
+    /// Background tasks, aborted at shutdown.
     pub(super) tasks: JoinSet<()>,
     pub(super) _admin_port: AdminPort,
     pub(super) provisioning: Provisioning,
     pub(super) failures: Mutex<mpsc::UnboundedReceiver<String>>,
-    /// Watches as long as this is there, so also while the member closes.
+    /// Runs until dropped, so it also covers shutdown.
     pub(super) _disk_monitor: DiskMonitor,
     pub(super) _flush_monitor: FlushMonitorGuard,
     pub(super) _maintenance: MaintenanceGuard,
-    // Last, so that it goes when nothing uses it any more.
+    // Declared last, so that it is removed after everything that uses it is dropped.
     pub(super) temp_dir: Option<TempDataDir>,
 }
 
 impl OpenMember<'_> {
-    /// Resolves when storage or Raft has failed, with the reason.
+    /// Resolves with the error when storage or Raft fails.
     pub(super) async fn failed(&self) -> LifecycleError {
         let (group, mut failures) = (&self.member.group, self.failures.lock().await);
         let reason = tokio::select! {
@@ -63,7 +63,7 @@ impl OpenMember<'_> {
         {
             tracing::error!(
                 error = &error as &dyn std::error::Error,
-                "the damage could not be noted for the next start"
+                "failed to record the damage for the next start"
             );
         }
         LifecycleError::Failed(reason)

@@ -1,4 +1,4 @@
-//! The health port and the metrics port: plain HTTP, as long as the process lives.
+//! Serves the health and metrics ports over plain HTTP.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use hyper_util::service::TowerToHyperService;
 use super::ports::{Port, PortError};
 use crate::http;
 
-/// Serves this router until the process ends.
+/// Serves `router` until the process exits.
 pub(super) fn serve(port: &Port, router: Router) -> Result<(), PortError> {
     let service = TowerToHyperService::new(router);
     let server = http::serve(port.listen()?, Arc::clone(&port.limiter), move |request| {
@@ -20,7 +20,7 @@ pub(super) fn serve(port: &Port, router: Router) -> Result<(), PortError> {
         }
     });
     tokio::spawn(async move {
-        // A server that is dropped stops.
+        // Dropping the server would stop it.
         let _server = server;
         std::future::pending::<()>().await;
     });

@@ -1,5 +1,5 @@
-//! The listening sockets, bound before anything else is opened: an address that is taken is found before a file is touched. The
-//! peer port is not among them: the transport binds it, once it has certificates.
+//! Listening sockets. They are bound first, so that an address in use is reported before any file is touched. The transport binds the peer
+//! port later, once it has certificates.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -11,7 +11,6 @@ use crate::{
     runtime::descriptors::FdBudget,
 };
 
-/// A port that cannot be listened on.
 #[derive(Debug, thiserror::Error)]
 #[error("{field}: cannot listen on {address}; is another process using it? choose another address for {field}")]
 pub struct PortError {
@@ -21,7 +20,6 @@ pub struct PortError {
     source: std::io::Error,
 }
 
-/// The sockets.
 #[derive(Debug)]
 pub(super) struct Ports {
     pub(super) data: Port,
@@ -30,19 +28,18 @@ pub(super) struct Ports {
     pub(super) admin: Port,
 }
 
-/// One socket, bound for as long as the process lives: what serves it may change, and callers wait in its queue meanwhile.
+/// A socket that stays bound for the lifetime of the process. While its server is being replaced, clients wait in the listen backlog.
 #[derive(Debug)]
 pub(super) struct Port {
     field: &'static str,
     socket: std::net::TcpListener,
-    /// Where it listens.
     pub(super) local: SocketAddr,
-    /// Its connections, whatever serves them.
+    /// Shared by all servers that use this socket.
     pub(super) limiter: Arc<ConnectionLimiter>,
 }
 
 impl Port {
-    /// The socket, to be served from now on.
+    /// Returns a new listener on the socket.
     pub(super) fn listen(&self) -> Result<TcpListener, PortError> {
         self.socket.try_clone().and_then(TcpListener::from_std).map_err(|source| PortError {
             field: self.field,
@@ -55,7 +52,7 @@ impl Port {
 impl Ports {
     pub(super) async fn bind(addresses: &Addresses, budget: FdBudget) -> Result<Ports, PortError> {
         let movable = &addresses.movable;
-        // Health first: it is asked when nothing else answers.
+        // Bind the health port first: it must respond when nothing else does.
         Ok(Ports {
             health: bind(
                 "healthListen",
@@ -82,7 +79,6 @@ impl Ports {
         })
     }
 
-    /// The connections of each.
     pub(super) fn limiters(&self) -> Vec<Arc<ConnectionLimiter>> {
         let ports = [&self.data, &self.health, &self.metrics, &self.admin];
         ports.map(|port| Arc::clone(&port.limiter)).into()
@@ -97,7 +93,7 @@ async fn bind(field: &'static str, address: &str, movable: &[&'static str], limi
     };
     let listener = match connections::bind(address.to_owned()).await {
         Ok(listener) => listener,
-        // A member alone whose user chose no address: any free port of the same host will do.
+        // A single member without an explicit address falls back to any free port on the same host.
         Err(error) if movable.contains(&field) && error.kind() == std::io::ErrorKind::AddrInUse => {
             let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
             connections::bind(format!("{host}:0")).await.map_err(fail)?

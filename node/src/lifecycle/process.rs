@@ -1,4 +1,4 @@
-//! What the process has before it is a member, and keeps in every state: its configuration, its sockets, its health and its metrics.
+//! Process-wide state that outlives every lifecycle state: configuration, sockets, health and metrics.
 
 use std::sync::Arc;
 
@@ -19,16 +19,16 @@ use crate::{
     },
 };
 
-/// A process that has its sockets. Health and metrics port answer from here on.
+/// A process with bound sockets, which already serves the health and metrics ports.
 pub(super) struct Process {
     pub(super) config: Config,
     pub(super) health: Health,
     pub(super) member_metrics: MemberMetrics,
     pub(super) requests: RequestMetrics,
     pub(super) registry: Arc<Registry>,
-    /// To the collector, if there is one.
+    /// Span exporter, if a collector is configured.
     pub(super) spans: Option<SpanSender>,
-    /// Where the data port is served.
+    /// The runtime that serves the data port.
     pub(super) tenant_runtime: Handle,
     pub(super) ports: Ports,
 }
@@ -62,7 +62,7 @@ impl Process {
         })
     }
 
-    /// The way to the other members, for the member with this id; a member alone has no peer port.
+    /// Starts the peer transport for member `id`. A single member gets a transport without a peer port.
     pub(super) async fn transport(&self, cluster: ClusterId, id: u64, tls: &TlsDirectory) -> Result<Transport, TransportError> {
         let settings = TransportSettings {
             cluster,

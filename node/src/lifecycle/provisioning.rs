@@ -1,4 +1,4 @@
-//! What a member does itself where there is no operator: it forms its group, puts tenants in force, writes their tokens.
+//! Loads the tenants and the signing key that a member provisions itself when there is no operator.
 
 use std::path::PathBuf;
 
@@ -14,14 +14,15 @@ use crate::{
     },
 };
 
-/// What the member does beside serving.
+/// Tenants to configure, and the means to issue their tokens.
 pub(super) struct Provisioning {
     pub(super) tenants: Vec<TenantSpec>,
-    /// The signing key, and where tokens go (none: shown in the welcome).
+    /// The signing key and the directory for tokens. Without a directory, the token is printed in the welcome message.
     pub(super) credentials: Option<(Signer, Option<PathBuf>)>,
 }
 
-/// Where certificates and keys are, and what the member does beside serving. Files are read here, so that a bad one stops the start.
+/// Returns the TLS directory, the path of the token keys, and the provisioning input. Reads the files here so that an invalid one fails
+/// startup.
 pub(super) fn load(mode: &Mode, data_dir: &DataDir) -> Result<(PathBuf, PathBuf, Provisioning), LifecycleError> {
     match mode {
         Mode::Cluster {

@@ -1,9 +1,8 @@
-//! The member cannot vouch for its data: the log is damaged, the state machine cannot be read, a part is missing. It takes no part in Raft,
-//! so that it cannot vote for a leader that lacks what it once acknowledged, and it stays up, so that it can be asked why.
+//! The Quarantined state: the member's data is damaged, unreadable or incomplete.
 //!
-//! In: the reason, and the lock of the directory. Out: a directory that is a new member's, once a leader has allowed it; or the end of the
-//! process. Health, metrics and admin port answer; the data port refuses; the peer port says who it is, and refuses the rest. Absent: any
-//! way out without a leader's word: one member alone never puts its data aside.
+//! The member stays out of Raft, so that it cannot vote for a leader that lacks entries it once acknowledged. It keeps running to report
+//! the reason: the health, metrics and admin ports work, the data port rejects all requests, and the peer port only identifies the member.
+//! The data is moved aside only with the leader's permission, after which the process restarts as a new member.
 
 use std::{sync::Arc, time::Duration};
 
@@ -32,12 +31,11 @@ use crate::{
     standalone::discovery,
 };
 
-/// Between two questions to the leader.
+/// Interval between release requests to the leader.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// How long an answer to the operator may take to be sent once the member is released.
+/// Time allowed for sending the response to the operator after a release.
 const ADMIN_CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A member that must not take part.
 pub(super) struct Quarantined {
     reason: String,
     lock: DirLock,
@@ -52,21 +50,19 @@ impl Quarantined {
     }
 }
 
-/// How the state was left.
 pub(super) enum Exit {
-    /// The data has been put aside: the directory is a new member's.
+    /// The data has been moved aside, and the directory belongs to a new member.
     Released,
-    /// The process was asked to end.
     Shutdown,
 }
 
-/// Until the member is released or the process is asked to end.
+/// Waits until the member is released or shutdown is requested.
 pub(super) async fn wait(quarantined: Quarantined, process: &Process, signals: &Signals) -> Result<Exit, LifecycleError> {
     let Quarantined { reason, lock } = quarantined;
     tracing::error!(
         reason,
         directory = %lock.directory().display(),
-        "the member cannot vouch for its data and takes no part in its group; it can only be replaced"
+        "the member is quarantined because its data cannot be trusted; it stays out of its group and must be replaced"
     );
     let context = PeerContext::new(process, &lock).await?;
     process.health.set_quarantined(&reason);
@@ -88,7 +84,7 @@ pub(super) async fn wait(quarantined: Quarantined, process: &Process, signals: &
         release: release_sender,
     };
     let admin_port = admin_port::open(&process.ports.admin, context.tls.clone(), admin::quarantined_router(view))?;
-    let detail: Arc<str> = format!("this member is quarantined: {reason}; ask another member").into();
+    let detail: Arc<str> = format!("this member is quarantined: {reason}; use another member").into();
     let data = &process.ports.data;
     let data_port = {
         let _entered = process.tenant_runtime.enter();
@@ -105,15 +101,15 @@ pub(super) async fn wait(quarantined: Quarantined, process: &Process, signals: &
     let admin_port_closed = admin_port.close();
     data_port.close_connections();
     context.transport.close_and_wait().await;
-    // The caller that asked for the release must have the answer.
+    // Let the response to the release request be sent.
     let _ = tokio::time::timeout(ADMIN_CLOSE_TIMEOUT, admin_port_closed).await;
     Ok(exit)
 }
 
-/// Who the member is to others, as far as that is known.
+/// The identity and transport that a quarantined member uses to reach its peers.
 struct PeerContext {
     cluster: ClusterId,
-    /// Its id; none when its identity cannot be read.
+    /// Member id, or `None` if the identity file is unreadable.
     member: Option<u64>,
     self_replace: bool,
     tls: TlsDirectory,
@@ -130,14 +126,14 @@ impl PeerContext {
             ..
         } = &config.mode
         else {
-            return Err(LifecycleError::Failed("a member alone is never quarantined".to_owned()));
+            return Err(LifecycleError::Failed("a single member cannot be quarantined".to_owned()));
         };
         let directory = lock.directory().to_owned();
         let (cluster, shard) = (*cluster_id, config.shard);
         let identity = tokio::task::spawn_blocking(move || DataDir::try_identity_for(&directory, cluster, shard)).await??;
         let member = identity.map(|identity| identity.member);
         let tls = TlsDirectory::open(tls_dir, *cluster_id).map_err(LifecycleError::Tls)?;
-        // 0 is no member: it can ask, and no frame is for it.
+        // Id 0 belongs to no member, so the transport can send requests but no frame is addressed to it.
         let transport = process.transport(cluster, member.unwrap_or(0), &tls).await?;
         transport.set_service(Some(Arc::new(QuarantinedService)));
         Ok(PeerContext {
@@ -150,7 +146,8 @@ impl PeerContext {
     }
 }
 
-/// Asks the leader, again and again or when the operator says so, and puts the data aside once it may.
+/// Requests a release from the leader and, once it is granted, moves the data aside. Sends a request whenever the operator does, and
+/// periodically with `self_replace`.
 async fn release(
     context: &PeerContext,
     process: &Process,
@@ -168,10 +165,10 @@ async fn release(
             Ok(replaces) => replaces,
             Err(problem) => {
                 if last_problem.as_ref() != Some(&problem) {
-                    tracing::warn!(problem, "the member is not released");
+                    tracing::warn!(problem, "the release was not granted");
                 }
                 if let Some(reply) = reply {
-                    // The caller may have gone.
+                    // The client may have disconnected.
                     let _ = reply.send(Err(problem.clone()));
                 }
                 last_problem = Some(problem);
@@ -185,7 +182,7 @@ async fn release(
         tracing::warn!(
             member = identity.member,
             replaces,
-            "the damaged data is put aside; the member starts as a new one"
+            "moved the damaged data aside; restarting as a new member"
         );
         if let Some(reply) = reply {
             let _ = reply.send(Ok(identity.member));
@@ -194,7 +191,7 @@ async fn release(
     }
 }
 
-/// The member to replace, if the leader allows it; none if this one has left the group already.
+/// Returns the id to replace if the leader grants the release, or `None` if this member has already left the group.
 async fn request_release(context: &PeerContext, process: &Process, lock: &DirLock) -> Result<Option<u64>, String> {
     let addresses = discovery::peers(&process.config, lock.directory()).await;
     let request = ReleaseRequest {
@@ -207,14 +204,12 @@ async fn request_release(context: &PeerContext, process: &Process, lock: &DirLoc
         Ok(ReleaseResponse::Granted { replaces }) => Ok(Some(replaces)),
         Ok(ReleaseResponse::NotMember) => Ok(None),
         Ok(ReleaseResponse::Refused(reason)) => Err(reason),
-        Ok(ReleaseResponse::StillMember | ReleaseResponse::NotLeader(_)) => {
-            Err("the leader does not take this member for a lost one".to_owned())
-        }
+        Ok(ReleaseResponse::StillMember | ReleaseResponse::NotLeader(_)) => Err("the leader does not consider this member lost".to_owned()),
         Err(error) => Err(error.to_string()),
     }
 }
 
-/// The peer port of a member that takes no part.
+/// Peer service that rejects every request.
 struct QuarantinedService;
 
 impl PeerService for QuarantinedService {
@@ -230,13 +225,13 @@ impl PeerService for QuarantinedService {
         });
     }
 
-    /// It has been: no group may be formed with it.
+    /// False, so that no new group is formed with a member that already belonged to one.
     fn is_blank(&self) -> bool {
         false
     }
 }
 
-/// The data port: another member answers.
+/// Handler for all requests to the data port.
 async fn reject(detail: Arc<str>) -> Response {
     let failure = Failure::new(Code::Quarantined, &*detail).outcome(Outcome::NotApplied);
     failure.into_response()

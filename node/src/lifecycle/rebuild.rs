@@ -1,5 +1,5 @@
-//! Both sides of a rebuild, at the start and before Raft runs: the survivor carries out its order, and every other member of the old group
-//! is stopped by the fence file. The fence needs no network, so it holds where a majority of the old group returns and reaches only itself.
+//! Startup steps of a group rebuild, run before Raft starts. The survivor applies the pending rebuild, and the fence file stops every other
+//! member of the old group. The fence needs no network, so it also holds if a majority of the old group returns in its own partition.
 
 use std::{io::ErrorKind, path::Path};
 
@@ -14,7 +14,7 @@ use crate::{
     state::Views,
 };
 
-/// Carries out the order in the data directory, if there is one.
+/// Applies the pending rebuild in the data directory, if there is one.
 pub(super) async fn apply_pending(
     data_dir: &DataDir,
     log: &Wal,
@@ -29,7 +29,7 @@ pub(super) async fn apply_pending(
         leader: 0,
         index: applied.index,
     });
-    // The address at which the group reached it is known to work; the advertised one may be a default that was never used.
+    // Prefer the address that the group has used, which is known to work. The advertised one may be an unused default.
     let members = block_in_place(|| load_members(data_dir.path()));
     let peer = members
         .iter()
@@ -52,7 +52,7 @@ pub(super) async fn apply_pending(
     Ok(())
 }
 
-/// Refuses a member of a group that was rebuilt without it. Nothing is written: without the file the next start takes part again.
+/// Fails if the member's group was rebuilt without it. Writes nothing, so the member participates again if the fence file is removed.
 pub(super) fn check_fence(tls_dir: &Path, data_dir: &DataDir, log: &Wal) -> Result<(), LifecycleError> {
     let identity = data_dir.identity();
     let path = tls_dir.join(Rebuild::fence_file(identity.shard));
@@ -67,7 +67,7 @@ pub(super) fn check_fence(tls_dir: &Path, data_dir: &DataDir, log: &Wal) -> Resu
             )));
         }
     };
-    // A member of the new group has saved its leader's vote before any entry; a blank one has no vote.
+    // A member of the new group saves its leader's vote before any entry, and a blank member has no vote.
     let is_old = log.vote().is_some_and(|vote| (1..fence.term).contains(&vote.term));
     if is_old && identity.member != fence.survivor && fence.cluster_id.parse() == Ok(identity.cluster) {
         return Err(LifecycleError::Superseded(fence.term));

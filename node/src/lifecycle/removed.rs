@@ -1,6 +1,6 @@
-//! Finding out that the group goes on without this member. In: a member that hears no leader. Out: the word of a member that it knows (`raft`
-//! asks them), or of the leader, wherever discovery finds it, that its id has left the group. Absent: what follows; the id is never used
-//! again, and the directory becomes a new member's.
+//! Detects that this member was removed from its group, and resets its data directory. A member id is never reused.
+//!
+//! A member without leader contact learns of its removal from a known peer (`raft` polls those), or from a leader found through discovery.
 
 use std::time::Duration;
 
@@ -12,12 +12,11 @@ use crate::{
     standalone::discovery,
 };
 
-/// Between two questions.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// A member that has heard its leader is not asked for so long: on Kubernetes a removed member's pod goes before.
+/// Polling starts only this long after the last heartbeat. On Kubernetes, the pod of a removed member is deleted sooner.
 const LEADER_SILENCE_THRESHOLD: Duration = Duration::from_secs(60);
 
-/// Resolves when this member knows that it has left the group.
+/// Resolves when this member learns that it has been removed.
 pub(super) async fn wait(open: &OpenMember<'_>) {
     if matches!(open.process.config.mode, Mode::SingleNode { .. }) {
         std::future::pending::<()>().await;
@@ -28,7 +27,7 @@ pub(super) async fn wait(open: &OpenMember<'_>) {
     }
 }
 
-/// For a member whose companions have other addresses by now than its log says.
+/// Covers the case in which the peers' addresses in this member's log are out of date.
 async fn poll_leader(open: &OpenMember<'_>) {
     let config = &open.process.config;
     let request = ReleaseRequest {
@@ -50,13 +49,13 @@ async fn poll_leader(open: &OpenMember<'_>) {
         let addresses = discovery::peers(config, open.data_dir.path()).await;
         let response = raft::release(&open.transport, &addresses, &request, config.raft.election_timeout).await;
         if let Ok(ReleaseResponse::NotMember) = response {
-            tracing::warn!("this member was removed from its group while it was away");
+            tracing::warn!("this member was removed from its group while it was unreachable");
             return;
         }
     }
 }
 
-/// Closes the member, puts what it holds aside, and leaves a blank directory with a new id.
+/// Shuts the member down, moves its data aside, and leaves a blank directory with a new id.
 pub(super) async fn reset(open: OpenMember<'_>, signals: &Signals) -> Result<(), LifecycleError> {
     let identity = open.data_dir.identity();
     let successor = Successor {
@@ -68,7 +67,7 @@ pub(super) async fn reset(open: OpenMember<'_>, signals: &Signals) -> Result<(),
     let new_identity = tokio::task::spawn_blocking(move || data_dir::move_aside(&lock, AsideReason::Removed, successor)).await??;
     tracing::warn!(
         member = new_identity.member,
-        "the data of the removed member is put aside; starting as a new one"
+        "moved the data of the removed member aside; restarting as a new member"
     );
     Ok(())
 }

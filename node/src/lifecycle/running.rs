@@ -1,4 +1,4 @@
-//! Part of a group: serves, follows the replicated settings, and where there is no operator does its part.
+//! The Running state: the member serves requests, applies the replicated log level, and provisions tenants if there is no operator.
 
 use std::time::Duration;
 
@@ -12,18 +12,15 @@ use crate::{
     state::Views,
 };
 
-/// Longest wait for this member to apply the tenants that it has put.
+/// Maximum wait for this member to apply the tenant configurations that it proposed.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How the state was left.
 pub(super) enum Exit {
-    /// The process was asked to end.
     Shutdown,
-    /// The group has removed this member.
     Removed,
 }
 
-/// Until the process is asked to end, or the member has no group any more.
+/// Waits until shutdown is requested, a rebuild is ordered, or the member is removed.
 pub(super) async fn wait(open: &OpenMember<'_>, level: &LevelHandle, signals: &Signals) -> Result<Exit, LifecycleError> {
     let configured = open.process.config.logging.level;
     tokio::select! {
@@ -36,7 +33,7 @@ pub(super) async fn wait(open: &OpenMember<'_>, level: &LevelHandle, signals: &S
     }
 }
 
-/// Sets the log level whenever the replicated settings name another one. Resolves when the state machine is gone.
+/// Keeps the log level in sync with the replicated settings. Resolves when the state machine stops.
 async fn sync_log_level(views: &Views, level: &LevelHandle, configured: LogLevel) {
     let mut applied: watch::Receiver<Option<u64>> = views.subscribe();
     let mut current = configured;
@@ -44,7 +41,7 @@ async fn sync_log_level(views: &Views, level: &LevelHandle, configured: LogLevel
         let desired = {
             let view = views.latest();
             let settings = view.settings();
-            // Generation 0: no settings have been sent yet, so the configuration's level holds.
+            // Generation 0 means that no settings have been stored yet, so the configured level applies.
             if settings.generation == 0 {
                 configured
             } else {
@@ -62,7 +59,7 @@ async fn sync_log_level(views: &Views, level: &LevelHandle, configured: LogLevel
     }
 }
 
-/// Waits for the feature level, puts the tenants of the file in force, writes their tokens and allows readiness. Never resolves.
+/// Waits for the feature level, configures the tenants, writes their tokens and then allows readiness. Never resolves.
 async fn provision_tenants(open: &OpenMember<'_>) -> std::convert::Infallible {
     let (cluster, group) = (open.data_dir.identity().cluster, &open.member.group);
     let may_have_operator = matches!(&open.process.config.mode, Mode::Cluster { standalone, .. } if standalone.members.is_empty());
@@ -78,12 +75,12 @@ async fn provision_tenants(open: &OpenMember<'_>) -> std::convert::Infallible {
                 tracing::error!(
                     tenant = tenant.name,
                     error = &error as &dyn std::error::Error,
-                    "the tenant is not in force"
+                    "failed to configure the tenant"
                 );
                 continue;
             }
         };
-        tracing::info!(tenant = status.name, revision = status.revision, "the tenant is in force");
+        tracing::info!(tenant = status.name, revision = status.revision, "configured the tenant");
         revision = status.revision.max(revision);
         if status.config != tenant.config {
             incomplete.push(tenant);
@@ -98,26 +95,26 @@ async fn provision_tenants(open: &OpenMember<'_>) -> std::convert::Infallible {
                     tracing::error!(
                         tenant = status.name,
                         error = &error as &dyn std::error::Error,
-                        "the tenant's token is not written"
+                        "failed to write the tenant's token"
                     );
                 }
             }
             None => printed_token = Some(token),
         }
     }
-    // The leader has answered; a follower applies the entry later. A member that stays behind is not ready for that reason.
+    // A follower applies the entry after the leader has responded. A timeout is harmless: a lagging member is not ready anyway.
     let _ = group.wait_revision(revision, tokio::time::Instant::now() + APPLY_TIMEOUT).await;
     open.process.health.set_provisioned();
     if let Some(token) = printed_token {
         print_welcome(open, &token);
     }
-    // The level is held below the one that knows all of their limits.
+    // These tenants have limits that need a higher feature level than the group is held at.
     for tenant in incomplete {
         if let Err(error) = provision::put_with_all_limits(group, &open.member.views, tenant).await {
             tracing::error!(
                 tenant = tenant.name,
                 error = &error as &dyn std::error::Error,
-                "not all limits of the tenant are in force"
+                "failed to apply all limits of the tenant"
             );
         }
     }
@@ -136,6 +133,6 @@ fn print_welcome(open: &OpenMember<'_>, token: &str) {
         temporary: open.temp_dir.is_some(),
     };
     let mut out = std::io::stdout().lock();
-    // It is lost when standard output is closed.
+    // Ignore the error of a closed stdout.
     let _ = out.write_all(welcome.text().as_bytes()).and_then(|()| out.flush());
 }

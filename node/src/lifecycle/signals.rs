@@ -1,5 +1,6 @@
-//! SIGTERM and SIGINT. `main` catches them before it does anything else: the kernel drops a signal that the first process of a container
-//! does not catch, and the kubelet sends only one. They have a thread of their own, so that a start which hangs in a system call ends too.
+//! Handles SIGTERM and SIGINT on a dedicated thread, so that the process exits even if startup hangs in a system call.
+//!
+//! `main` installs the handlers first: the kernel drops signals that PID 1 of a container does not handle, and the kubelet sends only one.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use tokio::{
     sync::watch,
 };
 
-/// How often the process was asked to end. A clone sees the same.
+/// Counts the shutdown signals received. Clones share the count.
 #[derive(Clone, Debug)]
 pub struct Signals {
     count: watch::Receiver<u32>,
@@ -17,10 +18,7 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Catches the signals from here on. Until a member's life begins, they end the process at once.
-    ///
-    /// # Errors
-    /// When the system refuses.
+    /// Installs the handlers. Until the lifecycle starts, a signal exits the process immediately.
     pub fn install() -> std::io::Result<Signals> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (mut terminate, mut interrupt) = {
@@ -39,7 +37,7 @@ impl Signals {
                 let Some(grace_period) = *current_grace.borrow() else { continue };
                 tokio::time::sleep(grace_period).await;
                 if current_grace.borrow().is_some() {
-                    // The code that shells give a process which this signal has killed.
+                    // The exit code that shells report for a process killed by this signal.
                     std::process::exit(128 + kind.as_raw_value());
                 }
             }
@@ -49,17 +47,17 @@ impl Signals {
         Ok(Signals { count, grace_period })
     }
 
-    /// From now on the process has so long after a signal to end by itself; with none, as long as it needs.
+    /// Sets the time between a signal and a forced exit. `None` disables the forced exit.
     pub(super) fn set_grace_period(&self, grace_period: Option<Duration>) {
         self.grace_period.send_replace(grace_period);
     }
 
-    /// Resolves when the process has been asked to end.
+    /// Resolves after the first signal.
     pub async fn shutdown_requested(&self) {
         self.wait_for_count(1).await;
     }
 
-    /// Resolves when it has been asked a second time: the caller does not want to wait.
+    /// Resolves after the second signal, which requests an immediate shutdown.
     pub async fn second_signal(&self) {
         self.wait_for_count(2).await;
     }
@@ -67,7 +65,7 @@ impl Signals {
     async fn wait_for_count(&self, min: u32) {
         let mut count = self.count.clone();
         if count.wait_for(|count| *count >= min).await.is_err() {
-            // The catching thread lives as long as the process.
+            // Unreachable: the signal thread holds the sender for the lifetime of the process.
             std::future::pending::<()>().await;
         }
     }

@@ -1,5 +1,5 @@
-//! From a configuration to an open member: lock, identity, certificates, migration, log, state machine, group, ports. In this order, because each
-//! needs the one before, and because nothing may be written before the lock is held.
+//! The Starting state: opens lock, identity, certificates, migration, log, state machine, group and ports, in that order. Each step needs
+//! the previous one, and nothing may be written before the lock is held.
 
 use std::{sync::Arc, time::Duration};
 
@@ -33,18 +33,17 @@ use crate::{
     telemetry::health::Health,
 };
 
-/// How long a starting member waits for another process to let go of the data directory: more than the default grace of a pod that is
-/// deleted by force, whose successor starts while it still runs.
+/// Maximum wait for another process to release the data directory. Exceeds the default grace period, because the successor of a
+/// force-deleted pod starts while that pod still runs.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(75);
 
-/// What a start comes to.
 pub(super) enum StartOutcome<'a> {
     Open(Box<OpenMember<'a>>),
-    /// The data directory is this member's, and cannot be vouched for.
+    /// The data directory belongs to this member, but cannot be trusted.
     Quarantined(Quarantined),
 }
 
-/// Opens everything, or finds that what is there must not take part.
+/// Opens the member, or quarantines it if its data is damaged.
 pub(super) async fn open(process: &Process) -> Result<StartOutcome<'_>, LifecycleError> {
     let (path, cluster, temp_dir) = match &process.config.mode {
         Mode::Cluster { data_dir, cluster_id, .. } => (data_dir.clone(), Some(*cluster_id), None),
@@ -66,7 +65,7 @@ pub(super) async fn open(process: &Process) -> Result<StartOutcome<'_>, Lifecycl
     let lock = data_dir::acquire_lock(&path, LOCK_TIMEOUT).await?;
     match open_locked(process, lock.clone(), cluster, temp_dir).await {
         Ok(open) => Ok(StartOutcome::Open(Box::new(open))),
-        // No other member could replace one that is alone: its user reads the message.
+        // A single member cannot be replaced, so it exits with the error instead.
         Err(error) if error.is_damage() && cluster.is_some() => Ok(StartOutcome::Quarantined(Quarantined::new(&error, lock))),
         Err(error) => Err(error),
     }
@@ -104,7 +103,7 @@ async fn open_locked(
         name: config.name.clone(),
         peer: match &config.addresses.peer {
             Some(peer) => peer.advertise.clone(),
-            // No member ever dials it.
+            // Never dialed.
             None => format!("{}:{}", config.name, kvfleet_api::port::PEER),
         },
         voter: true,
@@ -175,7 +174,7 @@ async fn open_locked(
         cluster = %identity.cluster, member = identity.member, name = config.name, data = %ports.data.local, health = %ports.health.local,
         metrics = %ports.metrics.local, admin = %ports.admin.local, peer = self_address.peer, "the member is open"
     );
-    // What goes on beside serving: the group's members are remembered, and a new member asks for its place.
+    // Background tasks, aborted at shutdown.
     let mut tasks = JoinSet::new();
     tasks.spawn(joining::persist_members(member.group.clone(), data_dir.path().to_owned()));
     tasks.spawn(write_back::run(member.log.clone(), [data_dir.state_dir(), data_dir.history_dir()]));

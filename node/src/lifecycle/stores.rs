@@ -1,5 +1,4 @@
-//! Opens log and state machine, and checks that they belong together. In: the data directory. Out: both, open; or an error that says whether
-//! the data is damaged.
+//! Opens the log, the state machine and the change history, and checks that log and state machine are consistent.
 
 use std::{
     path::{Path, PathBuf},
@@ -20,13 +19,12 @@ use crate::{
     storage::{self, FjallStore, FjallStoreManager, FlushMonitor, VolumeBudget},
 };
 
-/// How often a member that found its disk full at the start looks again.
 const DISK_FULL_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a member keeps on its disk, open.
+/// The open on-disk stores of a member.
 pub(super) struct Stores {
     pub(super) log: Wal,
-    /// Why the log cannot go on, once that is so.
+    /// Receives the reason if the log fails.
     pub(super) failures: mpsc::UnboundedReceiver<String>,
     pub(super) machine: Machine<FjallStore>,
     pub(super) views: Views,
@@ -34,8 +32,8 @@ pub(super) struct Stores {
     pub(super) flushes: FlushMonitor,
 }
 
-/// Opens both. `highest` is the feature level that the program knows; damage that ends the process is noted for the next start if the member
-/// `can_be_replaced`: one that is alone may have its files put right.
+/// Opens the stores. `max_level` is the highest feature level that this binary supports. Damage that exits the process is recorded for the
+/// next start only if the member `can_be_replaced`, because the user of a single member may repair its files.
 pub(super) async fn open(
     data_dir: &DataDir,
     max_level: Level,
@@ -52,7 +50,7 @@ pub(super) async fn open(
     })
     .await?;
     check_complete(data_dir.path(), &log, machine.applied().map(|applied| applied.index))?;
-    // After the check: what does not fit the state is dropped.
+    // Opened after the check, because opening drops history that does not match the state.
     let (directory, view) = (data_dir.history_dir(), views.latest());
     let retention = Box::new(views.clone());
     let limits = changefeed::HistoryLimits {
@@ -76,7 +74,7 @@ async fn open_log(data_dir: &DataDir, budget: VolumeBudget) -> Result<(Wal, mpsc
     let (failure_sender, failures) = mpsc::unbounded_channel();
     let directory = data_dir.log_dir();
     let on_fatal: Arc<dyn Fn(std::io::Error) + Send + Sync> = Arc::new(move |error: std::io::Error| {
-        // The receiver is gone only when the process is about to end anyway.
+        // The receiver is dropped only when the process is about to exit.
         let _ = failure_sender.send(format!("the write-ahead log failed: {error}"));
     });
     let log = retry_while_disk_full("the write-ahead log", move || {
@@ -92,7 +90,7 @@ async fn open_log(data_dir: &DataDir, budget: VolumeBudget) -> Result<(Wal, mpsc
     Ok((log.await?, failures))
 }
 
-/// Damaged files may make the engine panic: then the damage is noted in `quarantine` before the process ends.
+/// If damaged files make the storage engine panic, records the damage in the `quarantine` directory before the process exits.
 fn open_state_machine(
     directory: &Path,
     max_level: Level,
@@ -100,12 +98,12 @@ fn open_state_machine(
     budget: VolumeBudget,
 ) -> Result<(Machine<FjallStore>, Views, FlushMonitor), LifecycleError> {
     let record_damage = move |reason: &str| {
-        // An engine that gives up for want of space has met no damage, and the next start may find some.
+        // A panic for lack of space is not damage, and the next start may succeed.
         let has_space = |directory: &PathBuf| storage::fs_space(directory).is_ok_and(|space| space.free > budget.memtable_bytes());
         if let Some(directory) = quarantine.filter(has_space)
             && let Err(error) = data_dir::quarantine(&directory, reason)
         {
-            tracing::error!(%error, "the damage could not be noted for the next start");
+            tracing::error!(%error, "failed to record the damage for the next start");
         }
     };
     let opened = panics::catch_panic(record_damage, || {
@@ -116,7 +114,7 @@ fn open_state_machine(
     Ok(opened.map_err(LifecycleError::StorePanic)??)
 }
 
-/// Opens something, as soon as the disk has space for what opening writes: a process that ended instead would only be started again.
+/// Retries `open` until the disk has space for the writes that it makes. Exiting instead would only cause a restart loop.
 async fn retry_while_disk_full<T: Send + 'static>(
     name: &'static str,
     open: impl Fn() -> Result<T, LifecycleError> + Clone + Send + 'static,
@@ -129,7 +127,7 @@ async fn retry_while_disk_full<T: Send + 'static>(
                 if !std::mem::replace(&mut warned, true) {
                     tracing::warn!(
                         error = &error as &dyn std::error::Error,
-                        "the disk is full: {name} is opened when there is space"
+                        "the disk is full: waiting for space to open {name}"
                     );
                 }
                 tokio::time::sleep(DISK_FULL_RETRY_INTERVAL).await;
@@ -139,20 +137,20 @@ async fn retry_while_disk_full<T: Send + 'static>(
     }
 }
 
-/// Checks that nothing is missing between what the log holds and what the state machine has applied. Each can be whole for itself and the
-/// member have lost its vote, or entries that it had acknowledged, all the same: a directory that was emptied, an older copy put back.
+/// Checks that there is no gap between the log and the state machine. Each can be intact by itself although the member has lost its vote or
+/// acknowledged entries, for example if a directory was emptied or restored from an older copy.
 fn check_complete(directory: &Path, log: &Wal, applied: Option<u64>) -> Result<(), LifecycleError> {
     let incomplete = |reason: String| Err(LifecycleError::Incomplete(reason));
     if log.vote().is_none() && log.last().is_none() {
         return match applied {
-            Some(applied) => incomplete(format!("the log is empty, and the state machine has applied entry {applied}")),
-            None if data_dir::was_member(directory) => incomplete("both are empty, and the member has been part of a group".to_owned()),
+            Some(applied) => incomplete(format!("the log is empty, but the state machine has applied entry {applied}")),
+            None if data_dir::was_member(directory) => incomplete("both are empty, but the member has belonged to a group".to_owned()),
             None => Ok(()),
         };
     }
     match log.purged() {
         Some(purged) if applied.is_none_or(|applied| applied < purged.index) => incomplete(format!(
-            "the log begins after entry {}, and the state machine ends with {}",
+            "the log begins after entry {}, but the state machine last applied {}",
             purged.index,
             applied.map_or("nothing".to_owned(), |applied| format!("entry {applied}"))
         )),

@@ -1,16 +1,15 @@
-//! The data directory of a member that keeps nothing: `kvnode --dev`, and `--engine memory`. It is gone when the process ends in good order.
+//! Temporary data directory for `kvnode --dev` and `--engine memory`. It is removed on graceful shutdown.
 
 use std::path::{Path, PathBuf};
 
 use crate::storage;
 
-/// The file system in memory that Linux has.
+/// Linux's in-memory file system.
 const SHM_PATH: &str = "/dev/shm";
-/// What must be free there: the log, and the reserve below which no write is taken, need some 640 MiB. Containers have 64 MiB unless told
-/// otherwise.
+/// The log and the disk reserve need about 640 MiB. Containers have 64 MiB by default.
 const MIN_SHM_FREE_BYTES: u64 = 1 << 30;
 
-/// A directory that goes when this is dropped.
+/// A directory that is removed on drop.
 #[derive(Debug)]
 pub(super) struct TempDataDir(PathBuf);
 
@@ -19,7 +18,7 @@ impl TempDataDir {
         TempDataDir::create_in(&std::env::temp_dir())
     }
 
-    /// In memory where there is room for it. Elsewhere the data is gone at the end just the same, and a warning says where it is until then.
+    /// Creates the directory in shared memory. If that is too small, logs a warning and uses the system's temporary directory.
     pub(super) fn in_memory() -> std::io::Result<TempDataDir> {
         let shm = Path::new(SHM_PATH);
         if storage::fs_space(shm).is_ok_and(|space| space.free >= MIN_SHM_FREE_BYTES) {
@@ -28,8 +27,8 @@ impl TempDataDir {
         let temp_dir = TempDataDir::create()?;
         tracing::warn!(
             directory = %temp_dir.0.display(),
-            "{SHM_PATH} has less than 1 GiB free, so the data is in a temporary directory until this process ends; a container gets more with \
-             --shm-size"
+            "{SHM_PATH} has less than 1 GiB free, so the data is kept in a temporary directory until this process exits; in a \
+             container, raise --shm-size"
         );
         Ok(temp_dir)
     }
@@ -37,7 +36,7 @@ impl TempDataDir {
     fn create_in(parent: &Path) -> std::io::Result<TempDataDir> {
         use std::os::unix::fs::DirBuilderExt;
         let path = parent.join(format!("kvnode-{}", crate::protocol::problem::new_trace_id()));
-        // Its owner's alone: it will hold private keys, and others can write beside it.
+        // Owner-only: the directory will hold private keys, and its parent is world-writable.
         std::fs::DirBuilder::new().mode(0o700).create(&path)?;
         Ok(TempDataDir(path))
     }
@@ -49,7 +48,7 @@ impl TempDataDir {
 
 impl Drop for TempDataDir {
     fn drop(&mut self) {
-        // What cannot be removed is left to the system's own cleaning of temporary files.
+        // Anything that remains is left to the system's cleanup of temporary files.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }

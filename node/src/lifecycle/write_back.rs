@@ -1,6 +1,7 @@
-//! Has the disk write early what the apply thread will have to flush: while the thread waits for a flush it applies nothing, and under full load
-//! 64 MiB of log are followed by as much in the store's journal and in the history. In: the log's bytes, which grow as those do. Out: files
-//! that are flushed already. Absent: any promise; the flush that counts is the state machine's own, and finds little left to do.
+//! Flushes the store's journal and the history in the background, to shorten the apply thread's flushes.
+//!
+//! The apply thread applies nothing while it flushes, and under full load 64 MiB of log produce as much journal and history. Growth of the
+//! log is the trigger, because those files grow with it. This is only an optimization: durability comes from the state machine's own flush.
 
 use std::{
     fs, io,
@@ -11,12 +12,12 @@ use std::{
 use crate::log::Wal;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Less than this is flushed in a moment.
+/// Smaller amounts flush quickly enough without help.
 const MIN_FLUSH_BYTES: u64 = 4 << 20;
-/// Below the state machine's directory: its sets of rows, and in each the engine's files.
+/// Directory levels to descend: the state machine's directory holds its databases, and each holds the engine's files.
 const MAX_DEPTH: usize = 3;
 
-/// Looks until it is dropped.
+/// Runs until dropped.
 pub(super) async fn run(log: Wal, directories: [PathBuf; 2]) {
     let mut flushed_bytes = log.metrics().bytes;
     loop {
@@ -29,7 +30,7 @@ pub(super) async fn run(log: Wal, directories: [PathBuf; 2]) {
         let directories = directories.clone();
         let flushing = tokio::task::spawn_blocking(move || {
             for directory in &directories {
-                // A file that has gone, or a disk that fails: the state machine's own flush finds out, with a file descriptor of its own.
+                // Ignore deleted files and disk errors. The state machine's own flush detects errors through its own file descriptor.
                 let _ = flush(directory, MAX_DEPTH);
             }
         });
@@ -37,7 +38,7 @@ pub(super) async fn run(log: Wal, directories: [PathBuf; 2]) {
     }
 }
 
-/// Flushes the files that are appended to.
+/// Flushes the journal and segment files below `directory`.
 fn flush(directory: &Path, depth: usize) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();

@@ -1,17 +1,17 @@
-//! What tenants share: memory for bodies and answers, threads that read, a leader's memory for what is handed to it. One greedy tenant must not leave nothing to the others.
+//! Per-tenant fair sharing of a resource: request and response memory, read threads, or the leader's memory for forwarded commands. A
+//! tenant acquires a [`Share`] by a deadline and releases it on drop.
 //!
-//! In: how much a tenant wants, and until when it waits. Out: a [`Share`], given back when it is dropped. Absent: what is shared.
+//! A tenant may hold at most as much as is currently free (dynamic thresholds: Choudhury and Hahne, IEEE/ACM Transactions on Networking
+//! 6(2), 1998). A single tenant therefore gets half of the capacity, two get a third each, and `k` greedy tenants get `1 / (k + 1)` each,
+//! which leaves the same amount for a newcomer. No tenant waits behind another: each has its own queue, and the queues are served
+//! round-robin.
 //!
-//! A tenant may hold as much as is free (dynamic thresholds: Choudhury and Hahne, IEEE/ACM Transactions on Networking 6(2), 1998). So a
-//! tenant alone has half of it, each of two has a third, each of `k` greedy ones one part in `k + 1`, and as much is left for the next
-//! tenant that comes. No tenant waits behind another: each has a queue of its own, and the queues are served in turn.
+//! A share can grow, for example while a request body arrives. Many partly grown shares could use up the tenant's threshold and deadlock.
+//! To prevent this, growing shares take priority over new ones, oldest first, and one share per tenant may exceed the threshold until it is
+//! dropped.
 //!
-//! A share may grow, as a body does while it arrives. Many that are half grown could hold all that the tenant may have, each waiting for
-//! the others. So what has something already goes before what has nothing, the oldest first, and one of them for each tenant may go
-//! beyond the tenant's threshold until it is done.
-//!
-//! It costs one lock for each change, and at each return a look at the first in each queue that is not empty: no more than requests wait,
-//! so no more than there are connections. The request that returns something pays.
+//! Each change takes one lock. Each release also checks the head of every non-empty queue, which is bounded by the number of waiting
+//! requests and thus of connections. The releasing request does this work.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -22,25 +22,25 @@ use tokio::{sync::oneshot, time::Instant};
 
 use crate::state::TenantId;
 
-/// A quantity in units of its own.
+/// A resource, in arbitrary units, that is shared fairly among tenants.
 pub struct SharePool {
     state: Mutex<State>,
 }
 
-/// Nothing became free in time.
+/// No capacity became available before the deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShareTimeout;
 
-/// What one request holds.
+/// The amount that one request holds. It is released on drop.
 pub struct Share {
     pool: Arc<SharePool>,
     tenant: TenantId,
-    /// Counts shares in the order in which they were asked for.
+    /// Increases in order of creation.
     id: u64,
     amount: u64,
 }
 
-/// Where a request stands in its tenant's queue: who holds something first, then who came first.
+/// Orders a tenant's queue: growing shares before new ones, then oldest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct QueueKey {
     is_new: bool,
@@ -56,7 +56,7 @@ struct Waiter {
 struct Account {
     held: u64,
     queue: BTreeMap<QueueKey, Waiter>,
-    /// The one share that may go beyond the threshold.
+    /// The id of the one share that may exceed the threshold.
     overdraft: Option<u64>,
 }
 
@@ -64,14 +64,13 @@ struct State {
     capacity: u64,
     held: u64,
     last_id: u64,
-    /// Of tenants that hold or want something.
+    /// Only tenants that hold or wait for capacity.
     accounts: HashMap<TenantId, Account>,
-    /// Tenants whose queue is not empty, the next one first.
+    /// Tenants with a non-empty queue, in service order.
     round_robin: VecDeque<TenantId>,
 }
 
 impl SharePool {
-    /// So much of it.
     pub fn new(capacity: u64) -> Arc<Self> {
         Arc::new(SharePool {
             state: Mutex::new(State {
@@ -84,16 +83,13 @@ impl SharePool {
         })
     }
 
-    /// A share of this size, if the tenant may have it now.
+    /// Acquires `amount` if the tenant may have it immediately.
     pub fn try_acquire(self: &Arc<Self>, tenant: TenantId, amount: u64) -> Option<Share> {
         let mut share = self.empty_share(tenant);
         share.try_grow(amount).then_some(share)
     }
 
-    /// A share of this size, when the tenant may have it.
-    ///
-    /// # Errors
-    /// [`ShareTimeout`] when that is not before `until`.
+    /// Waits until the tenant may have `amount`, or fails at `deadline`.
     pub async fn acquire(self: &Arc<Self>, tenant: TenantId, amount: u64, deadline: Instant) -> Result<Share, ShareTimeout> {
         let mut share = self.empty_share(tenant);
         share.grow(amount, deadline).await?;
@@ -127,7 +123,7 @@ impl std::fmt::Debug for Share {
 }
 
 impl Share {
-    /// Whether it has been given what it lacks to this size.
+    /// Grows the share to `amount` if that is possible immediately.
     pub fn try_grow(&mut self, amount: u64) -> bool {
         let extra = amount.saturating_sub(self.amount);
         let granted = extra == 0 || self.pool.state().try_grant(self.tenant, self.key(), extra);
@@ -137,10 +133,7 @@ impl Share {
         granted
     }
 
-    /// Waits for what it lacks to this size.
-    ///
-    /// # Errors
-    /// [`ShareTimeout`] when that does not come before `until`. It keeps what it has.
+    /// Waits until the share has grown to `amount`. On timeout it keeps its current size.
     pub async fn grow(&mut self, amount: u64, deadline: Instant) -> Result<(), ShareTimeout> {
         let extra = amount.saturating_sub(self.amount);
         if extra > 0 {
@@ -165,13 +158,13 @@ impl Share {
             extra,
             is_done: false,
         };
-        // The sender is not dropped before it has sent: it is in the queue, or this turn takes it from there.
+        // The sender is never dropped unsent: it stays queued until it is granted or the guard removes it.
         let result = tokio::time::timeout_at(deadline, granted).await;
         guard.is_done = matches!(result, Ok(Ok(())));
         if guard.is_done { Ok(()) } else { Err(ShareTimeout) }
     }
 
-    /// Gives back what is above this size.
+    /// Releases everything above `amount`.
     pub fn shrink(&mut self, amount: u64) {
         let excess = self.amount.saturating_sub(amount);
         if excess > 0 {
@@ -200,12 +193,12 @@ impl Drop for Share {
     }
 }
 
-/// A place in a queue, which is left when its request has gone.
+/// Removes a waiter from its queue when the request times out or is canceled.
 struct WaitGuard<'a> {
     share: &'a Share,
     key: QueueKey,
     extra: u64,
-    /// It has been granted, and its share has taken it over.
+    /// Set once the share owns the granted amount.
     is_done: bool,
 }
 
@@ -219,8 +212,8 @@ impl Drop for WaitGuard<'_> {
 }
 
 impl Account {
-    /// Whether no waiting request of the tenant goes before this place. One that may go beyond the threshold must not wait behind one that may
-    /// not, and that perhaps waits for it to be done.
+    /// Checks that no waiter of the tenant precedes `key`. The overdraft share skips the queue, because the waiters ahead of it may be
+    /// waiting for it to finish.
     fn is_first_in_queue(&self, key: QueueKey) -> bool {
         let first = self.queue.keys().next();
         self.overdraft == Some(key.id) || first.is_none_or(|first| key < *first)
@@ -228,7 +221,7 @@ impl Account {
 }
 
 impl State {
-    /// Grants it at once, if no request of the same tenant goes before.
+    /// Grants `extra` immediately, unless a waiter of the same tenant comes first.
     fn try_grant(&mut self, tenant: TenantId, key: QueueKey, extra: u64) -> bool {
         let account = self.accounts.get(&tenant);
         let is_first = account.is_none_or(|account| account.is_first_in_queue(key));
@@ -263,7 +256,7 @@ impl State {
         receiver
     }
 
-    /// Takes a request out of the queue; if it has been granted in the meantime, takes that back.
+    /// Dequeues a waiter, or releases its amount if it was granted in the meantime.
     fn cancel(&mut self, tenant: TenantId, key: QueueKey, extra: u64) {
         let Some(account) = self.accounts.get_mut(&tenant) else { return };
         match account.queue.remove(&key) {
@@ -272,7 +265,7 @@ impl State {
                 if account.queue.is_empty() {
                     self.round_robin.retain(|queued| *queued != tenant);
                 }
-                // Who stood behind it may want less.
+                // The next waiter may need less.
                 self.dispatch();
                 self.remove_if_idle(tenant);
             }
@@ -288,9 +281,9 @@ impl State {
         self.remove_if_idle(tenant);
     }
 
-    /// Grants what can be granted, one request of each tenant in turn.
+    /// Grants as many waiters as possible, one per tenant and round.
     fn dispatch(&mut self) {
-        // Less becomes free with each grant, so after a round without one there is none.
+        // Each grant reduces the free capacity, so a full round without a grant is final.
         let mut misses = 0;
         while misses < self.round_robin.len()
             && let Some(tenant) = self.round_robin.pop_front()
@@ -302,10 +295,10 @@ impl State {
         }
     }
 
-    /// Grants the request of the share that goes ahead, or else the first.
+    /// Grants the overdraft share's request, or else the head of the queue.
     fn grant_next(&mut self, tenant: TenantId) -> bool {
         let Some(account) = self.accounts.get(&tenant) else { return false };
-        // It holds something, or it would not go ahead.
+        // Only a share that already holds something can be the overdraft share.
         let overdraft = account.overdraft.map(|id| QueueKey { is_new: false, id });
         let overdraft = overdraft.filter(|key| account.queue.contains_key(key));
         let first = account.queue.keys().next().copied().filter(|first| Some(*first) != overdraft);
@@ -319,13 +312,12 @@ impl State {
         }
         let waiter = self.accounts.get_mut(&tenant).and_then(|account| account.queue.remove(&key));
         if let Some(Waiter { granted, .. }) = waiter {
-            // A caller that gives up takes its place out of the queue first, so there is one to receive it.
+            // A canceled waiter dequeues itself first, so the receiver still exists.
             let _ = granted.send(());
         }
         true
     }
 
-    /// Forgets a tenant that neither holds nor wants anything.
     fn remove_if_idle(&mut self, tenant: TenantId) {
         let idle = |account: &Account| account.held == 0 && account.queue.is_empty();
         if self.accounts.get(&tenant).is_some_and(idle) {

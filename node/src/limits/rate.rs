@@ -1,11 +1,11 @@
-//! How many requests and bytes each tenant may still send. In: a tenant's limit, and what it asks for or has had. Out: a refusal that says how
-//! long to wait, and what is left. Absent: what a refusal looks like (`app`, `http`), and who leads (`raft`).
+//! Per-tenant rate limits for requests and bytes.
 //!
-//! Each member counts what is brought to it, and the leader also what the others bring on: so the leader's count is the tenant's, and that of
-//! another member keeps a tenant from filling the way to the leader with what would be refused there. Local reads have buckets of their own.
+//! Each member counts the requests that it receives, and the leader also counts those forwarded to it. The leader's count is therefore the
+//! tenant's total. A follower's count keeps a tenant from filling the forwarding path with requests that the leader would reject. Local
+//! reads use separate buckets.
 //!
-//! Own buckets, not `governor`: requests and bytes, limits that change under way, a refusal by another member that is taken over, and the
-//! simulation's time take more lines around that crate than the algorithm has.
+//! The buckets do not use `governor`. Adapting that crate to combined request and byte limits, limit changes at run time, rejections by
+//! another member and simulated time takes more code than the algorithm itself.
 
 mod bucket;
 mod table;
@@ -25,44 +25,42 @@ use tokio::time::Instant;
 
 use crate::state::TenantId;
 
-/// Where a request is counted.
+/// Selects the buckets that a request counts against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RateScope {
-    /// With all others that pass the leader.
+    /// Requests that go through the leader.
     Leader,
-    /// Here alone: a local read.
+    /// Local reads, which only this member counts.
     Local,
 }
 
-/// The tenant has sent too much.
+/// The tenant has exceeded its rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RateExceeded {
-    /// When there is room for the next request.
+    /// Time until the next request is allowed.
     pub retry_after: Duration,
 }
 
-/// There was room for some requests only.
+/// The rate limit allowed only some of the requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PartialGrant {
-    /// These are counted.
+    /// Number of requests that were allowed and counted.
     pub(crate) granted: u64,
-    /// The others must wait.
+    /// The rejection for the remaining requests.
     pub(crate) exceeded: RateExceeded,
 }
 
-/// What a tenant may send now.
+/// A tenant's remaining allowance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RateStatus {
-    /// Its limit.
     pub limit: RateLimit,
-    /// Requests.
     pub requests: BucketStatus,
-    /// Bytes, where they are limited.
+    /// `None` if bytes are not limited.
     pub bytes: Option<BucketStatus>,
 }
 
 impl RateStatus {
-    /// When there is room for the next request.
+    /// Returns the time until the next request is allowed.
     pub fn retry_after(&self) -> Duration {
         let empty = [Some(self.requests), self.bytes]
             .into_iter()
@@ -72,22 +70,21 @@ impl RateStatus {
     }
 }
 
-/// What is left of one bucket.
+/// The remaining allowance of one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BucketStatus {
-    /// How much.
     pub remaining: u64,
-    /// When there will be more: the first, if there is nothing now, else all.
+    /// Time until the next unit is available if none remains, and otherwise until the bucket is full.
     pub reset_in: Duration,
 }
 
-/// What one tenant has spent: in a line of the cache that no other tenant writes.
+/// One tenant's buckets, aligned so that tenants do not share a cache line.
 #[derive(Default)]
 #[repr(align(64))]
 struct Account {
     leader: Buckets,
     local: Buckets,
-    /// Bytes of reads that the leader has not been told of.
+    /// Bytes of reads that have not been reported to the leader.
     unreported: AtomicU64,
 }
 
@@ -97,14 +94,14 @@ struct Buckets {
     bytes: Bucket,
 }
 
-/// The buckets of one member.
+/// The rate limit buckets of all tenants on one member.
 pub struct RateLimiter {
     started: Instant,
     accounts: TenantTable<Account>,
 }
 
 impl RateLimiter {
-    /// All of them full.
+    /// Creates a limiter whose buckets are all full.
     pub(crate) fn new() -> Self {
         RateLimiter {
             started: Instant::now(),
@@ -112,18 +109,12 @@ impl RateLimiter {
         }
     }
 
-    /// Counts a request, if there is room for it.
-    ///
-    /// # Errors
-    /// [`RateExceeded`]
+    /// Counts one request if the limit allows it.
     pub fn try_acquire(&self, tenant: TenantId, limit: &RateLimit, scope: RateScope) -> Result<(), RateExceeded> {
         self.try_acquire_many(tenant, limit, scope, 1).map_err(|partial| partial.exceeded)
     }
 
-    /// Counts as many of these requests as there is room for.
-    ///
-    /// # Errors
-    /// [`PartialGrant`] when that is not all.
+    /// Counts as many of `count` requests as the limit allows. Fails if that is not all of them.
     pub(crate) fn try_acquire_many(&self, tenant: TenantId, limit: &RateLimit, scope: RateScope, count: u64) -> Result<(), PartialGrant> {
         let Some(buckets) = self.buckets(tenant, scope) else {
             return Ok(());
@@ -144,7 +135,7 @@ impl RateLimiter {
         Err(PartialGrant { granted, exceeded })
     }
 
-    /// Counts bytes that have come or gone, where they are limited.
+    /// Counts received or sent bytes, if the tenant has a byte limit.
     pub fn charge_bytes(&self, tenant: TenantId, scope: RateScope, bytes: u64) {
         if let Some(buckets) = self.buckets(tenant, scope)
             && buckets.bytes.is_enabled()
@@ -153,7 +144,7 @@ impl RateLimiter {
         }
     }
 
-    /// The same for a tenant of which nothing may have been counted yet.
+    /// Like `charge_bytes`, but also works for a tenant whose buckets have not been configured yet.
     pub(crate) fn charge_with_limit(&self, tenant: TenantId, limit: &RateLimit, scope: RateScope, bytes: u64) {
         if limit.bytes_per_second.is_some()
             && let Some(buckets) = self.buckets(tenant, scope)
@@ -164,13 +155,13 @@ impl RateLimiter {
         }
     }
 
-    /// Takes over that the leader has refused one of the tenant's requests.
+    /// Applies a rejection by the leader to the local buckets.
     pub(crate) fn apply_rejection(&self, tenant: TenantId, limit: &RateLimit, exceeded: RateExceeded) {
         let Some(buckets) = self.buckets(tenant, RateScope::Leader) else {
             return;
         };
         let wait = u64::try_from(exceeded.retry_after.as_nanos()).unwrap_or(u64::MAX);
-        // A request is never waited for longer than it costs, so that is for bytes.
+        // The request limit never causes a wait longer than one request's cost, so a longer wait is due to the byte limit.
         let (bucket, max_debt) = if wait > cost(limit) && buckets.bytes.is_enabled() {
             (&buckets.bytes, SECOND)
         } else {
@@ -179,8 +170,8 @@ impl RateLimiter {
         bucket.raise_to(self.now().saturating_add(max_debt.saturating_add(wait)));
     }
 
-    /// Keeps bytes for the next call to the leader, at most so many. The bucket here has counted them all, and what is told long
-    /// after must not keep the tenant waiting for as long.
+    /// Accumulates up to `max` bytes to report with the next call to the leader. The local bucket has counted all of them already, and the
+    /// cap keeps a late report from blocking the tenant for a long time.
     pub(crate) fn defer_bytes(&self, tenant: TenantId, bytes: u64, max: u64) {
         if let Some(account) = self.accounts.get(tenant) {
             let _ = account
@@ -189,17 +180,17 @@ impl RateLimiter {
         }
     }
 
-    /// The bytes that were kept, once.
+    /// Returns the deferred bytes and resets them to zero.
     pub(crate) fn take_deferred(&self, tenant: TenantId) -> u64 {
         self.accounts.get(tenant).map_or(0, |account| account.unreported.swap(0, Relaxed))
     }
 
-    /// Whether bytes of the tenant are counted.
+    /// Checks whether a byte limit is in effect for the tenant.
     pub(crate) fn limits_bytes(&self, tenant: TenantId, scope: RateScope) -> bool {
         self.buckets(tenant, scope).is_some_and(|buckets| buckets.bytes.is_enabled())
     }
 
-    /// What the tenant may send now.
+    /// Returns the tenant's remaining allowance.
     pub fn status(&self, tenant: TenantId, limit: &RateLimit, scope: RateScope) -> RateStatus {
         let now = self.now();
         let buckets = self.buckets(tenant, scope);
@@ -230,7 +221,7 @@ impl RateLimiter {
 }
 
 impl BucketStatus {
-    /// So much is free; one more costs `price`.
+    /// `free` is the number of remaining units, and `cost` the cost of one more.
     fn new(debt: u64, capacity: u64, cost: u64, free: u64) -> Self {
         let reset_in = if free > 0 { debt } else { debt.saturating_sub(capacity - cost) };
         BucketStatus {
@@ -251,8 +242,8 @@ impl fmt::Display for RateExceeded {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             formatter,
-            "the tenant sends more than its rate limit: there is room for the next request in {} ms; send fewer, put many operations into one \
-             batch, or raise spec.rateLimit of the Tenant",
+            "the tenant sends more than its rate limit: retry in {} ms; send fewer requests, put many operations into one batch, or \
+             raise spec.rateLimit of the Tenant",
             self.retry_after.as_millis() + 1
         )
     }
@@ -266,12 +257,12 @@ impl RateExceeded {
     }
 }
 
-/// Of one request, in time.
+/// Returns the cost of one request, in nanoseconds.
 fn cost(limit: &RateLimit) -> u64 {
     SECOND.div_ceil(limit.requests_per_second.max(1))
 }
 
-/// Of a burst, in time.
+/// Returns the cost of a full burst, in nanoseconds.
 fn capacity(limit: &RateLimit) -> u64 {
     cost(limit).saturating_mul(limit.burst.max(1))
 }

@@ -1,12 +1,11 @@
-//! Fixed little-endian fields: how numbers, log ids and votes are laid out in headers, marks and records. In: values or bytes. Out:
-//! the other. Absent: framing and checksums (`record`, `segment`).
+//! Fixed-width little-endian encoding of the numbers, log ids and votes in segment headers, marks and records.
 
 use super::entry::{LogId, Vote};
 
 const VOTED: u8 = 1;
 const VOTE_COMMITTED: u8 = 2;
 
-/// Takes fields off the front of a slice; `None` as soon as one is short or holds an impossible value.
+/// Reads fields from the front of a slice. Each method returns `None` if its field is truncated or invalid.
 pub(super) struct FieldReader<'a>(pub(super) &'a [u8]);
 
 impl<'a> FieldReader<'a> {
@@ -36,7 +35,7 @@ impl<'a> FieldReader<'a> {
         })
     }
 
-    /// A presence byte and always 24 more, so that every field after it stands at a fixed place.
+    /// Reads a presence byte and always 24 more bytes, so that later fields have fixed offsets.
     pub(super) fn optional_log_id(&mut self) -> Option<Option<LogId>> {
         let present = self.u8()?;
         let id = self.log_id()?;
@@ -61,7 +60,7 @@ impl<'a> FieldReader<'a> {
         })
     }
 
-    /// Everything that is left.
+    /// Returns the unread bytes.
     pub(super) fn rest(self) -> &'a [u8] {
         self.0
     }
@@ -81,7 +80,7 @@ pub(super) fn put_optional_log_id(out: &mut Vec<u8>, id: Option<LogId>) {
     }
 }
 
-/// A presence byte and always 17 more.
+/// Writes a presence byte and always 17 more bytes.
 pub(super) fn put_optional_vote(out: &mut Vec<u8>, vote: Option<Vote>) {
     out.push(u8::from(vote.is_some()));
     match vote {

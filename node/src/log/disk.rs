@@ -1,7 +1,4 @@
-//! The file operations that the log needs, as two small traits, and the real ones. In: names inside one directory. Out: bytes.
-//! Absent: any knowledge of segments.
-//!
-//! The traits exist so that tests (and later the simulation) can put a disk underneath that loses what was not flushed.
+//! File system interface of the log, and its real implementation. Tests and the simulation substitute a disk that loses unflushed data.
 
 use std::fs;
 use std::io;
@@ -17,23 +14,22 @@ pub(crate) mod fake;
 
 /// An open file. All positions are absolute; there is no cursor.
 pub trait File: Send + Sync {
-    /// The current length in bytes.
     fn length(&self) -> io::Result<u64>;
     /// Fills `buffer` from `offset`, or fails with `UnexpectedEof`.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
     /// Writes all of `bytes` at `offset`, growing the file if needed. Not durable before [`File::flush`].
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
-    /// `fdatasync`: everything written so far, and the length, survive a power cut once this returns.
+    /// Calls `fdatasync`. Once it returns, all earlier writes and the file length survive a power loss.
     fn flush(&self) -> io::Result<()>;
 }
 
-/// One directory.
+/// The directory that holds the log's files.
 pub trait Disk: Send + Sync {
-    /// Where `name` is, for messages.
+    /// Returns the full path of `name`, for messages.
     fn display_path(&self, name: &str) -> String;
-    /// The names of all files in the directory, in any order.
+    /// Lists the file names, in any order.
     fn list(&self) -> io::Result<Vec<String>>;
-    /// Creates an empty file, replacing one of this name.
+    /// Creates an empty file, replacing any file of this name.
     fn create(&self, name: &str) -> io::Result<Arc<dyn File>>;
     /// Opens an existing file for reading and writing.
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>>;
@@ -43,7 +39,7 @@ pub trait Disk: Send + Sync {
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Makes creations, renames and removals durable.
     fn flush_dir(&self) -> io::Result<()>;
-    /// Sixteen random bytes that set a new log apart from every other.
+    /// Generates the random salt that distinguishes a new log from all others.
     fn new_salt(&self) -> io::Result<[u8; 16]>;
 }
 
@@ -51,7 +47,7 @@ pub trait Disk: Send + Sync {
 #[derive(Debug)]
 pub struct RealDisk {
     path: PathBuf,
-    /// Held open, so that flushing names needs no further descriptor: a rename that has happened cannot wait for one. None when it is only read.
+    /// Kept open, so that the flush after a rename cannot fail for lack of a file descriptor. `None` in read-only mode.
     handle: Option<fs::File>,
 }
 
@@ -70,7 +66,7 @@ impl RealDisk {
         })
     }
 
-    /// The directory at `path` as it is: files are opened for reading only, and nothing is created.
+    /// Opens `path` in read-only mode. Nothing is created.
     pub fn read_only(path: &Path) -> Self {
         Self {
             path: path.to_owned(),
@@ -87,7 +83,7 @@ impl Disk for RealDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for item in fs::read_dir(&self.path)? {
-            // A name that is not UTF-8 is none of the log's.
+            // The log never creates names that are not UTF-8.
             if let Ok(name) = item?.file_name().into_string() {
                 names.push(name);
             }
@@ -124,7 +120,7 @@ impl Disk for RealDisk {
     fn flush_dir(&self) -> io::Result<()> {
         match &self.handle {
             Some(handle) => handle.sync_all(),
-            None => Err(io::Error::other("the directory is only read")),
+            None => Err(io::Error::other("the directory is read-only")),
         }
     }
 
@@ -132,7 +128,7 @@ impl Disk for RealDisk {
         let mut salt = [0; 16];
         SystemRandom::new()
             .fill(&mut salt)
-            .map_err(|_| io::Error::other("the system gave no random bytes"))?;
+            .map_err(|_| io::Error::other("the system's random number generator failed"))?;
         Ok(salt)
     }
 }

@@ -1,10 +1,10 @@
-//! What the log stores: entries with their ids, and the vote. Plain values; how they become bytes is in `codec` and `record`.
+//! Values that the log stores: entries, their ids, and the vote. `codec` and `record` encode them.
 
 use std::fmt;
 
 use bytes::Bytes;
 
-/// The identity of one entry: who wrote it in which term, and where it stands.
+/// Unique id of a log entry.
 ///
 /// Ordered by term, then leader, then index, which is Raft's "at least as up to date".
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -13,7 +13,7 @@ pub struct LogId {
     pub term: u64,
     /// The leader's member id.
     pub leader: u64,
-    /// The position in the log; the first entry of a group's life is at 0.
+    /// Position in the log. The first entry of a Raft group has index 0.
     pub index: u64,
 }
 
@@ -23,23 +23,19 @@ impl fmt::Display for LogId {
     }
 }
 
-/// What this member has promised in an election.
+/// This member's persistent election state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Vote {
-    /// The term voted in.
     pub term: u64,
-    /// The candidate voted for; `None` when the term is known but no candidate has the vote.
+    /// The candidate voted for, or `None` if the member has not voted in this term.
     pub voted_for: Option<u64>,
-    /// Whether a quorum has granted it, that is, whether the candidate became leader.
+    /// Whether a quorum has granted the vote, which makes the candidate the leader.
     pub committed: bool,
 }
 
-/// One entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its identity.
     pub id: LogId,
-    /// The caller's bytes. The log keeps a reference to them while the entry is cached, so they should not be a small slice of a
-    /// large buffer.
+    /// Opaque data. The log holds a reference while the entry is cached, so this should not be a small slice of a large buffer.
     pub payload: Bytes,
 }

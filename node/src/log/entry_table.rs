@@ -1,21 +1,20 @@
-//! Where each entry stands on disk, and how many bytes stand before it, by index. In: entries as they are queued, written, cut off and
-//! purged. Out: their places, and what a part of the log weighs. Absent: the entries themselves.
+//! In-memory table from entry index to location on disk. Running byte totals give the size of any suffix of the log.
 //!
-//! A row is 32 bytes of memory per entry that is held; `raft/upkeep/cut_log` bounds how many there are.
+//! The table takes 32 bytes per entry. Log compaction in `raft` bounds the number of entries.
 
 use std::collections::VecDeque;
 
-/// The place of one entry's record.
+/// Location of an entry's record on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct EntryLocation {
     /// The segment's sequence number; 0 while the entry is only queued.
     pub(super) segment: u64,
-    /// Absolute, in bytes.
+    /// Byte offset in the segment file.
     pub(super) offset: u32,
-    /// Bytes of the whole record; known while it is queued.
+    /// Size of the whole record in bytes. Already set while the entry is queued.
     pub(super) length: u32,
-    /// How many truncations were queued before the entry: tells it from an earlier entry of the same index whose write is only now
-    /// reported.
+    /// Number of truncations queued before the entry. Distinguishes it from a truncated entry with the same index whose write completes
+    /// late.
     pub(super) epoch: u64,
 }
 
@@ -29,7 +28,7 @@ impl EntryLocation {
         }
     }
 
-    /// Where a record was written; none where no segment reaches.
+    /// Returns `None` if the offset or the length exceeds the maximum segment size.
     pub(super) fn new(segment: u64, offset: u64, length: usize, epoch: u64) -> Option<Self> {
         Some(Self {
             segment,
@@ -39,7 +38,7 @@ impl EntryLocation {
         })
     }
 
-    /// Where its record ends.
+    /// End offset of the record.
     pub(super) fn end(&self) -> u64 {
         u64::from(self.offset) + u64::from(self.length)
     }
@@ -49,26 +48,25 @@ impl EntryLocation {
     }
 }
 
-/// What a part of the log weighs.
+/// Size of a range of entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LogSize {
-    /// Entries.
     pub entries: u64,
-    /// Bytes of their records on disk. A segment goes as a whole, so the files have a little more.
+    /// Size of their records. The files are larger, because segments are deleted only as a whole.
     pub bytes: u64,
 }
 
-/// Below this many rows the memory of a table that was larger is not worth giving back.
+/// The table never shrinks below this number of rows: it would save too little memory.
 const MIN_CAPACITY: usize = 16 << 10;
 
 #[derive(Debug, Clone, Copy)]
 struct Row {
     location: EntryLocation,
-    /// Bytes of all entries up to this one and with it, from an arbitrary beginning.
+    /// Running total of bytes up to and including this entry, from an arbitrary origin.
     total_bytes: u64,
 }
 
-/// Places of a contiguous run of indexes.
+/// Locations of a contiguous range of entries.
 #[derive(Debug, Default)]
 pub(super) struct EntryTable {
     base: u64,
@@ -76,12 +74,12 @@ pub(super) struct EntryTable {
 }
 
 impl EntryTable {
-    /// The index of the first entry held.
+    /// Index of the first entry.
     pub(super) fn first(&self) -> u64 {
         self.base
     }
 
-    /// One past the last entry held.
+    /// Index after the last entry.
     pub(super) fn end(&self) -> u64 {
         self.base + self.rows.len() as u64
     }
@@ -90,7 +88,7 @@ impl EntryTable {
         self.rows.is_empty()
     }
 
-    /// Adds the entry at `index`, which follows the last one; an empty table begins anywhere.
+    /// Appends an entry. `index` must follow the last one, unless the table is empty.
     pub(super) fn push(&mut self, index: u64, location: EntryLocation) {
         if self.rows.is_empty() {
             self.base = index;
@@ -108,13 +106,13 @@ impl EntryTable {
         self.rows.get(usize::try_from(index.checked_sub(self.base)?).ok()?)
     }
 
-    /// Bytes before the first entry held, counted as [`Row::total_bytes`].
+    /// Value of [`Row::total_bytes`] before the first entry.
     fn base_bytes(&self) -> u64 {
         let first = self.rows.front();
         first.map_or(0, |first| first.total_bytes - u64::from(first.location.length))
     }
 
-    /// What is held from `index` on.
+    /// Size of the entries from `index` on.
     pub(super) fn size_from(&self, index: u64) -> LogSize {
         let from = index.max(self.base);
         let before = match from.checked_sub(1).and_then(|previous| self.row(previous)) {
@@ -130,10 +128,10 @@ impl EntryTable {
         }
     }
 
-    /// The first entry of the longest run up to the end of the log that is within `most`. The last entry is always in it.
+    /// First index of the longest suffix that fits into `max`. The suffix always includes the last entry.
     pub(super) fn first_within(&self, max: LogSize) -> u64 {
         let total = self.rows.back().map_or(0, |last| last.total_bytes);
-        // Everything up to here is too much, so the run begins after it.
+        // Number of leading entries to skip to meet the byte limit.
         let over_bytes = self
             .rows
             .partition_point(|row| total - (row.total_bytes - u64::from(row.location.length)) > max.bytes);
@@ -141,7 +139,7 @@ impl EntryTable {
         self.base + over_bytes.max(over_count).min(self.rows.len().saturating_sub(1)) as u64
     }
 
-    /// Records where an entry was written, unless it was cut off or purged meanwhile.
+    /// Records where an entry was written, unless it has since been truncated or purged.
     pub(super) fn mark_written(&mut self, index: u64, location: EntryLocation) {
         let position = index.checked_sub(self.base).and_then(|position| usize::try_from(position).ok());
         if let Some(row) = position.and_then(|position| self.rows.get_mut(position))
@@ -157,7 +155,7 @@ impl EntryTable {
             .truncate(usize::try_from(index.saturating_sub(self.base)).unwrap_or(usize::MAX));
     }
 
-    /// Drops the entries up to `index`.
+    /// Drops the entries up to and including `index`.
     pub(super) fn purge_through(&mut self, index: u64) {
         let count = (index + 1).saturating_sub(self.base);
         let count = usize::try_from(count).unwrap_or(usize::MAX).min(self.rows.len());
@@ -233,7 +231,7 @@ mod tests {
         assert_eq!(EntryTable::default().first_within(size(1, 1)), 0);
     }
 
-    /// Otherwise a log that was long once would keep its memory until the process ends.
+    /// Otherwise a log that was once long would keep its memory until the process exits.
     #[test]
     fn purge_releases_the_memory_of_rows() {
         let mut table = EntryTable::default();
@@ -243,6 +241,6 @@ mod tests {
         table.purge_through(99_990);
         assert!(table.rows.capacity() <= 2 * MIN_CAPACITY, "{}", table.rows.capacity());
         assert_eq!(table.size_from(0), size(9, 9));
-        assert_eq!(size_of::<Row>(), 32, "the docs say so");
+        assert_eq!(size_of::<Row>(), 32, "the module docs state this size");
     }
 }

@@ -1,19 +1,19 @@
-//! The parsers of the log's files, as functions of any bytes (`crate::fuzzing`). Checksums are made to fit: what a disk damages seldom gets past
-//! them, and a parser must stand it all the same.
+//! Fuzz targets for the parsers of the log's files (see `crate::fuzzing`). The targets compute valid checksums: disk corruption rarely
+//! passes a checksum, but the parsers must handle it when it does.
 
 use super::record::{Frame, KIND_OFFSET, LAST_IN_GROUP, Salt, find_frames, seal};
 use super::segment::{MAGIC, Mark, SegmentHeader};
 
 pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("log-record", record), ("log-header", header)];
 
-/// What stands behind length and checksum: group, kind and body.
+/// Parses `bytes` as the part of a record after the length and checksum: group, kind and body.
 fn record(bytes: &[u8]) {
     let salt = Salt::new([7; 16]);
     assert!(find_frames(bytes, &salt, 0).all(|(offset, frame)| offset + frame.length <= bytes.len()));
     let mut input = [&u32::try_from(bytes.len()).unwrap().to_le_bytes()[..], &[0; 4], bytes].concat();
     seal(&mut input, &salt);
     let Some(frame) = Frame::read(&input, &salt) else {
-        assert!(bytes.len() < 9, "a record with a good checksum is passed over");
+        assert!(bytes.len() < 9, "a record with a valid checksum was skipped");
         return;
     };
     if let Some(record) = frame.record() {
@@ -31,7 +31,7 @@ fn record(bytes: &[u8]) {
     }
 }
 
-/// What stands behind the magic bytes and the checksum of a segment; and a mark.
+/// Parses `bytes` as the part of a segment header after the magic bytes and checksum, and as a mark.
 fn header(bytes: &[u8]) {
     let input = [&MAGIC[..], &crc32c::crc32c(bytes).to_le_bytes(), bytes].concat();
     if let Ok(header) = SegmentHeader::read(&input) {

@@ -1,9 +1,8 @@
-//! The group under construction: records in one buffer, to be written with one call. In: records in order. Out: sealed bytes. Absent:
-//! the disk.
+//! Buffer in which the records of one group are encoded and sealed, to be written with a single call.
 
 use super::record::{KIND_OFFSET, LAST_IN_GROUP, Record, Salt, seal};
 
-/// Records that become durable together, or not at all.
+/// Records that become durable atomically.
 #[derive(Default)]
 pub(super) struct WriteGroup {
     bytes: Vec<u8>,
@@ -11,7 +10,7 @@ pub(super) struct WriteGroup {
 }
 
 impl WriteGroup {
-    /// Empties it for the next group; the buffer is kept unless one large entry blew it up.
+    /// Clears the buffer for the next group, and shrinks it to `keep_bytes` if a large entry has grown it.
     pub(super) fn reset(&mut self, keep_bytes: usize) {
         self.starts.clear();
         self.bytes.clear();
@@ -34,7 +33,7 @@ impl WriteGroup {
         self.bytes.is_empty()
     }
 
-    /// Marks the last record as the last and computes the checksums. Call once, before [`WriteGroup::bytes`].
+    /// Flags the last record and computes the checksums. Call once, before [`WriteGroup::bytes`].
     pub(super) fn seal(&mut self, salt: &Salt) {
         if let Some(kind) = self.starts.last().and_then(|last| self.bytes.get_mut(last + KIND_OFFSET)) {
             *kind |= LAST_IN_GROUP;

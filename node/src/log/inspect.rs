@@ -1,8 +1,7 @@
-//! A log laid open for a person. In: a directory that no process writes to. Out: every entry that can be read, the vote, and what is wrong
-//! with the log, if anything is. Absent: any write, and any verdict of its own: whether the log is damaged, `recovery` says.
+//! Lenient, read-only view of a log for `kvnode dump-log`. No process may write to the log while it is inspected.
 //!
-//! Recovery stops at the first damage, because nothing behind it may be voted with. Here what stands behind is shown as well, and said to
-//! stand there: a person may want to know what was lost.
+//! `recovery` decides whether the log is damaged. It stops at the first damage, because a member must not vote with anything after it. This
+//! module also returns the later entries, flagged as such, so that an administrator can see what was lost.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,29 +16,28 @@ use super::record::{Frame, Record, Salt, find_frames};
 use super::recovery::{self, OpenedSegment};
 use super::segment::{self, DATA_OFFSET};
 
-/// A log as it lies on the disk.
+/// The readable contents of a possibly damaged log.
 pub struct LogInspection {
     segments: BTreeMap<u64, (Arc<dyn File>, Salt)>,
     entries: BTreeMap<u64, EntrySource>,
-    /// The last vote that can be read.
+    /// The last readable vote.
     pub vote: Option<Vote>,
-    /// The last entry that the log says is committed; the group may have committed more.
+    /// The last recorded commit index. The group may have committed more.
     pub committed: Option<LogId>,
-    /// Entries up to here have been purged.
+    /// The last purged entry.
     pub purged: Option<LogId>,
-    /// Why a member must not start with this log.
+    /// The error that would prevent a member from starting with this log.
     pub problem: Option<OpenError>,
 }
 
-/// One entry and where it was found.
+/// An entry and its location on disk.
 pub struct InspectedEntry {
-    /// The entry.
     pub entry: Entry,
-    /// Its segment's file name.
+    /// File name of the segment.
     pub segment: String,
-    /// Where its record begins in it.
+    /// Byte offset of the record in the segment.
     pub offset: u64,
-    /// Whether it stands behind the first damage: nothing vouches that those before it are all there.
+    /// Whether the entry follows the first damage, so that earlier entries may be missing.
     pub after_damage: bool,
 }
 
@@ -55,7 +53,7 @@ impl LogInspection {
     /// Reads the log in `directory`. Blocking.
     ///
     /// # Errors
-    /// When the directory cannot be listed. A log that is damaged, or of which a file cannot be read, is no error: `problem` has it.
+    /// Fails only if the directory cannot be listed. Damage and unreadable files are reported in `problem`.
     pub fn open(directory: &Path) -> Result<Self, OpenError> {
         let disk = RealDisk::read_only(directory);
         let sequences = recovery::list_segments(&disk)?;
@@ -70,7 +68,7 @@ impl LogInspection {
         let mut after_damage = false;
         let mut group = None;
         for sequence in sequences {
-            // Its problem is the one that recovery has met, or stands behind that.
+            // `problem` already holds this error or an earlier one.
             let Ok(segment) = OpenedSegment::open(&disk, sequence, None) else {
                 after_damage = true;
                 continue;
@@ -85,7 +83,7 @@ impl LogInspection {
         Ok(inspection)
     }
 
-    /// Takes in one segment; returns its last whole group.
+    /// Indexes one segment, and returns the number of its last complete group.
     fn scan_segment(&mut self, segment: &OpenedSegment, bytes: &[u8], after_damage: bool) -> u64 {
         let salt = segment.header.salt;
         self.segments.insert(segment.sequence, (Arc::clone(&segment.file), salt));
@@ -117,7 +115,7 @@ impl LogInspection {
                 valid_end = pos;
             }
         }
-        // In a log that recovery accepts, what is left is a torn tail: void.
+        // If recovery accepts the log, the remaining bytes are a torn tail and are ignored.
         if self.problem.is_some() {
             for (offset, frame) in find_frames(bytes.get(valid_end..).unwrap_or_default(), &salt, group + 1) {
                 self.apply_frame(&frame, source(valid_end + offset, &frame, true));
@@ -149,10 +147,10 @@ impl LogInspection {
         }
     }
 
-    /// The entries of a range, in order; each is read when it is asked for.
+    /// Iterates over the entries in `range`, reading each from disk on demand.
     pub fn entries(&self, range: RangeInclusive<u64>) -> impl Iterator<Item = io::Result<InspectedEntry>> {
         let (first, last) = range.into_inner();
-        // Not one range with both ends: where the first is above the last, a map panics.
+        // `BTreeMap::range` panics if the start is above the end, so the end is checked separately.
         self.entries
             .range(first..)
             .take_while(move |(index, _)| **index <= last)
@@ -162,7 +160,7 @@ impl LogInspection {
     fn read(&self, source: EntrySource) -> io::Result<InspectedEntry> {
         let (segment, offset) = (segment::name(source.segment), source.offset);
         let changed = || {
-            let reason = format!("{segment} changed at byte {offset} while it was read; does a member run on it?");
+            let reason = format!("{segment} changed at byte {offset} while it was read; is a member using this log?");
             io::Error::new(io::ErrorKind::InvalidData, reason)
         };
         let (file, salt) = self.segments.get(&source.segment).ok_or_else(changed)?;

@@ -1,4 +1,4 @@
-//! What the log counts. Written by its threads, read by anyone.
+//! Metrics of the log. The log's threads update them, and any thread can read them.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -6,43 +6,43 @@ use std::time::{Duration, Instant};
 
 use super::entry_table::LogSize;
 
-/// Counters since the log was opened, and some facts about now.
+/// Counters since the log was opened, and current gauges.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct WalMetrics {
     /// Groups written.
     pub groups: u64,
-    /// `fdatasync` calls on segments in use.
+    /// `fdatasync` calls on active segments.
     pub fsyncs: u64,
     /// Bytes of records written.
     pub bytes: u64,
     /// Entries written.
     pub entries: u64,
-    /// Segments taken into use since the log was opened.
+    /// Segment rollovers.
     pub segments: u64,
-    /// Entries that the log holds now.
+    /// Current size of the log.
     pub size: LogSize,
-    /// The slowest group, from the write to the end of its `fdatasync`.
+    /// Longest time from the write of a group to the end of its `fdatasync`.
     pub slowest_group: Duration,
-    /// How long the call to a file that the writer is in has been under way; `None` between groups. A disk that hangs shows here;
-    /// waiting for disk space does not count, nor does a group whose calls all return.
+    /// Time that the writer has spent in its current file operation, which reveals a stalled disk. It restarts with each operation, and is
+    /// `None` between groups and while the log waits for disk space.
     pub pending_io: Option<Duration>,
-    /// Whether the log waits for disk space: it acknowledges nothing until there is some, then goes on by itself.
+    /// Whether the log is waiting for disk space. It acknowledges nothing meanwhile, and resumes automatically.
     pub waiting_for_space: bool,
 }
 
-/// What [`now`] counts from.
+/// Origin of [`now_micros`].
 static CLOCK_START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 fn now_micros() -> u64 {
     u64::try_from(CLOCK_START.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
 
-/// The counters behind [`WalMetrics`].
+/// Atomic counters behind [`WalMetrics`].
 #[derive(Default)]
 pub(super) struct Counters {
-    /// When the group under way began, microseconds plus one; 0 for none.
+    /// Start time of the current group in microseconds, plus one. 0 means none.
     group_started: AtomicU64,
-    /// The same of the call under way.
+    /// Start time of the current file operation, encoded like `group_started`.
     io_started: AtomicU64,
     slowest_group: AtomicU64,
     pub(super) groups: AtomicU64,
@@ -60,12 +60,12 @@ impl Counters {
         self.io_started.store(now, Ordering::Relaxed);
     }
 
-    /// A call within a group has returned.
+    /// Records that a file operation within a group has returned.
     pub(super) fn finish_io(&self) {
         self.io_started.store(now_micros() + 1, Ordering::Relaxed);
     }
 
-    /// Nothing is asked of the disk from here on: a flush has ended, or there is no space.
+    /// Records that no I/O is pending, because a flush has finished or the disk is full.
     pub(super) fn set_idle(&self) {
         self.group_started.store(0, Ordering::Relaxed);
         self.io_started.store(0, Ordering::Relaxed);

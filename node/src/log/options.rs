@@ -1,4 +1,4 @@
-//! The log's settings. Validated once, in [`Wal::open`](super::Wal::open).
+//! Configuration of the log, validated in [`Wal::open`](super::Wal::open).
 
 use std::io;
 use std::sync::Arc;
@@ -9,26 +9,25 @@ use super::segment;
 
 const MIB: u64 = 1 << 20;
 
-/// How the log uses disk and memory.
 #[derive(Clone)]
 pub struct WalOptions {
-    /// The size of a prepared segment, in bytes.
+    /// Size of a preallocated segment.
     pub segment_bytes: u64,
-    /// The size of a segment that a caller waits for: the very first one, and one needed before the next was prepared. It is zeroed
-    /// on the spot, so it is small (8 MiB take about 20 ms where 64 take 200).
+    /// Size of a segment that is allocated while a caller waits: the first one, and any that is needed before a spare is ready. It is small
+    /// because it is zeroed synchronously (about 20 ms for 8 MiB, 200 ms for 64 MiB).
     pub first_segment_bytes: u64,
-    /// How many purged segments are kept for reuse.
+    /// Number of purged segments to keep for reuse.
     pub spare_segments: usize,
-    /// The newest entries kept in memory, in bytes of payload and bookkeeping.
+    /// Size of the cache of recent entries, including per-entry overhead.
     pub cache_bytes: usize,
-    /// The bytes that close a group: what waits beyond them goes into the next one.
+    /// Size at which a group is closed. Further requests go into the next group.
     pub group_bytes: usize,
-    /// How long the log is idle before a mark (or a commit index) that no later group carried along is flushed by itself.
+    /// Idle time after which a mark or commit index is flushed without waiting for the next group.
     pub idle_flush: Duration,
-    /// How often a log that met a full disk looks for space again.
+    /// Retry interval while the disk is full.
     pub space_retry: Duration,
-    /// Called once, from a thread of the log, when it can't go on: a failed write or flush. The process must stop serving and exit;
-    /// the page cache may no longer hold what was written.
+    /// Called once, on one of the log's threads, after a failed write or flush. The process must stop serving and exit, because the page
+    /// cache may have dropped written data.
     pub on_fatal: Arc<dyn Fn(io::Error) + Send + Sync>,
 }
 

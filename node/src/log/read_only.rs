@@ -20,10 +20,7 @@ pub struct ReadOnlyLog {
 }
 
 impl ReadOnlyLog {
-    /// Checks the whole log. A directory without segments is an empty log. Blocks.
-    ///
-    /// # Errors
-    /// As [`Wal::open`](super::Wal::open).
+    /// Opens and verifies the whole log. A directory without segments is an empty log. Blocks. Fails like [`Wal::open`](super::Wal::open).
     pub fn open(directory: &Path) -> Result<Self, OpenError> {
         let Some(recovered) = recovery::recover(&RealDisk::read_only(directory))? else {
             return Ok(Self::default());

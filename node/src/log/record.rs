@@ -1,9 +1,7 @@
-//! One record: `len u32 | crc32c u32 | group u64 | kind u8 | body`, little-endian. In: values. Out: bytes, and back. Absent: where
-//! records stand and what they mean for the log (`group`, `replay`).
+//! Encoding of a log record: `len u32 | crc32c u32 | group u64 | kind u8 | body`, little-endian.
 //!
-//! `len` counts what follows the checksum. The checksum is keyed by the log's salt and covers the salt, `len` and everything after
-//! the checksum, so bytes of another log, or of a user's value that imitates a record, do not pass for one. The top bit of `kind`
-//! marks the last record of its group.
+//! `len` counts the bytes after the checksum. The checksum covers the log's salt, `len` and those bytes, so that neither data of another
+//! log nor a user's value that imitates a record is accepted as one. The top bit of `kind` flags the last record of a group.
 
 use bytes::Bytes;
 
@@ -12,13 +10,12 @@ use super::entry::{Entry, LogId, Vote};
 
 /// Bytes before the body.
 pub(super) const HEADER_BYTES: usize = 17;
-/// Bytes of an entry's record without its payload.
+/// Size of an entry record without its payload.
 pub(super) const ENTRY_HEADER_BYTES: usize = HEADER_BYTES + 24;
 /// `len` of a record with an empty body: group and kind.
 const MIN_LENGTH: u32 = 9;
-/// The bit of the kind byte that closes a group.
+/// Flag in the kind byte of a group's last record.
 pub(super) const LAST_IN_GROUP: u8 = 0x80;
-/// Where the kind byte stands.
 pub(super) const KIND_OFFSET: usize = 16;
 
 const ENTRY: u8 = 1;
@@ -42,29 +39,28 @@ impl Salt {
         }
     }
 
-    /// The checksum of `parts`, one after the other, under this salt.
+    /// Salted checksum of the concatenation of `parts`.
     pub(super) fn checksum(&self, parts: [&[u8]; 2]) -> u32 {
         parts.iter().fold(self.seed, |state, part| crc32c::crc32c_append(state, part))
     }
 }
 
-/// What a record says.
+/// A decoded log record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Record<'a> {
     /// The entry at `id.index`.
     Entry { id: LogId, payload: &'a [u8] },
-    /// The vote is now this.
+    /// Replaces the vote.
     Vote(Vote),
-    /// Entries up to here are known to be committed.
+    /// Entries up to and including this one are committed.
     Committed(Option<LogId>),
-    /// Entries after this one are void.
+    /// Entries after this one are discarded.
     Truncate(Option<LogId>),
-    /// Entries up to this one are no longer needed.
+    /// Entries up to and including this one are no longer needed.
     Purge(LogId),
 }
 
 impl<'a> Record<'a> {
-    /// The record of an entry.
     pub(super) fn entry(entry: &'a Entry) -> Self {
         Self::Entry {
             id: entry.id,
@@ -82,7 +78,7 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// Appends the record with its length but without its checksum: [`seal`] adds that once the group is complete.
+    /// Appends the record to `out` without its checksum, which [`seal`] adds once the group is complete.
     pub(super) fn encode(&self, out: &mut Vec<u8>, group: u64) {
         let start = out.len();
         out.extend_from_slice(&[0; 8]);
@@ -97,7 +93,7 @@ impl<'a> Record<'a> {
             Self::Committed(id) | Self::Truncate(id) => put_optional_log_id(out, id),
             Self::Purge(id) => put_log_id(out, id),
         }
-        let length = u32::try_from(out.len() - start - 8).expect("payloads over 256 MiB are refused before they are queued");
+        let length = u32::try_from(out.len() - start - 8).expect("payloads over 256 MiB are rejected before they are queued");
         if let Some(field) = out.get_mut(start..start + 4) {
             field.copy_from_slice(&length.to_le_bytes());
         }
@@ -113,18 +109,18 @@ pub(super) fn seal(bytes: &mut [u8], salt: &Salt) {
     }
 }
 
-/// A record whose checksum holds.
+/// An encoded record with a valid checksum.
 pub(super) struct Frame<'a> {
     pub(super) group: u64,
     pub(super) is_last: bool,
-    /// Bytes of the whole record.
+    /// Size of the whole record in bytes.
     pub(super) length: usize,
     kind: u8,
     body: &'a [u8],
 }
 
 impl<'a> Frame<'a> {
-    /// The record at the start of `bytes`; `None` unless one stands there, whole.
+    /// Parses the record at the start of `bytes`. Returns `None` if it is truncated or fails its checksum.
     pub(super) fn read(bytes: &'a [u8], salt: &Salt) -> Option<Self> {
         let mut fields = FieldReader(bytes);
         let length_bytes = fields.array::<4>()?;
@@ -149,7 +145,7 @@ impl<'a> Frame<'a> {
         })
     }
 
-    /// What it says; `None` if its kind or its body is not of this format.
+    /// Decodes the body. Returns `None` if the kind is unknown or the body is malformed.
     pub(super) fn record(&self) -> Option<Record<'a>> {
         let mut fields = FieldReader(self.body);
         let record = match self.kind {
@@ -168,7 +164,7 @@ impl<'a> Frame<'a> {
         fields.rest().is_empty().then_some(record)
     }
 
-    /// The entry in it, copied out; `None` if it holds anything else.
+    /// Copies the entry out of the frame. Returns `None` for other kinds of record.
     pub(super) fn entry(&self) -> Option<Entry> {
         match self.record()? {
             Record::Entry { id, payload } => Some(Entry {
@@ -180,10 +176,10 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// Every whole record at any byte of `bytes` whose group is at least `group`: its offset, group and length. Cheap on zeros and on
-/// an older life of the segment, because a checksum is computed only where kind and group are plausible.
+/// Searches every offset of `bytes` for valid records of group `group` or later. This is fast on zeros and on stale data of a recycled
+/// segment, because a checksum is computed only where kind and group are plausible.
 pub(super) fn find_frames<'a>(bytes: &'a [u8], salt: &'a Salt, group: u64) -> impl Iterator<Item = (usize, Frame<'a>)> {
-    // Groups are numbered one by one: a number far above is noise.
+    // Group numbers are consecutive, so a much higher number is noise.
     let max_group = group.saturating_add(u64::from(u32::MAX));
     bytes.windows(HEADER_BYTES).enumerate().filter_map(move |(offset, head)| {
         let (&kind, front) = head.split_last()?;

@@ -1,11 +1,10 @@
-//! Reading a log back. In: the directory. Out: what it holds and where the next group goes, or [`OpenError`]. Absent: any write
-//! (`repair` does those), so that a damaged log stays as it was found.
+//! Reads and verifies a log at start-up. Recovery never writes (`repair` does), so a damaged log stays unchanged.
 //!
-//! The rule, at the first place where no record of the next group stands:
-//! - a later segment says how far this one reached: short of that is damage;
-//! - in the last segment, any record of a group after the next one, at any byte behind, is damage: it was written only after the
-//!   unreadable group was durable;
-//! - otherwise the next group was being written, and its remains are void; unless the mark says that it was durable.
+//! At the first offset that holds no record of the next group, these rules apply:
+//! - If a later segment exists, its header names the last group of this one. Ending before that group is damage.
+//! - In the last segment, a record of a group after the next one is damage, at any later offset: it was written only after the unreadable
+//!   group was durable.
+//! - Otherwise the next group is a torn write and is discarded, unless the mark shows that it was durable.
 
 use std::io;
 use std::sync::Arc;
@@ -17,29 +16,29 @@ use super::record::{Frame, Salt, find_frames};
 use super::replay::Replay;
 use super::segment::{self, DATA_OFFSET, FORMAT, FileKind, HeaderError, Mark, MarkSlot, Segment, SegmentHeader};
 
-/// A log as it was found.
+/// Result of a successful recovery.
 pub(super) struct RecoveredLog {
     pub(super) replay: Replay,
     pub(super) salt: Salt,
-    /// Oldest first, without the last.
+    /// The segments before `active`, oldest first.
     pub(super) older: Vec<Segment>,
     pub(super) active: Segment,
-    /// Where the next group goes in it.
+    /// Offset of the next group in `active`.
     pub(super) end: u64,
-    /// Remains of a torn group stand before this offset.
+    /// End offset of the records of a torn group.
     pub(super) torn_end: u64,
     /// The newest mark, and its slot.
     pub(super) slot: MarkSlot,
     pub(super) mark: Mark,
-    /// Purged segments that a crash left behind.
+    /// Purged segments that a crash has left behind.
     pub(super) stale: Vec<u64>,
 }
 
-/// Reads the log; `None` if the directory holds no segment.
+/// Reads the log. Returns `None` if the directory has no segment.
 pub(super) fn recover(disk: &dyn Disk) -> Result<Option<RecoveredLog>, OpenError> {
     let mut sequences = list_segments(disk)?;
-    // Purged segments are retired oldest first, but a power cut may keep an older name and lose a younger one. What stands before a
-    // gap must be purged; `Replay::finish` fails if it is not.
+    // Purged segments are retired oldest first, but a power loss may keep an older file and lose a newer one. All segments before a gap
+    // must have been purged; `Replay::finish` fails otherwise.
     let gap = sequences
         .windows(2)
         .rposition(|pair| matches!(*pair, [older, newer] if older + 1 != newer));
@@ -74,7 +73,7 @@ pub(super) fn recover(disk: &dyn Disk) -> Result<Option<RecoveredLog>, OpenError
     for (offset, frame) in find_frames(bytes.get(end..).unwrap_or_default(), &salt, replay.group + 1) {
         if frame.group > replay.group + 1 {
             let reason = format!(
-                "group {} is unreadable, but group {} stands behind it at byte {}",
+                "group {} is unreadable, but group {} follows it at byte {}",
                 replay.group + 1,
                 frame.group,
                 end + offset
@@ -91,11 +90,11 @@ pub(super) fn recover(disk: &dyn Disk) -> Result<Option<RecoveredLog>, OpenError
     }
     if mark.sealed {
         let next = segment::name(last.sequence + 1);
-        return damaged(slot.offset(), format!("the log goes on in {next}, which is missing"));
+        return damaged(slot.offset(), format!("the log continues in {next}, which is missing"));
     }
     if replay.group < mark.group || (replay.group == mark.group && replay.meta.last != mark.last) {
         let reason = format!(
-            "the log ends with group {} (last entry {:?}), but the mark says that group {} was durable (last entry {:?})",
+            "the log ends with group {} (last entry {:?}), but the mark shows that group {} was durable (last entry {:?})",
             replay.group, replay.meta.last, mark.group, mark.last
         );
         return damaged(stopped_at, reason);
@@ -113,7 +112,7 @@ pub(super) fn recover(disk: &dyn Disk) -> Result<Option<RecoveredLog>, OpenError
     }))
 }
 
-/// The numbers of the directory's segments, oldest first.
+/// Returns the sequence numbers of all segments, oldest first.
 pub(super) fn list_segments(disk: &dyn Disk) -> Result<Vec<u64>, OpenError> {
     let names = disk.list().map_err(io_error(disk, "list", ""))?;
     let mut sequences: Vec<u64> = names
@@ -205,16 +204,16 @@ impl OpenedSegment {
     }
 }
 
-/// How far a segment's groups can be read.
+/// Result of reading the groups of one segment.
 struct SegmentScan {
     bytes: Vec<u8>,
-    /// The end of the last whole group.
+    /// End offset of the last complete group.
     end: usize,
-    /// The first byte that is no record of the next group.
+    /// First offset that holds no record of the next group.
     stopped_at: u64,
 }
 
-/// Applies whole groups, one after the other, until `bound` or until the next one is not all there.
+/// Replays complete groups in order, up to group `bound` or the first incomplete one.
 fn read_groups(disk: &dyn Disk, segment: &OpenedSegment, replay: &mut Replay, bound: u64) -> Result<SegmentScan, OpenError> {
     let damaged = |offset, reason| damaged(disk, segment.sequence, offset, reason);
     replay.enter_segment(&segment.header).map_err(|reason| damaged(0, reason))?;
@@ -228,10 +227,7 @@ fn read_groups(disk: &dyn Disk, segment: &OpenedSegment, replay: &mut Replay, bo
     {
         let location = EntryLocation::new(segment.sequence, pos as u64, frame.length, 0);
         let (Some(record), Some(location)) = (frame.record(), location) else {
-            return Err(damaged(
-                pos as u64,
-                "a record passes its checksum but is of no known kind".to_owned(),
-            ));
+            return Err(damaged(pos as u64, "a record has a valid checksum but an unknown kind".to_owned()));
         };
         pending.push((record, location));
         pos += frame.length;

@@ -1,5 +1,4 @@
-//! Making a recovered log ready for the next group. In: what `recovery` found. Out: the same log, durable as read. Nothing else in opening
-//! writes to segments that are there.
+//! Prepares a recovered log for writing. This is the only step of opening that modifies existing segments.
 
 use std::io;
 
@@ -7,10 +6,10 @@ use super::disk::{Disk, File};
 use super::recovery::RecoveredLog;
 use super::segment::{self, DATA_OFFSET};
 
-/// Zeros are written a page at a time. The kernel keeps what one call writes as one large folio, and each small group written into it later
-/// would cost a walk over all of the folio's blocks, in the write and again in the flush.
+/// Zeros are written one page at a time. The kernel caches a larger write as one large folio, and every small group written into it later
+/// would walk all of the folio's blocks, once in the write and again in the flush.
 const CHUNK_BYTES: usize = 4 << 10;
-/// Zeroing flushes this often, so that the device's queue stays short for the log beside it.
+/// Zeroing flushes at this interval, to keep the device queue short for concurrent log writes.
 const FLUSH_INTERVAL_BYTES: u64 = 4 << 20;
 
 /// Overwrites `from..until` with zeros and flushes them.
@@ -30,10 +29,10 @@ pub(super) fn zero(file: &dyn File, from: u64, until: u64) -> io::Result<()> {
     file.flush()
 }
 
-/// Clears a torn group's remains, makes everything that was read durable, and raises the mark to it.
+/// Removes stale segments, zeroes a torn group, flushes the log and advances the mark to its end.
 ///
-/// What was read may so far be in the page cache only (a process that was killed, not a machine that lost power). Raft will rely on
-/// all of it, so it must be on disk, and below the mark, before the first answer.
+/// After a process crash, the recovered data may exist only in the page cache. Raft relies on all of it, so it must be durable and covered
+/// by the mark before the member responds to any request.
 pub(super) fn repair(disk: &dyn Disk, log: &mut RecoveredLog) -> io::Result<()> {
     for sequence in log.stale.drain(..) {
         disk.remove(&segment::name(sequence))?;
@@ -54,6 +53,6 @@ pub(super) fn repair(disk: &dyn Disk, log: &mut RecoveredLog) -> io::Result<()> 
         file.write_at(&mark.encode(&log.salt), log.slot.offset())?;
         file.flush()?;
     }
-    debug_assert!(log.end >= DATA_OFFSET, "records never stand in the header");
+    debug_assert!(log.end >= DATA_OFFSET, "records never overlap the header");
     Ok(())
 }

@@ -1,30 +1,29 @@
-//! What the records of the segments add up to. In: a header, then whole groups in order. Out: the standing and the place of every
-//! entry, or why they don't fit together. Absent: the disk, and where a group ends (`recovery`).
+//! Rebuilds the log's metadata and entry table from segment headers and complete groups, and checks that they are consistent.
 
 use super::entry::LogId;
 use super::entry_table::{EntryLocation, EntryTable};
 use super::record::Record;
 use super::segment::{LogMeta, SegmentHeader};
 
-/// The log as far as it has been read; by default, a new one.
+/// State of the log so far. The default is an empty log.
 #[derive(Default)]
 pub(super) struct Replay {
     pub(super) meta: LogMeta,
-    /// The last whole group.
+    /// Number of the last complete group.
     pub(super) group: u64,
     pub(super) table: EntryTable,
-    /// The highest entry index written to the segment being read.
+    /// Highest entry index written to the current segment.
     pub(super) max_index: Option<u64>,
-    /// The first index that the oldest segment can vouch for.
+    /// First index according to the header of the oldest segment.
     first_index: u64,
 }
 
 impl Replay {
-    /// Begins with the oldest segment.
+    /// Starts from the header of the oldest segment.
     pub(super) fn start(header: &SegmentHeader) -> Self {
         let last = header.first_index.checked_sub(1).map(|index| match header.purged {
             Some(purged) if purged.index == index => purged,
-            // The entry stood in a segment that is gone, so a purge must follow that covers it and names its own id.
+            // Placeholder: the entry was in a deleted segment, so a later purge record must cover it and supply a real id.
             _ => LogId { term: 0, leader: 0, index },
         });
         let meta = LogMeta {
@@ -41,20 +40,20 @@ impl Replay {
         }
     }
 
-    /// Goes on with the next segment, whose header must agree with what has been read.
+    /// Moves to the next segment, and checks its header against the state so far.
     pub(super) fn enter_segment(&mut self, header: &SegmentHeader) -> Result<(), String> {
         self.max_index = None;
         let expected = (self.meta.vote, self.meta.purged, self.meta.next_index().unwrap_or(0));
         let found = (header.vote, header.purged, header.first_index);
         if expected != found {
             return Err(format!(
-                "the header says {found:?} (vote, purged, first index), but the segments before it end with {expected:?}"
+                "the header has {found:?} (vote, purged, first index), but the segments before it end with {expected:?}"
             ));
         }
         Ok(())
     }
 
-    /// Takes in one record of a whole group.
+    /// Applies one record of a complete group.
     pub(super) fn apply(&mut self, record: &Record<'_>, location: EntryLocation) -> Result<(), String> {
         let last = self.meta.last;
         match *record {
@@ -95,7 +94,7 @@ impl Replay {
         };
         if present_from > needed_from {
             return Err(format!(
-                "entries {needed_from} to {} are missing: an older segment file is gone",
+                "entries {needed_from} to {} are missing: an older segment file was lost",
                 present_from - 1
             ));
         }

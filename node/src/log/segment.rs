@@ -1,7 +1,7 @@
-//! A segment file: its name, its header, its two mark slots. In: values. Out: bytes, and back. Absent: the records behind them.
+//! File names, header and marks of a segment.
 //!
-//! Header and slots stand in blocks of 4 KiB of their own: a write that is torn, or a page that is not written back, can spoil only
-//! one of them. The slots are overwritten in turn, so the other one is always an older mark that is durable already.
+//! The header and the two mark slots each have their own 4 KiB block, so a torn write or a lost page can damage only one of them. The slots
+//! are written alternately, so the other slot always holds an older mark that is already durable.
 
 use std::sync::Arc;
 
@@ -10,16 +10,16 @@ use super::disk::File;
 use super::entry::{LogId, Vote};
 use super::record::{Record, Salt};
 
-/// Where records begin.
+/// Offset of the first record.
 pub(super) const DATA_OFFSET: u64 = 12 * 1024;
-/// The smallest segment that leaves room for records.
+/// Smallest segment size that leaves space for records.
 pub(super) const MIN_BYTES: u64 = 16 * 1024;
 /// The format that this build writes, and the newest it reads.
 pub(super) const FORMAT: u32 = 1;
 
 const BLOCK_BYTES: usize = 4096;
 pub(super) const MAGIC: [u8; 8] = *b"kvfl-wal";
-/// Magic and checksum: what every format has in front.
+/// Size of the magic bytes and the checksum, with which every format begins.
 const PREFIX_BYTES: usize = 12;
 const HEADER_BYTES: usize = 136;
 const SEALED: u8 = 1;
@@ -28,22 +28,21 @@ const SEGMENT_SUFFIX: &str = ".seg";
 const SPARE_SUFFIX: &str = ".spare";
 const TEMP_SUFFIX: &str = ".tmp";
 
-/// The name of the segment with this sequence number.
 pub(super) fn name(sequence: u64) -> String {
     format!("{sequence:020}{SEGMENT_SUFFIX}")
 }
 
-/// The name under which that segment waits for reuse.
+/// File name of a segment that is ready for use.
 pub(super) fn spare_name(number: u64) -> String {
     format!("{number:020}{SPARE_SUFFIX}")
 }
 
-/// The name of a file that is still being zeroed.
+/// File name of a segment that is still being zeroed.
 pub(super) fn temp_name(number: u64) -> String {
     format!("prepare-{number}{TEMP_SUFFIX}")
 }
 
-/// What a file name in the log's directory stands for.
+/// Kind of a file in the log's directory, according to its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FileKind {
     Segment(u64),
@@ -71,16 +70,16 @@ impl FileKind {
     }
 }
 
-/// A segment that the log holds.
+/// An open segment of the log.
 pub(super) struct Segment {
     pub(super) sequence: u64,
     pub(super) capacity: u64,
-    /// The highest entry index ever written to it.
+    /// Highest entry index ever written to the segment.
     pub(super) max_index: Option<u64>,
     pub(super) file: Arc<dyn File>,
 }
 
-/// What held when a group ended; a segment's header repeats it, so that older segments can go.
+/// Metadata of the log at the end of a group. Each segment header repeats it, so that older segments can be deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct LogMeta {
     pub(super) vote: Option<Vote>,
@@ -91,12 +90,11 @@ pub(super) struct LogMeta {
 }
 
 impl LogMeta {
-    /// The index that the next entry must have; `None` when the log never held one.
+    /// Required index of the next entry, or `None` if there is no last entry.
     pub(super) fn next_index(&self) -> Option<u64> {
         self.last.map(|last| last.index + 1)
     }
 
-    /// Takes in what a record says.
     pub(super) fn apply(&mut self, record: &Record<'_>) {
         match *record {
             Record::Entry { id, .. } => self.last = Some(id),
@@ -110,7 +108,7 @@ impl LogMeta {
         }
     }
 
-    /// The mark for it, once `group` is durable.
+    /// Returns the mark to write once `group` is durable.
     pub(super) fn mark(&self, group: u64) -> Mark {
         Mark {
             group,
@@ -123,25 +121,23 @@ impl LogMeta {
 /// The first block of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
-    /// The length of the file.
+    /// Length of the file in bytes.
     pub(super) capacity: u64,
     pub(super) sequence: u64,
     pub(super) salt: Salt,
     /// The number of the last group before this segment.
     pub(super) group: u64,
-    /// The index of the first entry in this segment, were it to start with one.
+    /// Index that follows the last entry before this segment.
     pub(super) first_index: u64,
     pub(super) purged: Option<LogId>,
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
 }
 
-/// Why a header is not one.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum HeaderError {
-    /// Its checksum holds, but its format is newer.
+    /// The checksum is valid, but the format is newer.
     NewerFormat(u32),
-    /// What is wrong with it.
     Damaged(&'static str),
 }
 
@@ -167,13 +163,13 @@ impl SegmentHeader {
         out
     }
 
-    /// Reads the header at the start of `bytes`, which hold at least a whole block or all there is.
+    /// Parses the header at the start of `bytes`, which must hold the whole first block, or the whole file if that is shorter.
     pub(super) fn read(bytes: &[u8]) -> Result<Self, HeaderError> {
         let mut fields = FieldReader(bytes);
         if fields.array() != Some(MAGIC) {
             return Err(HeaderError::Damaged("the header does not begin with the log's magic bytes"));
         }
-        let short = || HeaderError::Damaged("the header is cut short");
+        let short = || HeaderError::Damaged("the header is truncated");
         let checksum = fields.u32().ok_or_else(short)?;
         let length = fields.u32().ok_or_else(short)?;
         let covered = usize::try_from(length)
@@ -187,7 +183,7 @@ impl SegmentHeader {
         if format > FORMAT {
             return Err(HeaderError::NewerFormat(format));
         }
-        Self::read_fields(&mut fields).ok_or(HeaderError::Damaged("the header holds an impossible value"))
+        Self::read_fields(&mut fields).ok_or(HeaderError::Damaged("the header has an invalid value"))
     }
 
     fn read_fields(fields: &mut FieldReader<'_>) -> Option<Self> {
@@ -213,14 +209,14 @@ impl SegmentHeader {
     }
 }
 
-/// What is durable: a log that ends below it has lost something.
+/// Durability watermark. A log that ends below its mark has lost data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Mark {
     /// The number of the last durable group.
     pub(super) group: u64,
-    /// The last entry then.
+    /// The last entry as of that group.
     pub(super) last: Option<LogId>,
-    /// Whether the log goes on in the next segment.
+    /// Whether the log continues in the next segment.
     pub(super) sealed: bool,
 }
 
@@ -251,7 +247,7 @@ impl Mark {
     }
 }
 
-/// One of the two places for a mark.
+/// One of the two mark locations in a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MarkSlot {
     First,
@@ -273,19 +269,19 @@ impl MarkSlot {
         }
     }
 
-    /// The newest mark of the segment that starts with `bytes`, and where it stands.
+    /// Returns the newest valid mark and its slot, given the first bytes of a segment.
     pub(super) fn newest(bytes: &[u8], salt: &Salt) -> Option<(Self, Mark)> {
         let read = |slot: Self| {
             let start = usize::try_from(slot.offset()).ok()?;
             Some((slot, Mark::read(bytes.get(start..)?, salt)?))
         };
         let marks = [read(Self::First), read(Self::Second)];
-        // A sealing mark repeats the number of the one before it.
+        // A sealed mark has the same group number as its predecessor.
         marks.into_iter().flatten().max_by_key(|(_, mark)| (mark.group, mark.sealed))
     }
 }
 
-/// Everything before the records of a new segment: header, first mark, and an empty second slot.
+/// Encodes the start of a new segment: header, first mark, and an empty second slot.
 pub(super) fn preamble(header: &SegmentHeader, mark: &Mark) -> Vec<u8> {
     let mut out = header.encode();
     out.resize(BLOCK_BYTES, 0);

@@ -1,5 +1,5 @@
-//! Segments before and after their use: zeroed ahead, and kept after a purge. In: "one will be needed soon", and purged segments. Out:
-//! files whose blocks are all written. A thread of its own does the slow part, so that no group waits for it.
+//! Pool of spare segments: files that are zeroed in advance or recycled after a purge. A background thread does the slow work, so that
+//! groups do not wait for it.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,7 +23,7 @@ pub(super) struct Spare {
 }
 
 impl Spare {
-    /// Makes the file the segment that goes on after `group`, durably. Nothing refers to it before this returns.
+    /// Durably turns the file into the segment that follows `group`. Nothing refers to the segment before this returns.
     pub(super) fn activate(self, disk: &dyn Disk, salt: Salt, sequence: u64, group: u64, meta: &LogMeta) -> io::Result<Segment> {
         let Self { name, file, capacity } = self;
         let header = SegmentHeader {
@@ -49,18 +49,18 @@ impl Spare {
     }
 }
 
-/// Whether an error says that the volume, or this user's share of it, is full, or that no file can be opened at the moment: all of it passes, and
-/// nothing has been written by halves.
+/// Whether the error means that disk space, the disk quota or file descriptors are exhausted. These conditions are temporary and leave no
+/// partial write.
 pub(super) fn is_exhausted(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) || descriptors::is_exhausted(error)
 }
 
-/// Zeroes a file of `capacity` bytes under an unfinished name; it is flushed when this returns.
+/// Creates, zeroes and flushes a temporary file of `capacity` bytes.
 pub(super) fn prepare(disk: &dyn Disk, number: u64, capacity: u64) -> io::Result<Spare> {
     let name = segment::temp_name(number);
     let file = disk.create(&name)?;
     if let Err(error) = repair::zero(file.as_ref(), 0, capacity) {
-        // What was zeroed so far may be all the space there is. If removing fails too, the next start does it.
+        // The partial file may have taken all free space. If it cannot be removed, the next start removes it.
         if let Err(error) = disk.remove(&name) {
             tracing::warn!(file = disk.display_path(&name), %error, "cannot remove an unfinished segment");
         }
@@ -69,15 +69,14 @@ pub(super) fn prepare(disk: &dyn Disk, number: u64, capacity: u64) -> io::Result
     Ok(Spare { name, file, capacity })
 }
 
-/// The supply of spares, and its thread.
 pub(super) struct SparePool {
     shared: Arc<Shared>,
-    /// None in the simulation, whose one thread asks and works.
+    /// `None` in the simulation, where the caller does the work.
     thread: Option<JoinHandle<()>>,
 }
 
 struct Shared {
-    /// Fails with whatever is not a full disk; that one is met again, by the writer, when a segment is due.
+    /// Receives every error except resource exhaustion, which the writer handles when it needs the next segment.
     log: Arc<state::Shared>,
     disk: Arc<dyn Disk>,
     next_number: AtomicU64,
@@ -94,7 +93,7 @@ struct Queue {
 }
 
 impl SparePool {
-    /// A supply with the spares that are there and fit. The others, and unfinished files, are deleted.
+    /// Adopts the existing spares of the right size. Deletes the other spares and all temporary files.
     pub(super) fn open(log: Arc<state::Shared>, disk: Arc<dyn Disk>) -> io::Result<Self> {
         let capacity = log.options.segment_bytes;
         let mut queue = Queue::default();
@@ -124,7 +123,7 @@ impl SparePool {
         Ok(Self { shared, thread: None })
     }
 
-    /// Gives the slow part a thread of its own.
+    /// Starts the background thread.
     pub(super) fn start_thread(&mut self) -> io::Result<()> {
         let worker = Arc::clone(&self.shared);
         let thread = std::thread::Builder::new()
@@ -146,7 +145,7 @@ impl SparePool {
         }
     }
 
-    /// A spare with room for `needed` bytes: a ready one or, if there is none, a small one that is zeroed now, on the calling thread.
+    /// Returns a spare of at least `needed` bytes. If none is ready, zeroes a small one on the calling thread.
     pub(super) fn take(&self, needed: u64) -> io::Result<Spare> {
         let options = &self.shared.log.options;
         if needed <= options.segment_bytes
@@ -157,19 +156,19 @@ impl SparePool {
         self.shared.allocate(needed.max(options.first_segment_bytes))
     }
 
-    /// Asks for one more, unless one is ready.
+    /// Requests a new spare in the background, unless one is ready.
     pub(super) fn request(&self) {
         self.shared.lock().requested = true;
         self.wake();
     }
 
-    /// Hands over a purged segment, which no further reader can get at.
+    /// Recycles or deletes a purged segment, which must be unreachable for new readers.
     pub(super) fn retire(&self, segment: Segment) {
         self.shared.lock().retired.push(segment);
         self.wake();
     }
 
-    /// Finishes what was retired and ends the thread.
+    /// Processes the retired segments and stops the thread.
     pub(super) fn close(&mut self) {
         self.shared.lock().closing = true;
         self.shared.wake.notify_one();
@@ -183,7 +182,7 @@ impl SparePool {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().expect("nothing panics while it holds this lock")
+        self.queue.lock().expect("the lock is never poisoned")
     }
 
     fn allocate(&self, capacity: u64) -> io::Result<Spare> {
@@ -200,14 +199,14 @@ impl Shared {
                 if queue.closing {
                     return;
                 }
-                queue = self.wake.wait(queue).expect("nothing panics while it holds this lock");
+                queue = self.wake.wait(queue).expect("the lock is never poisoned");
             };
             drop(queue);
             self.process(retired);
         }
     }
 
-    /// Segments to recycle; none of them means that one is to be prepared.
+    /// Returns the segments to recycle, an empty list if a spare must be prepared, or `None` if there is no work.
     fn next_task(&self, queue: &mut Queue) -> Option<Vec<Segment>> {
         if !queue.retired.is_empty() {
             return Some(std::mem::take(&mut queue.retired));
@@ -225,7 +224,7 @@ impl Shared {
         match outcome {
             Ok(()) => {}
             Err(error) if is_exhausted(&error) => {
-                tracing::warn!(%error, "no disk space, or no file descriptor, to prepare the log's next segment")
+                tracing::warn!(%error, "cannot prepare the next log segment: out of disk space or file descriptors")
             }
             Err(error) => self.log.fail(error),
         }
@@ -241,14 +240,14 @@ impl Shared {
         Ok(())
     }
 
-    /// The new names must be durable before a file gets a new header: a segment file whose header names another segment is damage.
+    /// The renames must be durable before a file gets a new header: a header that does not match its file name counts as damage.
     fn recycle(&self, retired: Vec<Segment>) -> io::Result<()> {
         let free_slots = self.log.options.spare_segments.saturating_sub(self.lock().ready.len());
         let mut kept = Vec::new();
         for purged in retired {
             let old = segment::name(purged.sequence);
             let Segment { capacity, file, .. } = purged;
-            // What a reader still holds is deleted, which leaves the reader its bytes, rather than overwritten.
+            // A file that a reader still has open must not be overwritten. Deleting it keeps the data readable.
             if kept.len() < free_slots && capacity == self.log.options.segment_bytes && Arc::strong_count(&file) == 1 {
                 let name = segment::spare_name(self.next_number.fetch_add(1, Ordering::Relaxed));
                 self.disk.rename(&old, &name)?;

@@ -1,7 +1,6 @@
-//! What readers see, and what waits for the writer. In: requests from any thread. Out: reads that see them at once, and a queue in the
-//! same order. Absent: the disk; nothing here blocks.
+//! In-memory state of the log: the readers' view and the writer's queue. Nothing here does I/O.
 //!
-//! One lock covers both, so the order in which readers see changes is the order in which they become durable.
+//! One lock covers both, so changes become durable in the order in which readers see them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -16,19 +15,17 @@ use super::options::WalOptions;
 use super::record::{ENTRY_HEADER_BYTES, Record, Salt};
 use super::segment::LogMeta;
 
-/// Called once with the outcome, from the log's writer thread (or from the caller's, if the request was refused). It must not block.
+/// Receives the result of a request, on the writer thread or, if the request is rejected, on the caller's. It must not block.
 pub type WriteCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// Entries larger than this are refused.
 const MAX_PAYLOAD_BYTES: usize = 256 << 20;
 
-/// Something for the writer, in order; `done` hears of it when it and everything before it are durable.
+/// A queued write. `done` is called once this request and all earlier ones are durable.
 pub(super) struct WriteRequest {
     pub(super) change: LogChange,
     pub(super) done: WriteCallback,
 }
 
-/// What is to be written.
 pub(super) enum LogChange {
     Entries { entries: VecDeque<Entry>, epoch: u64 },
     Record(Record<'static>),
@@ -36,7 +33,7 @@ pub(super) enum LogChange {
 }
 
 impl LogChange {
-    /// About how much of a group it fills.
+    /// Approximate size of the change in a group.
     pub(super) fn bytes(&self) -> usize {
         match self {
             Self::Entries { entries, .. } => entries.iter().map(cache_cost).sum(),
@@ -45,11 +42,11 @@ impl LogChange {
     }
 }
 
-/// Whether the log takes requests.
+/// Lifecycle phase of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Phase {
     Running,
-    /// Takes no more, and writes what waits.
+    /// Rejects new requests, and writes the queued ones.
     Closing,
     Closed,
     Failed {
@@ -66,23 +63,23 @@ impl Phase {
         }
     }
 
-    /// An error for a request that comes too late.
+    /// Fails unless the log accepts requests.
     pub(super) fn check(&self) -> io::Result<()> {
         match self {
             Self::Running => Ok(()),
             Self::Closing | Self::Closed => Err(io::Error::new(io::ErrorKind::BrokenPipe, "the log is closed")),
             Self::Failed { kind, message } => Err(io::Error::new(
                 *kind,
-                format!("the log has failed and takes no more writes; restart the process: {message}"),
+                format!("the log has failed and accepts no more writes; restart the process: {message}"),
             )),
         }
     }
 }
 
-/// The index of an entry that is only on disk, where it is there, and in which file.
+/// Index, location and file of an entry that is not cached.
 pub(super) type StoredEntry = (u64, EntryLocation, Arc<dyn File>);
 
-/// The log as its callers see it.
+/// The log as callers see it, including queued changes.
 pub(super) struct WalState {
     pub(super) meta: LogMeta,
     pub(super) table: EntryTable,
@@ -96,11 +93,11 @@ pub(super) struct WalState {
     epoch: u64,
 }
 
-/// The state, its lock, and what goes with it.
+/// State shared by the log's handles and threads.
 pub(super) struct Shared {
     state: Mutex<WalState>,
     pub(super) wake: Condvar,
-    /// The same for a writer that is a task.
+    /// Replaces `wake` if the writer is an async task.
     #[cfg(test)]
     pub(super) notify: tokio::sync::Notify,
     pub(super) counters: Counters,
@@ -122,17 +119,16 @@ impl Shared {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, WalState> {
-        self.state.lock().expect("nothing panics while it holds this lock")
+        self.state.lock().expect("the lock is never poisoned")
     }
 
-    /// Tells the writer that something has changed.
     pub(super) fn wake_writer(&self) {
         self.wake.notify_one();
         #[cfg(test)]
         self.notify.notify_one();
     }
 
-    /// Stops the log because of an error met beside the writer.
+    /// Fails the log and all queued requests after an error outside the writer thread.
     pub(super) fn fail(&self, error: io::Error) {
         let pending = {
             let mut state = self.lock();
@@ -150,7 +146,6 @@ impl Shared {
     }
 }
 
-/// An error again, for another caller.
 pub(super) fn clone_error(error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), error.to_string())
 }
@@ -178,11 +173,11 @@ impl WalState {
         }
     }
 
-    /// Takes entries that follow the last one.
+    /// Appends entries, which must directly follow the last one.
     pub(super) fn append(&mut self, entries: Vec<Entry>) -> io::Result<LogChange> {
         self.check_sequence(&entries)?;
         for entry in &entries {
-            let length = u32::try_from(ENTRY_HEADER_BYTES + entry.payload.len()).expect("larger payloads were refused");
+            let length = u32::try_from(ENTRY_HEADER_BYTES + entry.payload.len()).expect("larger payloads were rejected");
             self.table.push(entry.id.index, EntryLocation::queued(self.epoch, length));
             self.meta.last = Some(entry.id);
             self.cache_bytes += cache_cost(entry);
@@ -203,20 +198,20 @@ impl WalState {
             }
             if entry.payload.len() > MAX_PAYLOAD_BYTES {
                 return Err(invalid(format!(
-                    "entry {} has {} bytes: the log takes at most {MAX_PAYLOAD_BYTES}",
+                    "entry {} has {} bytes: the log accepts at most {MAX_PAYLOAD_BYTES}",
                     entry.id,
                     entry.payload.len()
                 )));
             }
             next = entry.id.index.checked_add(1);
             if next.is_none() {
-                return Err(invalid(format!("entry {} has the last index there is", entry.id)));
+                return Err(invalid(format!("entry {} has the maximum index", entry.id)));
             }
         }
         Ok(())
     }
 
-    /// Takes what one record says.
+    /// Applies a record to the metadata, and returns the change to queue.
     pub(super) fn record(&mut self, record: Record<'static>) -> LogChange {
         self.meta.apply(&record);
         LogChange::Record(record)
@@ -256,12 +251,12 @@ impl WalState {
         Ok(self.record(Record::Purge(upto)))
     }
 
-    /// Records where entries were written, and lets the cache shrink to its limit.
+    /// Records where entries were written, and shrinks the cache to its limit.
     pub(super) fn mark_written(&mut self, locations: impl Iterator<Item = (u64, EntryLocation)>) {
         for (index, location) in locations {
             self.table.mark_written(index, location);
         }
-        // Only what is on disk may leave the cache.
+        // Only written entries may be evicted.
         while self.cache_bytes > self.cache_limit
             && let Some(entry) = self.cache.front()
             && self.table.get(entry.id.index).is_some_and(EntryLocation::is_written)
@@ -271,13 +266,13 @@ impl WalState {
         }
     }
 
-    /// The cache is a suffix of the log; this is where it starts.
+    /// Index of the first cached entry. The cache is a suffix of the log.
     pub(super) fn cached_from(&self) -> u64 {
         self.table.end() - self.cache.len() as u64
     }
 
-    /// The entries of `range`, as far as the log has them, up to `max_bytes` of payload but at least one: where those on disk stand, and the
-    /// cached ones, which follow them.
+    /// Finds the entries in `range`, up to `max_bytes` but at least one. Returns the locations of the uncached entries, and the cached
+    /// entries that follow them.
     pub(super) fn find(&self, range: Range<u64>, max_bytes: usize) -> (Vec<StoredEntry>, Vec<Entry>) {
         let cached_from = self.cached_from();
         let (mut stored, mut cached) = (Vec::new(), Vec::new());
@@ -295,7 +290,7 @@ impl WalState {
             match (entry, self.segments.get(&location.segment)) {
                 (Some(entry), _) => cached.push(entry.clone()),
                 (None, Some(file)) => stored.push((index, *location, Arc::clone(file))),
-                // Not cached means written, and a segment stays in the map as long as the table points to it.
+                // Unreachable: an uncached entry has been written, and its segment stays in the map while the table refers to it.
                 (None, None) => break,
             }
         }

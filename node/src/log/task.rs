@@ -1,5 +1,5 @@
-//! The log on one thread, for the simulation: its writer is a task that takes simulated time for each group, and spares are prepared by
-//! the caller that needs them. Everything else is the real log.
+//! Single-threaded mode of the log, for the simulation. The writer is an async task that spends simulated time on each group, and spares
+//! are prepared synchronously. All other code is the production log.
 
 use std::{
     sync::{Arc, Mutex},
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::runtime;
 
-/// What a log has said to be durable.
+/// State that the log has acknowledged as durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AckedState {
     pub(crate) last: Option<LogId>,
@@ -21,10 +21,7 @@ pub(crate) struct AckedState {
 }
 
 impl Wal {
-    /// As [`Wal::open_on`], without threads. `latency` gives the time of the next flush; `promised` is kept up to date.
-    ///
-    /// # Errors
-    /// As [`Wal::open`].
+    /// Like [`Wal::open_on`], but without threads. `latency` returns the duration of the next flush, and `acked` is updated after each.
     pub(crate) fn open_as_task(
         disk: Arc<dyn Disk>,
         options: WalOptions,

@@ -1,4 +1,4 @@
-//! The log under test: its bytes, damage at every offset, power cuts, full and failing disks.
+//! Tests of the log: encoding, damage at every offset, power loss, and full or failing disks.
 
 mod crash;
 mod damage;
@@ -36,7 +36,7 @@ fn vote(term: u64) -> Vote {
     }
 }
 
-/// Small segments, so that a short test rolls; a flush of what rides along only on request (closing), so that tests decide.
+/// Uses small segments, so that short tests roll over, and no idle flush, so that deferred writes happen only on close.
 fn small_options() -> WalOptions {
     WalOptions {
         segment_bytes: 16 * 1024,
@@ -56,7 +56,7 @@ fn open_with(disk: &FakeDisk, options: WalOptions) -> Wal {
     Wal::open_on(Arc::new(disk.clone()), options).unwrap()
 }
 
-/// A log of which nothing is kept in memory once it is written.
+/// Opens a log that evicts every entry from the cache once it is written.
 fn open_without_cache(disk: &FakeDisk) -> Wal {
     open_with(
         disk,
@@ -75,7 +75,7 @@ fn entries(term: u64, indexes: std::ops::Range<u64>, payload: &[u8]) -> Vec<Entr
 fn wait(request: impl FnOnce(WriteCallback)) -> io::Result<()> {
     let (sender, receiver) = mpsc::channel();
     request(Box::new(move |outcome| drop(sender.send(outcome))));
-    receiver.recv().expect("the log answers every request")
+    receiver.recv().expect("every callback is called")
 }
 
 fn append(wal: &Wal, entries: Vec<Entry>) {

@@ -1,5 +1,4 @@
-//! The handle: opening, requests, reads, closing. In: calls from any thread; those that write return at once. Out: callbacks, entries,
-//! and facts about the log. Absent: the writing itself (`writer`), and what opening checks (`recovery`).
+//! Public handle of the log, usable from any thread. Write methods return immediately and report their result through a callback.
 
 use std::io;
 use std::ops::Range;
@@ -23,10 +22,10 @@ use super::spares::{self, SparePool};
 use super::state::{LogChange, Phase, Shared, StoredEntry, WalState, WriteCallback, WriteRequest};
 use super::writer::Writer;
 
-/// Neighbouring records are read together up to this many bytes.
+/// Maximum span of adjacent records that one read fetches.
 const READ_AHEAD_BYTES: u64 = 1 << 20;
 
-/// The write-ahead log. A cheap handle: clones share the log. When the last one is dropped, what waits is written and the log closed.
+/// The write-ahead log. Clones are cheap and share the log. Dropping the last one writes the queued requests and closes the log.
 #[derive(Clone)]
 pub struct Wal {
     inner: Arc<Inner>,
@@ -42,7 +41,7 @@ impl Wal {
     /// Opens the log in `directory`, creating both if they are missing. Reads the whole log, so call it off the async threads.
     ///
     /// # Errors
-    /// [`OpenError`] names the file and what to do. A damaged log is left as it was found.
+    /// A damaged log is reported as an [`OpenError`] and left unchanged.
     pub fn open(directory: &Path, options: WalOptions) -> Result<Self, OpenError> {
         let disk = RealDisk::open(directory).map_err(|source| OpenError::Io {
             action: "open the log directory",
@@ -52,10 +51,7 @@ impl Wal {
         Self::open_on(Arc::new(disk), options)
     }
 
-    /// Opens the log on any [`Disk`].
-    ///
-    /// # Errors
-    /// As [`Wal::open`].
+    /// Like [`Wal::open`], but on any [`Disk`].
     pub fn open_on(disk: Arc<dyn Disk>, options: WalOptions) -> Result<Self, OpenError> {
         let (wal, writer) = Self::recover_on(Arc::clone(&disk), options)?;
         let started = wal.start_threads(writer);
@@ -63,7 +59,7 @@ impl Wal {
         Ok(wal)
     }
 
-    /// The log and its writer, which does not run yet.
+    /// Recovers or creates the log, and returns it with a writer that is not started yet.
     pub(super) fn recover_on(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Self, Writer), OpenError> {
         options.validate()?;
         let failed = |action| io_error(disk.as_ref(), action, "");
@@ -106,7 +102,7 @@ impl Wal {
         let thread = std::thread::Builder::new()
             .name("log-writer".to_owned())
             .spawn(move || writer.run())?;
-        *self.inner.writer.lock().expect("nothing panics while it holds this lock") = Some(thread);
+        *self.inner.writer.lock().expect("the lock is never poisoned") = Some(thread);
         Ok(())
     }
 
@@ -120,32 +116,32 @@ impl Wal {
         self.request(done, |state| Ok(state.record(Record::Vote(vote))));
     }
 
-    /// Records up to where entries are known to be committed. Becomes durable with the next group, or after a short idle time; after a
-    /// crash [`Wal::committed`] may be older than the last one saved.
+    /// Records the commit index. It becomes durable with the next group or after a short idle time, so after a crash [`Wal::committed`] may
+    /// return an older value.
     pub fn save_committed(&self, committed: Option<LogId>) {
         self.inner.shared.lock().meta.committed = committed;
         self.inner.shared.wake_writer();
     }
 
-    /// Voids the entries after `last_kept` (`None`: all). Readers no longer see them when this returns.
+    /// Discards the entries after `last_kept`, or all entries for `None`. Readers stop seeing them when this returns.
     pub fn truncate_after(&self, last_kept: Option<LogId>, done: WriteCallback) {
         self.request(done, |state| state.truncate_after(last_kept));
     }
 
-    /// Drops the entries up to `upto`, which may lie beyond the last one (a snapshot was installed): the next entry is then the one
-    /// after it. Call it only for what the state machine has made durable.
+    /// Drops the entries up to and including `upto`. After a snapshot install, `upto` may be beyond the last entry, and the log continues
+    /// after it. Purge only entries that the state machine has made durable.
     pub fn purge_through(&self, upto: LogId, done: WriteCallback) {
         self.request(done, |state| state.purge_through(upto));
     }
 
-    /// Makes a change that readers see at once, and queues it for the writer.
+    /// Applies a change to the readers' view, and queues it for the writer.
     fn request(&self, done: WriteCallback, change: impl FnOnce(&mut WalState) -> io::Result<LogChange>) {
         let mut state = self.inner.shared.lock();
         let outcome = state.phase.check().and_then(|()| change(&mut state));
         match outcome {
             Ok(change) => state.queue.push_back(WriteRequest { change, done }),
             Err(error) => {
-                // Outside the lock: the callback may call back.
+                // Release the lock first, because the callback may use the log.
                 drop(state);
                 return done(Err(error));
             }
@@ -174,23 +170,23 @@ impl Wal {
         self.inner.shared.lock().meta.purged
     }
 
-    /// The first index whose entry is in memory: [`Wal::read`] from there on does not touch the disk.
+    /// Index of the first cached entry. [`Wal::read`] does no I/O from there on.
     pub fn cached_from(&self) -> u64 {
         self.inner.shared.lock().cached_from()
     }
 
-    /// What the log holds from `index` on.
+    /// Size of the entries from `index` on.
     pub fn size_from(&self, index: u64) -> LogSize {
         self.inner.shared.lock().table.size_from(index)
     }
 
-    /// The first index of the longest run up to the end of the log that is within `most`; the last entry is always in it.
+    /// First index of the longest suffix that fits into `max`. The suffix always includes the last entry.
     pub fn first_within(&self, max: LogSize) -> u64 {
         self.inner.shared.lock().table.first_within(max)
     }
 
-    /// The entries of `range` that the log holds, in order and without a gap: at least one (if any), then as many as fit into
-    /// `max_bytes`. Recent ones come from memory, others from disk, so call it off the async threads.
+    /// Reads consecutive entries in `range`, up to `max_bytes` but at least one if any exists. Entries that are not cached are read from
+    /// disk, so call this off the async threads.
     ///
     /// # Errors
     /// `InvalidData` if an entry on disk fails its checksum; the message names the file and the offset.
@@ -204,7 +200,7 @@ impl Wal {
 
     fn read_stored(&self, mut rest: &[StoredEntry], entries: &mut Vec<Entry>) -> io::Result<()> {
         while let Some(((_, first, file), _)) = rest.split_first() {
-            // Of one segment, the records of rising indexes stand at rising offsets.
+            // Within a segment, offsets increase with the index.
             let start = u64::from(first.offset);
             let in_window =
                 |(_, location, _): &&StoredEntry| location.segment == first.segment && location.end() <= start + READ_AHEAD_BYTES;
@@ -240,20 +236,19 @@ impl Wal {
         )
     }
 
-    /// Whether a write or a flush has failed: the log takes no more writes, and the process must exit.
+    /// Whether a write or flush has failed. If so, the log rejects all writes and the process must exit.
     pub fn is_poisoned(&self) -> bool {
         matches!(self.inner.shared.lock().phase, Phase::Failed { .. })
     }
 
-    /// The counters.
     pub fn metrics(&self) -> WalMetrics {
         self.inner.shared.counters.snapshot(self.size_from(0))
     }
 
-    /// Writes what waits, flushes everything and ends the log's threads. Other handles see a closed log. Blocks.
+    /// Writes and flushes the queued requests, then stops the log's threads. This closes the log for all handles. Blocks.
     ///
     /// # Errors
-    /// Why the log failed before or while closing; then some callbacks have run with an error.
+    /// Returns the cause if the log failed before or during the close. Some callbacks have then received an error.
     pub fn close(self) -> io::Result<()> {
         self.inner.close()
     }
@@ -268,8 +263,8 @@ impl Inner {
             }
         }
         self.shared.wake_writer();
-        let thread = self.writer.lock().expect("nothing panics while it holds this lock").take();
-        // A callback may hold the last handle; then this is the writer, which ends by itself.
+        let thread = self.writer.lock().expect("the lock is never poisoned").take();
+        // A callback may drop the last handle on the writer thread, which must not join itself.
         if let Some(thread) = thread.filter(|thread| thread.thread().id() != std::thread::current().id()) {
             thread.join().map_err(|_| io::Error::other("the log's writer thread panicked"))?;
         }
@@ -289,7 +284,7 @@ impl Drop for Inner {
     }
 }
 
-/// A new log: one small segment, so that no start waits for a large one.
+/// Creates an empty log. The first segment is small, so that start-up does not wait for a large one to be zeroed.
 fn create(disk: &dyn Disk, options: &WalOptions) -> io::Result<RecoveredLog> {
     let salt = Salt::new(disk.new_salt()?);
     let spare = spares::prepare(disk, 0, options.first_segment_bytes)?;

@@ -1,8 +1,7 @@
-//! The thread that writes. In: requests from the queue. Out: groups on disk, and their callbacks. Absent: any decision about requests;
-//! they were checked when they were queued.
+//! Writer thread of the log. It takes requests from the queue, where they were already validated, and commits them in groups.
 //!
-//! For each group: one write, one `fdatasync`, the mark, the places for readers, then the callbacks in order. The mark is written
-//! before the callbacks and becomes durable with the next group's flush, or by itself after a short idle time.
+//! Each group takes these steps: one write, one `fdatasync`, write the mark, publish the entry locations, run the callbacks in order. The
+//! mark is written before the callbacks run, and becomes durable with the next group's flush or after a short idle time.
 
 use std::collections::VecDeque;
 use std::io;
@@ -20,28 +19,27 @@ use super::segment::{DATA_OFFSET, LogMeta, Mark, MarkSlot, Segment};
 use super::spares::{SparePool, is_exhausted};
 use super::state::{LogChange, Phase, Shared, WalState, WriteCallback, WriteRequest, clone_error};
 
-/// The writer's own view: what is on disk, where readers already see what is queued.
+/// The writer's state. It reflects what is on disk, whereas readers also see queued changes.
 pub(super) struct Writer {
     pub(super) shared: Arc<Shared>,
     pub(super) disk: Arc<dyn Disk>,
     pub(super) spares: SparePool,
     /// The segment being written.
     pub(super) active: Segment,
-    /// Where the next group goes in it.
+    /// Offset of the next group in `active`.
     pub(super) end: u64,
-    /// Where its newest mark stands.
+    /// Slot of the newest mark in `active`.
     pub(super) slot: MarkSlot,
-    /// The segments before it, oldest first.
+    /// The segments before `active`, oldest first.
     pub(super) older: VecDeque<Segment>,
     pub(super) meta: LogMeta,
-    /// The last group written.
+    /// Number of the last group written.
     pub(super) group: u64,
-    /// Whether a mark was written that no flush has covered yet.
+    /// Whether a mark has been written but not yet flushed.
     pub(super) unflushed: bool,
     pub(super) buffer: WriteGroup,
 }
 
-/// What to do next.
 pub(super) enum WriterAction {
     Write(VecDeque<WriteRequest>),
     Flush,
@@ -50,15 +48,15 @@ pub(super) enum WriterAction {
     Abort,
 }
 
-/// Why the writer ends before it is asked to.
+/// Reason for an abnormal exit of the writer.
 pub(super) enum StopReason {
-    /// A write or a flush failed: what the page cache holds can't be trusted.
+    /// A write or flush failed, so the page cache cannot be trusted.
     Fatal(io::Error),
     /// The log was closed while it waited for disk space.
     Full(io::Error),
 }
 
-/// What a group means once it is durable.
+/// Effects of a group, applied once it is durable.
 struct PendingGroup {
     meta: LogMeta,
     /// Index, epoch, offset inside the group, length.
@@ -66,7 +64,7 @@ struct PendingGroup {
     done: Vec<WriteCallback>,
 }
 
-/// The commit index to record after `standing`, if the one there is out of date and this one's entry is already written.
+/// Returns a commit record if the commit index in `meta` is out of date and the newly committed entry is covered by `meta`.
 fn commit_to_write(meta: &LogMeta, state: &WalState) -> Option<Record<'static>> {
     let committed = state.meta.committed;
     let written = committed.is_none_or(|committed| meta.last.is_some_and(|last| committed.index <= last.index));
@@ -81,7 +79,7 @@ impl Writer {
         self.shut_down(stop);
     }
 
-    /// Closes the log, and refuses what still waits.
+    /// Closes the log and rejects the queued requests.
     pub(super) fn shut_down(mut self, stop: Result<(), StopReason>) {
         let queued = {
             let mut state = self.shared.lock();
@@ -119,7 +117,7 @@ impl Writer {
         while !requests.is_empty() {
             let pending = self.assemble(&mut requests);
             if let Err(stop) = self.commit(pending) {
-                // The rest goes back, so that it is refused like everything else in the queue.
+                // Requeue the remaining requests, so that they are rejected with the rest of the queue.
                 let mut state = self.shared.lock();
                 while let Some(request) = requests.pop_back() {
                     state.queue.push_front(request);
@@ -130,7 +128,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Waits for requests, or for the moment when idling has lasted long enough to flush what rides along.
+    /// Waits for requests, or until the log has been idle long enough to flush deferred writes.
     fn next(&self) -> WriterAction {
         let mut state = self.shared.lock();
         let mut flush_at = None;
@@ -138,7 +136,7 @@ impl Writer {
             if let Some(action) = self.ready_action(&mut state) {
                 return action;
             }
-            let message = "nothing panics while it holds this lock";
+            let message = "the lock is never poisoned";
             if !self.has_deferred(&state) {
                 state = self.shared.wake.wait(state).expect(message);
                 continue;
@@ -152,7 +150,7 @@ impl Writer {
         }
     }
 
-    /// What can be done at once.
+    /// Returns the next action if one is ready without waiting.
     pub(super) fn ready_action(&self, state: &mut WalState) -> Option<WriterAction> {
         if !state.queue.is_empty() {
             return Some(WriterAction::Write(self.drain(state)));
@@ -164,7 +162,7 @@ impl Writer {
         }
     }
 
-    /// Whether something rides along that is flushed by itself when the log is idle.
+    /// Whether a mark or a commit index is waiting for the next group or the idle flush.
     pub(super) fn has_deferred(&self, state: &WalState) -> bool {
         self.unflushed || commit_to_write(&self.meta, state).is_some()
     }
@@ -181,7 +179,7 @@ impl Writer {
         requests
     }
 
-    /// Encodes requests into the buffer until it is full; what does not fit stays in `requests`.
+    /// Encodes requests into the buffer until it is full. The remainder stays in `requests`.
     fn assemble(&mut self, requests: &mut VecDeque<WriteRequest>) -> PendingGroup {
         let limit = self.shared.options.group_bytes;
         self.buffer.reset(limit);
@@ -224,7 +222,7 @@ impl Writer {
         pending
     }
 
-    /// Makes the buffered group durable and answers for it.
+    /// Makes the buffered group durable and runs its callbacks.
     fn commit(&mut self, pending: PendingGroup) -> Result<(), StopReason> {
         let PendingGroup { meta, entries, done } = pending;
         let purged = meta.purged != self.meta.purged;
@@ -246,7 +244,7 @@ impl Writer {
         Ok(())
     }
 
-    /// `promised`: a caller will be told, so the mark must cover the group.
+    /// Writes and flushes the buffered group. If it will be acknowledged (`acked`), the mark must cover it.
     fn write(&mut self, entries: &[(u64, u64, usize, usize)], meta: LogMeta, acked: bool) -> Result<(), StopReason> {
         let shared = Arc::clone(&self.shared);
         let mut buffer = mem::take(&mut self.buffer);
@@ -282,7 +280,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Asks for the next segment once half of this one is used: early enough for it to be zeroed beside the log.
+    /// Requests a spare once half of the active segment is used, which leaves time to zero it in the background.
     fn request_spare(&self) {
         if self.end > self.active.capacity / 2 {
             self.spares.request();
@@ -300,7 +298,7 @@ impl Writer {
         Ok(())
     }
 
-    /// A flush that fails is never tried again: the kernel may have dropped the pages and report success next time.
+    /// A failed flush is never retried: the kernel may have dropped the dirty pages, and would then report success.
     fn flush_active(&mut self) -> Result<(), StopReason> {
         self.shared.counters.fsyncs.fetch_add(1, Ordering::Relaxed);
         self.active.file.flush().map_err(StopReason::Fatal)?;
@@ -309,7 +307,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Flushes what rode along: the last mark, and the commit index.
+    /// Flushes the deferred writes: the last mark and the commit index.
     pub(super) fn flush(&mut self) -> Result<(), StopReason> {
         let committed = commit_to_write(&self.meta, &self.shared.lock());
         match committed {
@@ -318,7 +316,7 @@ impl Writer {
                 self.buffer.push(self.group + 1, &record);
                 let mut meta = self.meta;
                 meta.apply(&record);
-                // No caller is told, so the mark need not cover it, and this flush is the last one.
+                // This group is not acknowledged, so it needs no mark, and therefore no further flush.
                 self.write(&[], meta, false)
             }
             None if self.unflushed => {
@@ -331,14 +329,14 @@ impl Writer {
         }
     }
 
-    /// Goes on in a new segment with room for `length` bytes of records.
+    /// Switches to a new segment with space for `length` bytes of records.
     fn roll(&mut self, length: u64) -> Result<(), StopReason> {
         let sequence = self.active.sequence + 1;
         let spare = self.retry_while_full(|writer| writer.spares.take(DATA_OFFSET + length))?;
         let next = spare.activate(self.disk.as_ref(), self.shared.salt, sequence, self.group, &self.meta);
         let next = next.map_err(StopReason::Fatal)?;
         self.shared.counters.finish_io();
-        // From here on the old segment must not pass for the last one. Its flush also covers its last mark.
+        // Seal the old segment, so that recovery cannot mistake it for the last one. The flush also covers its previous mark.
         let mark = self.meta.mark(self.group);
         self.write_mark(&Mark { sealed: true, ..mark })?;
         self.flush_active()?;
@@ -351,21 +349,21 @@ impl Writer {
         Ok(())
     }
 
-    /// Hands over segments that hold no entry above the purged ones, oldest first and without a gap.
+    /// Retires the segments whose entries are all purged, oldest first and without leaving a gap.
     fn retire_purged(&mut self) {
         let Some(purged) = self.meta.purged else { return };
         while let Some(oldest) = self
             .older
             .pop_front_if(|oldest| oldest.max_index.is_none_or(|highest| highest <= purged.index))
         {
-            // Readers clone the handle under the lock: with no clone left once it is out of the map, no reader sees the old bytes.
+            // Readers clone the file handle under the lock. If no clone is left after this removal, the file can be overwritten safely.
             self.shared.lock().segments.remove(&oldest.sequence);
             self.spares.retire(oldest);
         }
     }
 
-    /// Repeats an operation while the volume is full. Nothing is acknowledged meanwhile, and nothing is lost: what waits is written
-    /// when there is space again.
+    /// Retries an operation while disk space or file descriptors are exhausted. Nothing is acknowledged or lost meanwhile: queued requests
+    /// are written once the operation succeeds.
     fn retry_while_full<T>(&mut self, mut operation: impl FnMut(&mut Self) -> io::Result<T>) -> Result<T, StopReason> {
         let set_waiting = |shared: &Shared, value| shared.counters.waiting_for_space.swap(value, Ordering::Relaxed);
         loop {
@@ -373,16 +371,16 @@ impl Writer {
                 Ok(value) => {
                     self.shared.counters.finish_io();
                     if set_waiting(&self.shared, false) {
-                        tracing::info!("the write-ahead log goes on");
+                        tracing::info!("the write-ahead log has resumed");
                     }
                     return Ok(value);
                 }
                 Err(error) if is_exhausted(&error) => {
                     self.shared.counters.set_idle();
                     if !set_waiting(&self.shared, true) {
-                        tracing::warn!(%error, "the write-ahead log waits for disk space, or for a file descriptor, and acknowledges nothing until there is some");
+                        tracing::warn!(%error, "the write-ahead log waits for disk space or a file descriptor; no writes are acknowledged meanwhile");
                     }
-                    // Free space can't be awaited, only looked for; closing can.
+                    // Free space must be polled, but closing the log interrupts the wait.
                     let state = self.shared.lock();
                     let retry = self.shared.options.space_retry;
                     let is_running = |state: &mut WalState| state.phase == Phase::Running;
@@ -390,7 +388,7 @@ impl Writer {
                         .shared
                         .wake
                         .wait_timeout_while(state, retry, is_running)
-                        .expect("nothing panics while it holds this lock");
+                        .expect("the lock is never poisoned");
                     if state.phase != Phase::Running {
                         return Err(StopReason::Full(error));
                     }

@@ -1,6 +1,5 @@
-//! The way of a line to standard error. In: whole lines, from any thread. Out: the same in order, or, while whatever reads standard error does not keep
-//! up, a number of lost ones. No thread but its own ever waits for the reader: a pipe that is not drained (a node whose disk is full, a
-//! container runtime that stands still) must not hold up requests and heartbeats.
+//! A bounded queue of log lines, written to standard error in order by a dedicated thread. When it is full, lines are dropped and counted.
+//! A pipe that is not drained (a full node disk, a stalled container runtime) must not block requests or heartbeats.
 
 use std::{
     io::{self, Write},
@@ -14,22 +13,21 @@ use std::{
 
 use tracing_subscriber::fmt::MakeWriter;
 
-/// Lines that wait at most …
 const MAX_LINES: usize = 8_192;
-/// … and their bytes: this much memory a blocked reader may cost.
+/// Maximum memory that a blocked reader can tie up.
 const MAX_BYTES: usize = 4 << 20;
-/// How often it is told how many were lost.
+/// Minimum interval between reports of dropped lines.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// Between two attempts to get the last lines into a full queue.
+/// Delay between attempts to enqueue a flush while the queue is full.
 const RETRY_DELAY: Duration = Duration::from_millis(5);
 
 enum Message {
     Line(Vec<u8>),
-    /// Everything before it is written: say so.
+    /// Signals the sender once all earlier lines are written.
     Flush(SyncSender<()>),
 }
 
-/// Takes lines; a clone takes them for the same writer.
+/// The sending side of the queue. Clones share one writer thread.
 #[derive(Clone)]
 pub(super) struct LogQueue {
     sender: SyncSender<Message>,
@@ -43,7 +41,8 @@ struct Counts {
 }
 
 impl LogQueue {
-    /// Writes to `output` from a thread of its own, which ends when all clones are gone. `tell` is called there, with how many were lost since it was last called.
+    /// Starts the thread that writes to `output`; it exits when all clones are dropped. It calls `report_lost` with the number of lines
+    /// dropped since the previous call.
     pub(super) fn start(output: impl Write + Send + 'static, report_lost: fn(u64)) -> io::Result<LogQueue> {
         let (sender, messages) = sync_channel(MAX_LINES);
         let counts = Arc::new(Counts::default());
@@ -61,7 +60,6 @@ impl LogQueue {
         Ok(LogQueue { sender, counts })
     }
 
-    /// How many were lost.
     pub(super) fn lost(&self) -> u64 {
         self.counts.lost.load(Ordering::Relaxed)
     }
@@ -76,7 +74,7 @@ impl LogQueue {
         }
     }
 
-    /// Waits until all lines so far are written, but not longer than this.
+    /// Waits up to `timeout` for the queued lines to be written, and returns whether they were.
     pub(super) fn flush(&self, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
         let (done, written) = sync_channel(1);
@@ -129,13 +127,13 @@ impl<O: Write> Writer<O> {
         loop {
             match self.messages.recv_timeout(REPORT_INTERVAL) {
                 Ok(Message::Line(line)) => {
-                    // Standard error that is closed has no reader to miss the line.
+                    // If standard error is closed, there is nowhere to report the error.
                     let _ = self.output.write_all(&line);
                     self.counts.queued_bytes.fetch_sub(line.len(), Ordering::Relaxed);
                 }
                 Ok(Message::Flush(done)) => {
                     let _ = self.output.flush();
-                    // The one who waited may have lost patience.
+                    // The caller may have timed out.
                     let _ = done.try_send(());
                 }
                 Err(RecvTimeoutError::Timeout) => {}
@@ -158,7 +156,7 @@ mod tests {
 
     use super::*;
 
-    /// Standard error whose reader stands still until it is told to go on.
+    /// A fake standard error that blocks until `drain` is signaled.
     struct Pipe {
         drain: Receiver<()>,
         drained: bool,
@@ -200,16 +198,16 @@ mod tests {
         }
         crate::time_limit::check("logging to a blocked pipe", started.elapsed(), Duration::from_secs(5));
         let lost = queue.lost();
-        // The writer's thread holds one.
+        // The writer thread may hold one line.
         assert!((99..=100).contains(&lost), "{lost}");
-        assert!(!queue.flush(Duration::from_millis(20)), "nothing is read");
+        assert!(!queue.flush(Duration::from_millis(20)), "the reader is still blocked");
         unblock.send(()).unwrap();
         assert!(queue.flush(Duration::from_secs(30)));
         let read = String::from_utf8(read.lock().unwrap().clone()).unwrap();
         let expected: String = (0..MAX_LINES + 100 - usize::try_from(lost).unwrap())
             .map(|number| format!("{number}\n"))
             .collect();
-        assert_eq!(read, expected, "those that were taken come whole and in order");
+        assert_eq!(read, expected, "accepted lines are written complete and in order");
     }
 
     #[test]

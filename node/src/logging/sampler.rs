@@ -1,4 +1,4 @@
-//! A kind of line that strangers can cause as often as they like: one a second is written, with the number of those that were left out.
+//! Rate limiting for log lines that unauthenticated clients can trigger at will.
 
 use std::{
     sync::{
@@ -10,16 +10,15 @@ use std::{
 
 static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// One kind of line.
+/// Allows one log line per second, and counts the suppressed ones.
 #[derive(Debug, Default)]
 pub struct LogSampler {
-    /// The second in which the last one was written, plus one; 0 for none.
+    /// The second of the last logged line plus one, or 0 if there was none.
     last: AtomicU64,
     suppressed: AtomicU64,
 }
 
 impl LogSampler {
-    /// None was written.
     pub const fn new() -> Self {
         LogSampler {
             last: AtomicU64::new(0),
@@ -27,7 +26,7 @@ impl LogSampler {
         }
     }
 
-    /// How many were left out since the last one, if another one is due; else this one is left out.
+    /// If the line should be logged, returns how many were suppressed since the last one. Otherwise counts it as suppressed.
     pub fn sample(&self) -> Option<u64> {
         self.sample_at(STARTED.elapsed().as_secs())
     }

@@ -25,7 +25,7 @@ pub(super) fn unknown<T>(field: &'static str, value: impl Into<u64>) -> Decoded<
     Err(DecodeError::InvalidValue { field, value })
 }
 
-/// The bytes that are not decoded yet. Byte fields share their memory.
+/// Cursor over the undecoded bytes. Decoded byte fields share its buffer.
 pub(super) struct Decoder(Bytes);
 
 impl Decoder {
@@ -62,7 +62,7 @@ impl Decoder {
         u32::try_from(value).or_else(|_| unknown(field, value))
     }
 
-    /// 0 for none, otherwise the number plus one.
+    /// Reads a varint that is 0 for `None`, and otherwise the value plus one.
     pub(super) fn optional(&mut self, field: &'static str) -> Decoded<Option<u64>> {
         Ok(self.varint(field)?.checked_sub(1))
     }
@@ -109,7 +109,7 @@ impl Decoder {
             .collect()
     }
 
-    /// Limits that 0.1.0 did not have, other than the rate, apply only to calls that it did not have. They get the values that format 2
+    /// Except for the rate, the limits that 0.1.0 lacked apply only to operations that it also lacked. They get the values that format 2
     /// assumes for a missing field.
     pub(super) fn tenant_config(&mut self) -> Decoded<TenantConfig> {
         Ok(TenantConfig {

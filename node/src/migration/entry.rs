@@ -1,4 +1,4 @@
-//! Conversion of one log entry.
+//! Converts a log entry from format 1 to format 2.
 
 use bytes::Bytes;
 use kvfleet_api::admin::MemberAddress;
@@ -16,7 +16,7 @@ pub(super) fn is_old(payload: &[u8]) -> bool {
     matches!(payload.first(), Some(&(FORMAT | MEMBERSHIP)))
 }
 
-/// Converts an entry of format 1. Blank entries and those of later formats stay as they are, so converting twice changes nothing.
+/// Converts an entry of format 1. Blank entries and those of later formats are unchanged, so the conversion is idempotent.
 pub(super) fn convert(payload: &Bytes) -> Decoded<Bytes> {
     match payload.first() {
         Some(&FORMAT) => Decoder::read(FORMAT, payload, proposal).map(|proposal| proposal.encode()),
@@ -25,7 +25,7 @@ pub(super) fn convert(payload: &Bytes) -> Decoded<Bytes> {
     }
 }
 
-/// Converts a membership, which the log and the row `membership` encode alike.
+/// Converts a membership, which has the same encoding in the log and in the row `membership`.
 pub(super) fn membership(bytes: &Bytes) -> Decoded<Bytes> {
     Decoder::read(MEMBERSHIP, bytes, |fields| {
         let mut configurations = Vec::new();

@@ -14,55 +14,34 @@ use crate::{
 /// A migration that did not finish. The source of each variant is the cause.
 #[derive(Debug, thiserror::Error)]
 pub enum MigrationError {
-    /// The old data is damaged.
     #[error(
         "data directory {}: the data of release 0.1.0 is damaged and was not migrated, so kvnode 0.1.0 finds it as before; restore the \
          directory from a backup, or, if this is one of three or more members and a majority runs without it, move the directory aside \
          and start the member with --self-replace. Cause",
         path.display()
     )]
-    Damaged {
-        /// The data directory.
-        path: PathBuf,
-        /// The damage.
-        source: MigrationCause,
-    },
+    Damaged { path: PathBuf, source: MigrationCause },
     /// The disk is too full for a second copy of the data.
     #[error(
         "data directory {}: the disk is too full to migrate the data of release 0.1.0, which kvnode 0.1.0 can still use; enlarge the \
          volume, then start this member again. Cause",
         path.display()
     )]
-    DiskFull {
-        /// The data directory.
-        path: PathBuf,
-        /// The check or the write that failed.
-        source: MigrationCause,
-    },
-    /// Another failure before the commit point.
+    DiskFull { path: PathBuf, source: MigrationCause },
+    /// Any other failure before the commit point.
     #[error(
         "data directory {}: cannot migrate the data of release 0.1.0, which kvnode 0.1.0 can still use; correct the cause, then start \
          this member again. Cause",
         path.display()
     )]
-    Failed {
-        /// The data directory.
-        path: PathBuf,
-        /// The failure.
-        source: MigrationCause,
-    },
+    Failed { path: PathBuf, source: MigrationCause },
     /// A failure at or after the commit point.
     #[error(
         "data directory {}: the migration from release 0.1.0 is unfinished; correct the cause, then start this version again to finish \
          it. Cause",
         path.display()
     )]
-    Unfinished {
-        /// The data directory.
-        path: PathBuf,
-        /// The failure.
-        source: MigrationCause,
-    },
+    Unfinished { path: PathBuf, source: MigrationCause },
 }
 
 impl MigrationError {

@@ -1,8 +1,8 @@
-//! Builds the converted log, and puts it in the place of `raft/`.
+//! Builds the converted log and installs it as `raft/`.
 //!
-//! The log is staged in `sm/<new set>/migration/`. Every release removes a set that is not current, so a staged log cannot outlive its
-//! rows, and that folder in the current set marks an unfinished migration. `raft/` is the valid log until it is renamed to
-//! `migration/old-raft`; from then on the staged log is.
+//! The log is staged in `sm/<new generation>/migration/`. Every release removes generations that are not current, so a staged log cannot
+//! outlive its rows, and this directory in the current generation marks an unfinished migration. `raft/` is the valid log until it is
+//! renamed to `migration/old-raft`; after that, the staged log is.
 
 use std::{
     fs::{self, File},
@@ -20,7 +20,7 @@ use crate::{
     storage::{FjallStoreManager, VolumeBudget},
 };
 
-/// Bytes of entries in one append, which its last entry may exceed.
+/// Target size of one append. The last entry of a batch may exceed it.
 const BATCH_BYTES: usize = 1 << 20;
 /// Interval at which a pending write is checked for a full disk.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -46,7 +46,7 @@ pub(super) fn disk_bytes(old: &ReadOnlyLog, budget: VolumeBudget) -> u64 {
     }
 }
 
-/// Checks that the logs can be renamed between `raft/` and `sm/`. After the commit point it would be too late to find that they cannot.
+/// Checks that logs can be renamed between `raft/` and `sm/`. This must be known before the commit point.
 pub(super) fn check_same_file_system(data_dir: &DataDir) -> Result<(), MigrationCause> {
     let device = |path: &Path| {
         fs::metadata(path)
@@ -70,7 +70,7 @@ pub(super) struct StagedLog {
 }
 
 impl StagedLog {
-    /// The staging area in the set of rows in `set_directory`.
+    /// Returns the staging area inside the store at `store_dir`.
     pub(super) fn new(data_dir: &DataDir, store_dir: &Path) -> Self {
         let folder = store_dir.join("migration");
         StagedLog {
@@ -81,13 +81,13 @@ impl StagedLog {
         }
     }
 
-    /// The staging area of a migration that was interrupted after its commit point.
+    /// Returns the staging area of a migration that was interrupted after its commit point, if any.
     pub(super) fn find_interrupted(data_dir: &DataDir) -> Option<Self> {
         let current = FjallStoreManager::current(&data_dir.state_dir()).ok()??;
         Some(StagedLog::new(data_dir, &current)).filter(|staged| staged.folder.is_dir())
     }
 
-    /// Writes the staged log again if `raft/` is still the valid one: release 0.2.0 may have appended to it since.
+    /// Rebuilds the staged log if `raft/` is still the valid one, because release 0.2.0 may have appended to it.
     pub(super) fn refresh(&self, budget: VolumeBudget) -> Result<(), MigrationCause> {
         if exists(&self.old)? {
             return Ok(());
@@ -96,7 +96,7 @@ impl StagedLog {
         self.write(&ReadOnlyLog::open(&self.live)?, budget)
     }
 
-    /// Writes the conversion of `old` durably: the same log ids, vote, commit index and purge point.
+    /// Converts `old` and writes it durably, preserving the log ids, vote, commit index and purge point.
     pub(super) fn write(&self, old: &ReadOnlyLog, budget: VolumeBudget) -> Result<(), MigrationCause> {
         let failed = MigrationCause::io("write the log in", &self.new);
         let wal = Wal::open(&self.new, options(budget))?;
@@ -140,7 +140,7 @@ impl StagedLog {
     }
 }
 
-/// Waits until a write is durable. The log itself would wait on a full disk forever.
+/// Submits a write and waits until it is durable. Fails on a full disk, where the log itself would wait forever.
 fn write_and_wait(wal: &Wal, write: impl FnOnce(WriteCallback)) -> io::Result<()> {
     let (done, outcome) = mpsc::channel();
     write(Box::new(move |result| drop(done.send(result))));

@@ -1,5 +1,5 @@
-//! Builds the rows of format 2 in a new database, streaming. A first pass only reads: it verifies the old digest, and computes the new
-//! digest and the size.
+//! Streams the converted rows into a new database. A read-only first pass verifies the old digest, and computes the new digest and the
+//! size.
 
 use super::{
     error::MigrationCause,
@@ -11,7 +11,7 @@ use crate::{
     storage::{BulkLoader, FjallStoreManager, Keyspace, Row, StoreError, StoreManager as _},
 };
 
-/// Bytes of rows in one batch, which its last row may exceed. At most four batches are in memory.
+/// Target size of one batch, which its last row may exceed. At most four batches are in memory.
 const BATCH_BYTES: usize = 1 << 20;
 /// Upper estimate of the engine's bytes per row: lengths, sequence number, filter, and the header and pointer of a separated value.
 const ROW_OVERHEAD_BYTES: u64 = 32;
@@ -22,7 +22,7 @@ const DATABASE_BYTES: u64 = 2 << 20;
 #[derive(Default)]
 pub(super) struct RowScan {
     pub(super) records: u64,
-    /// Of the converted rows.
+    /// Digest of the converted rows.
     digest: Digest,
     bytes: u64,
     has_large_values: bool,
@@ -81,7 +81,7 @@ impl RowScan {
     }
 }
 
-/// Writes the converted rows durably into a new set, and returns its number. After an error the set is removed.
+/// Writes the converted rows durably into a new generation, and returns its number. After an error the generation is removed.
 pub(super) fn write(old: OldRows, scan: &RowScan, manager: &FjallStoreManager) -> Result<u64, StoreError> {
     let mut loader = manager.create_next()?;
     for keyspace in Keyspace::ALL {
@@ -99,7 +99,7 @@ fn write_keyspace(
     for row in rows {
         let (key, value) = row?;
         bytes += key.len() + value.len() + size_of::<Row>();
-        // A copy, because a key keeps the engine's whole block in memory.
+        // Copy the key, because it would keep the engine's whole block in memory.
         batch.push((key.to_vec().into(), value));
         if bytes >= BATCH_BYTES {
             loader.write(keyspace, std::mem::take(&mut batch))?;
@@ -109,7 +109,7 @@ fn write_keyspace(
     if batch.is_empty() { Ok(()) } else { loader.write(keyspace, batch) }
 }
 
-/// Opens the new set as a member would, and checks its rows against its digest.
+/// Opens the new generation as a member would, and checks its rows against its digest.
 pub(super) fn verify(manager: &FjallStoreManager, generation: u64) -> Result<(), MigrationCause> {
     let (_machine, views) = Machine::open(manager.open(generation)?)?;
     Ok(views.latest().scrub()?)

@@ -15,13 +15,13 @@ use crate::{
 
 /// The row format of release 0.1.0.
 pub(super) const FORMAT: u64 = 1;
-/// Its keyspaces.
+/// The keyspaces of format 1.
 pub(super) const KEYSPACES: [Keyspace; 5] = [Keyspace::Meta, Keyspace::Tenants, Keyspace::Usage, Keyspace::Records, Keyspace::Ttl];
 
 /// Scans read each block once, so a cache is of little use.
 const BLOCK_CACHE_BYTES: u64 = 1 << 20;
 
-/// Whether the current database has more keyspaces than format 1. This spares every later start from opening the database twice.
+/// Whether the current database has more keyspaces than format 1. This check avoids opening the database twice at every later start.
 pub(super) fn has_later_layout(folder: &Path) -> bool {
     let Ok(Some(directory)) = FjallStoreManager::current(folder) else {
         return false;
@@ -76,7 +76,7 @@ impl OldRows {
         Ok(rows)
     }
 
-    /// The format that the rows declare; none if there are no rows.
+    /// The stored format number, or `None` if there are no rows.
     pub(super) fn format(&self) -> Option<u64> {
         self.format
     }
@@ -88,7 +88,7 @@ impl OldRows {
             .map(|id| id.index))
     }
 
-    /// The digest that was stored with the rows. That of no rows is 0.
+    /// The stored digest, or 0 for an empty store.
     pub(super) fn digest(&self) -> Result<u128, StoreError> {
         let digest = self.meta(keys::DIGEST)?.as_ref().map_or(Ok(0), row::digest);
         digest.map_err(|error| StoreError::damaged(Keyspace::Meta, error))

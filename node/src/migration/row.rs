@@ -1,4 +1,4 @@
-//! Conversion of one row. Keys are the same in both formats.
+//! Converts a row from format 1 to format 2. Keys are the same in both formats.
 
 use bytes::Bytes;
 use kvfleet_api::{admin::SettingsStatus, tenant::TenantState};
@@ -16,7 +16,8 @@ use crate::{
     storage::{self, Keyspace, StoreError},
 };
 
-/// Converts the value of a row. A record becomes its header. The row `digest` becomes `digest`, which covers the converted rows.
+/// Converts the value of a row. A record is reduced to its header. The stored digest is replaced by `digest`, which must cover the
+/// converted rows.
 pub(super) fn convert(keyspace: Keyspace, key: &[u8], row: &Bytes, digest: Digest) -> Result<Bytes, StoreError> {
     let unknown_key = || StoreError::damaged(keyspace, "unknown key");
     let converted = match keyspace {

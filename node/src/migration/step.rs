@@ -1,11 +1,11 @@
-//! The steps of a migration.
+//! Progress steps of a migration.
 
-/// Progress of a migration, in order. Each step is reported when it is durable.
+/// The steps, in order. Each is reported once it is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MigrationStep {
     /// The directory has format 1, or an unfinished migration.
     Started,
-    /// The old data is intact, and the disk has space for the new.
+    /// The old data is intact, and the disk has space for the new data.
     Checked,
     /// The new rows are written and verified.
     RowsWritten,

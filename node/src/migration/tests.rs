@@ -22,7 +22,7 @@ use crate::{
 /// A data directory in a temporary folder.
 struct TestDir(tempfile::TempDir);
 
-/// Everything that a member starts from.
+/// All state that a member starts from.
 #[derive(PartialEq)]
 struct Contents {
     rows: Vec<(Keyspace, Row)>,
@@ -30,7 +30,7 @@ struct Contents {
     log_meta: (Option<Vote>, Option<LogId>, Option<LogId>),
 }
 
-/// A volume that gets the smallest log segments.
+/// Reports a small volume, which keeps the log segments small.
 fn small_volume(_: &Path) -> std::io::Result<FsSpace> {
     let (total, free) = (64 << 20, 32 << 20);
     Ok(FsSpace { total, free })
@@ -46,7 +46,7 @@ impl TestDir {
         let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../compat/0.1.0/data.tar.gz");
         run_ok(Command::new("tar").args(["-xzf", archive]).current_dir(folder.path()));
         let directory = TestDir(folder);
-        // Each open of a log searches the zeros behind its end, which is slow in a debug build.
+        // Opening a log scans the zeros after its end, which is slow in a debug build.
         let segment = fs::File::options()
             .write(true)
             .open(directory.path("raft/00000000000000000001.seg"));
@@ -54,7 +54,7 @@ impl TestDir {
         directory
     }
 
-    /// The directory as a kill at this moment would leave it.
+    /// Copies the directory, as if the process were killed at this point.
     fn copy(&self) -> Self {
         let folder = tempfile::tempdir().unwrap();
         run_ok(Command::new("cp").arg("-R").arg(self.path("")).arg(folder.path()));
@@ -71,7 +71,7 @@ impl TestDir {
         DataDir::open(lock.unwrap(), None, 0).unwrap()
     }
 
-    /// Returns the steps that were reported.
+    /// Runs the migration and returns the reported steps.
     fn migrate(&self) -> Result<Vec<MigrationStep>, MigrationError> {
         let mut steps = Vec::new();
         super::run(&self.open(), small_volume, |step| steps.push(step)).map(|()| steps)
@@ -105,7 +105,7 @@ impl TestDir {
         database.persist(fjall::PersistMode::SyncAll).unwrap();
     }
 
-    /// Opens the log for a change.
+    /// Opens the log, applies `edit` and closes the log.
     fn edit_log(&self, edit: impl FnOnce(&crate::log::Wal)) {
         let wal = crate::log::Wal::open(&self.path("raft"), crate::log::WalOptions::default()).unwrap();
         edit(&wal);

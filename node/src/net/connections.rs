@@ -1,11 +1,11 @@
-//! Who is connected to a port, and who has to go when it is full.
+//! Per-port connection limits and load shedding.
 //!
-//! In: accepted connections, and what happens on them. Out: a [`ConnectionSlot`] for each, after another one was let go if there was none left. Absent:
-//! protocols; a port says when a request begins and when it is answered, the stream itself shows whether the client reads.
+//! Each accepted connection gets a [`ConnectionSlot`]. The module is independent of the protocol: the server reports when a request starts
+//! and when its response is ready, and the stream shows whether the client reads.
 //!
-//! A port's connections are bounded by its share of the process's descriptors ([`descriptors`](crate::runtime::descriptors)), and any client that
-//! reaches the port can open one. So a full port never shuts its door: it lets the connection go that is of least use (`activity`). Nothing of
-//! it is paid for by requests: they change two words of their own connection, and only a full port looks at all of them.
+//! A port's connections are limited by its share of the file descriptors ([`descriptors`](crate::runtime::descriptors)), and any client
+//! that reaches the port can open one. A full port therefore keeps accepting, and closes its least useful connection instead (see
+//! `activity`). A request only updates two atomics of its own connection. All connections are scanned only when the port is full.
 
 mod activity;
 mod bind;
@@ -19,21 +19,16 @@ pub(crate) use bind::bind;
 pub use limiter::{ConnectionLimiter, ConnectionSlot, ConnectionStats};
 pub(crate) use tracked_stream::TrackedStream;
 
-/// A client that has vanished (its machine lost power, a cable was pulled) is asked for after so much silence, …
+/// Idle time before TCP keepalive starts probing for a dead client (power loss, unplugged cable).
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
-/// … this often, …
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
-/// … and given up when it does not answer, or does not confirm what it was sent, for about this long in all.
+/// Approximate time after which unanswered probes or unacknowledged data close the connection.
 const USER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Connections that wait in the kernel while others are let go; it takes no more than `net.core.somaxconn`.
+/// Connections that the kernel queues while others are shed. It is capped by `net.core.somaxconn`.
 const BACKLOG: i32 = 4_096;
 
-/// Lets the kernel keep a burst of new clients, and find out about those that are gone without a word. Accepted connections have the listener's
-/// options.
-///
-/// # Errors
-/// When the socket takes none of them.
+/// Sets a backlog for connection bursts, and keepalive options to detect dead clients. Accepted connections inherit the options.
 pub(crate) fn configure_listener(listener: impl AsFd) -> io::Result<()> {
     use rustix::net::sockopt;
     let listener = listener.as_fd();

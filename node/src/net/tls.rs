@@ -1,7 +1,7 @@
-//! The files of a TLS directory, `ca.crt`, `tls.crt` and `tls.key`, as rustls configurations.
+//! Loads `ca.crt`, `tls.crt` and `tls.key` from a directory into rustls configurations. `kvfleet-identity` decides which peers they accept.
 //!
-//! In: the directory, looked at for every new connection. Out: configurations made of the newest files that fit together. Absent: whom they
-//! accept (`kvfleet-identity`), and watching: a connection is rare, and looking at three files costs microseconds.
+//! The files are checked for changes on every new connection, and the newest consistent set is used. There is no watcher, because
+//! connections are rare and checking three files takes microseconds.
 
 use std::{
     fs, io,
@@ -15,39 +15,31 @@ use kvfleet_identity::{ClusterId, MaterialError, Role, TlsMaterial, fingerprint}
 use kvfleet_units::encoding::{self, EncodingError};
 use rustls::{ClientConfig, ServerConfig};
 
-/// What a TLS directory holds.
 const FILES: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
 
-/// Why the files of a TLS directory cannot be used.
+/// An error loading a TLS directory.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file is missing or not readable.
     #[error("cannot read {}: put ca.crt, tls.crt and tls.key there (`kvnode certs` makes them)", path.display())]
-    Read {
-        /// The file.
-        path: PathBuf,
-        /// The system's reason.
-        source: io::Error,
-    },
+    Read { path: PathBuf, source: io::Error },
     /// The file is neither UTF-8 nor UTF-16.
     #[error("{} {problem}", path.display())]
     Encoding {
-        /// The file.
         path: PathBuf,
         /// The encoding and the remedy.
         problem: EncodingError,
     },
-    /// A file holds something else, or they do not fit together.
+    /// A file has invalid content, or the files do not match each other.
     #[error("{}: {source}", directory.display())]
     Unusable {
-        /// The directory.
         directory: PathBuf,
-        /// The file and what it should hold.
+        /// The file and its expected content.
         source: MaterialError,
     },
 }
 
-/// The TLS files of one process, on disk. A cheap handle.
+/// A cheaply cloneable handle to the process's TLS files.
 #[derive(Clone, Debug)]
 pub struct TlsDirectory {
     inner: Arc<Inner>,
@@ -60,7 +52,7 @@ struct Inner {
     current: Mutex<(FileVersions, TlsConfigs)>,
 }
 
-/// Tells whether files changed: time of modification and length of each.
+/// The modification time and length of each file, used to detect changes.
 type FileVersions = [Option<(SystemTime, u64)>; 3];
 
 #[derive(Clone, Debug)]
@@ -72,10 +64,7 @@ struct TlsConfigs {
 }
 
 impl TlsDirectory {
-    /// Reads the files of `directory`; they must be of `cluster`.
-    ///
-    /// # Errors
-    /// [`TlsError`] names the file and what it should hold.
+    /// Loads the files in `directory`, which must belong to `cluster`.
     pub fn open(directory: &Path, cluster: ClusterId) -> Result<Self, TlsError> {
         let versions = file_versions(directory);
         let current = Mutex::new((versions, TlsConfigs::read(directory, cluster)?));
@@ -88,23 +77,23 @@ impl TlsDirectory {
         })
     }
 
-    /// For a connection to a member's peer or admin port.
+    /// Returns the client configuration for a member's peer or admin port.
     pub fn client(&self) -> Arc<ClientConfig> {
         self.current_configs().client
     }
 
-    /// For the peer port: callers with the identity `/member`.
+    /// Returns the server configuration for the peer port, which accepts the identity `/member`.
     pub fn peer_port(&self) -> Arc<ServerConfig> {
         self.current_configs().peer
     }
 
-    /// For the admin port: callers with the identity `/operator` or `/member`; [`Identity::of`](kvfleet_identity::Identity::of) on the first
-    /// certificate of the connection tells which.
+    /// Returns the server configuration for the admin port, which accepts `/operator` and `/member`. Use
+    /// [`Identity::of`](kvfleet_identity::Identity::of) on the connection's first certificate to distinguish them.
     pub fn admin_port(&self) -> Arc<ServerConfig> {
         self.current_configs().admin
     }
 
-    /// The files that the next connection uses: a rotation waits for this.
+    /// Returns the fingerprints of the files that the next connection uses. A certificate rotation waits for them to change.
     pub fn trust(&self) -> Trust {
         self.current_configs().trust
     }
@@ -119,7 +108,7 @@ impl TlsDirectory {
                     tracing::info!(directory = %directory.display(), "the TLS files have changed; new connections use the new ones");
                     *current = (versions, configs);
                 }
-                // Files are replaced one by one; half a replacement is met now and then and is gone at the next look.
+                // Files are replaced one at a time, so a mismatch can be transient. The next connection retries.
                 Err(error) => {
                     tracing::warn!(directory = %directory.display(), %error, "the TLS files have changed and cannot be used; the old ones stay in use")
                 }

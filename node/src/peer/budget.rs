@@ -1,15 +1,14 @@
-//! A bound on the bytes that a connection holds in memory. In: sizes. Out: permits that give the bytes back when they are dropped.
+//! Limits the bytes that a connection buffers in memory.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// One permit is this many bytes.
 const BYTES_PER_PERMIT: usize = 1 << 10;
-/// What a connection holds at most: two of the largest frames, so that the next is on its way while one is worked on.
+/// Two frames of the maximum size, so that one can be in transit while another is processed.
 const MAX_BYTES: usize = 64 << 20;
 
-/// The bytes that a connection may still hold.
+/// The remaining memory allowance of one connection.
 #[derive(Clone, Debug)]
 pub(super) struct MemoryBudget(Arc<Semaphore>);
 
@@ -18,10 +17,10 @@ impl MemoryBudget {
         MemoryBudget(Arc::new(Semaphore::new(MAX_BYTES / BYTES_PER_PERMIT)))
     }
 
-    /// Waits until `bytes` more may be held.
+    /// Waits until `bytes` are available. Dropping the permit releases them.
     pub(super) async fn acquire(&self, bytes: usize) -> OwnedSemaphorePermit {
-        let permits =
-            u32::try_from((bytes / BYTES_PER_PERMIT + 1).min(MAX_BYTES / BYTES_PER_PERMIT)).expect("the budget has fewer units than that");
+        let permits = u32::try_from((bytes / BYTES_PER_PERMIT + 1).min(MAX_BYTES / BYTES_PER_PERMIT))
+            .expect("the permit count is capped by the budget");
         Arc::clone(&self.0)
             .acquire_many_owned(permits)
             .await

@@ -1,19 +1,19 @@
-//! What time the shard has. In: the clocks and stamps that frames of other members carry, the machine's own clock, and monotonic time. Out:
-//! stamps for the leader, "now" for local reads, how far clocks are off. Absent: deciding who leads (`raft` says so).
+//! The shard's time: timestamps for the leader, the current time for local reads, and clock skew.
 //!
-//! The shard's time runs on from the last stamp by the leader's *monotonic* clock. The voters' wall clocks only correct it, and every one of
-//! them, this machine's too, is measured against monotonic time:
+//! Shard time advances from the last timestamp by the leader's *monotonic* clock. The voters' wall clocks only correct it. Each of them,
+//! the local one included, is measured against monotonic time:
 //!
-//! - A majority of the voters' clocks are past it: it catches up at once. One of them at least is right, so nothing expires early; that is
-//!   how time goes on after all machines have been off for a day.
-//! - A majority of the voters' clocks are behind it: it runs slower by a [`SLOWDOWN_DIVISOR`]th, so it neither goes back nor stands still.
-//! - Otherwise no correction: of two voters whose clocks disagree, neither is believed.
+//! - If a majority of the voters' clocks are ahead, shard time catches up at once. At least one of them is correct, so nothing expires
+//!   early. This is how time recovers after all machines were off for a day.
+//! - If a majority are behind, shard time slows down by one part in [`SLOWDOWN_DIVISOR`], so it neither goes back nor stops.
+//! - Otherwise there is no correction. Of two voters whose clocks disagree, neither is trusted.
 //!
-//! So one wrong clock among several moves nothing under any leader. A single voter's clock is a majority, but a step of it is no passing of
-//! time: the shard's time follows by a [`SPEEDUP_DIVISOR`]th of what passes, and believes the clock only at the first stamp after a start.
+//! One wrong clock among several therefore has no effect, whichever member leads. A single voter's clock is a majority, but a clock step is
+//! not elapsed time: shard time speeds up by one part in [`SPEEDUP_DIVISOR`], and jumps to the clock only for the first timestamp after a
+//! start.
 //!
-//! A stamp is never below the last one given or heard. So time does not go back under a new leader: an election needs a quorum, and one of
-//! any quorum has heard the last stamp that counts.
+//! A timestamp is never lower than the last one issued or received. Time thus does not go back under a new leader: an election needs a
+//! quorum, and every quorum has a member that has received the last committed timestamp.
 
 use std::{
     collections::BTreeMap,
@@ -28,52 +28,52 @@ use tokio::time::Instant;
 
 use crate::runtime;
 
-/// A clock heard longer ago than this no longer counts: its member may be gone, and its machine may have drifted.
+/// Older readings are ignored, because the member may be down and its clock may have drifted.
 const READING_TTL: Duration = Duration::from_secs(30);
-/// Time that is ahead of the voters' clocks passes slower by one part in so many: a record of an hour lives at most seven minutes longer.
+/// Slowdown while shard time is ahead of the voters' clocks. A record with a TTL of one hour lives at most seven minutes longer.
 const SLOWDOWN_DIVISOR: u128 = 10;
-/// Time that is behind the clock of a single voter passes faster by one part in so many: a record of an hour ends at most 36 s early.
+/// Speedup while shard time is behind a single voter's clock. A record with a TTL of one hour expires at most 36 s early.
 const SPEEDUP_DIVISOR: u128 = 100;
-/// A stamp is given out again for this long, so that the cost of a new one is not paid for each request.
+/// A timestamp is reused for this long, so that it is not recomputed for every request.
 const RESOLUTION: Duration = Duration::from_millis(1);
-/// The clock was stepped if it differs by this from what monotonic time says, milliseconds.
+/// A wall clock that deviates this much from monotonic time was stepped.
 const MIN_STEP_MS: u64 = 500;
-/// Two readings further apart than this say nothing of each other: the process was held up between them.
+/// Wall and monotonic readings further apart than this are not comparable, because the process was delayed between them.
 const MAX_READ_GAP: Duration = Duration::from_millis(50);
-/// Clocks that are remembered before the voters are known. Afterwards only the voters' are.
+/// Maximum number of clocks tracked before the voters are known. Afterwards only the voters' clocks are tracked.
 const MAX_UNKNOWN_CLOCKS: usize = 16;
 
-/// The shard's time as one member knows it.
+/// One member's view of the shard's time.
 #[derive(Debug)]
 pub struct ShardClock {
-    /// Whether this member leads: then its time is the shard's, otherwise it only follows what it hears.
+    /// The leader defines the shard's time. Other members only follow the timestamps that they receive.
     leading: AtomicBool,
     state: Mutex<State>,
-    /// How far tests have set the machine's clock, milliseconds.
+    /// Test offset of the wall clock.
     #[cfg(test)]
     offset_ms: std::sync::atomic::AtomicI64,
 }
 
 #[derive(Debug)]
 struct State {
-    /// The shard's time at the moment `at`, nanoseconds since 1970; 0 = not known. Nanoseconds, so that many small steps add up.
+    /// Shard time at `updated_at`, in nanoseconds since 1970, or 0 if unknown. Nanoseconds let many small steps add up.
     time: u128,
     updated_at: Instant,
-    /// The time is from this member's disk, if it is known at all: it stood still while the process did not run.
+    /// The time, if known, was restored from disk, and did not advance while the process was down.
     resumed: bool,
-    /// The latest "now" that a read was given here.
+    /// The latest time returned to a local read.
     last_read_ms: u64,
     member_id: u64,
     voters: Vec<u64>,
-    /// The others' clocks.
+    /// The other members' wall clocks.
     clocks: BTreeMap<u64, Reading>,
-    /// The own clock when it was last looked at.
+    /// The local wall clock at the last poll.
     last_poll: Option<Reading>,
-    /// Room to sort clocks in, kept so that a stamp allocates nothing.
+    /// Scratch buffer for sorting clocks, so that a timestamp needs no allocation.
     sorted: Vec<u64>,
 }
 
-/// A wall clock, and the moment at which it showed that.
+/// A wall clock value and the monotonic time at which it was taken.
 #[derive(Clone, Copy, Debug)]
 struct Reading {
     clock_ms: u64,
@@ -81,7 +81,7 @@ struct Reading {
 }
 
 impl Reading {
-    /// What it shows now, if it runs as monotonic time does.
+    /// Returns the clock's value at `now`, assuming that it runs at the monotonic rate.
     fn extrapolate(&self, now: Instant) -> u64 {
         self.clock_ms.saturating_add(millis(now.saturating_duration_since(self.taken_at)))
     }
@@ -92,7 +92,6 @@ impl Reading {
 }
 
 impl ShardClock {
-    /// The clock of member `own`.
     pub fn new(member_id: u64) -> Self {
         let state = State {
             time: 0,
@@ -113,7 +112,7 @@ impl ShardClock {
         }
     }
 
-    /// The machine's clock, Unix milliseconds.
+    /// Returns the local wall clock in Unix milliseconds.
     fn wall_ms(&self) -> u64 {
         let now = runtime::wall_ms();
         #[cfg(test)]
@@ -121,7 +120,7 @@ impl ShardClock {
         now
     }
 
-    /// Sets the machine's clock, as far as this member sees it.
+    /// Skews this member's wall clock.
     #[cfg(test)]
     pub(crate) fn set_offset(&self, milliseconds: i64) {
         self.offset_ms.store(milliseconds, Ordering::Relaxed);
@@ -131,17 +130,16 @@ impl ShardClock {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whose clocks count.
+    /// Sets the members whose clocks count.
     pub fn set_voters(&self, voters: Vec<u64>) {
         let mut state = self.lock();
-        // A group that is being formed has none yet, and its first stamp needs the clocks of those who vote for it.
+        // A group has no voters during formation, but its first timestamp needs the clocks received with the votes.
         if !voters.is_empty() {
             state.clocks.retain(|member, _| voters.contains(member));
         }
         state.voters = voters;
     }
 
-    /// Tells whether this member leads.
     pub fn set_leading(&self, leading: bool) {
         self.leading.store(leading, Ordering::Release);
     }
@@ -150,7 +148,7 @@ impl ShardClock {
         self.leading.load(Ordering::Acquire)
     }
 
-    /// Takes in what a frame carried.
+    /// Records the wall clock and timestamp of a received frame.
     pub fn observe(&self, sender: u64, clock_ms: u64, timestamp_ms: u64) {
         self.observe_at(sender, clock_ms, timestamp_ms, Instant::now());
     }
@@ -170,12 +168,12 @@ impl ShardClock {
         }
     }
 
-    /// Takes in a stamp that an applied entry carries.
+    /// Records the timestamp of an applied entry.
     pub fn observe_timestamp(&self, timestamp_ms: u64) {
         self.lock().raise(timestamp_ms, Instant::now());
     }
 
-    /// A new stamp. Only a leader may use it.
+    /// Issues a timestamp. Only the leader may use it.
     pub fn timestamp(&self) -> u64 {
         self.timestamp_at(|| self.wall_ms(), Instant::now())
     }
@@ -186,7 +184,8 @@ impl ShardClock {
         state.timestamp_ms()
     }
 
-    /// What this member's frames carry: its clock and the last stamp that it knows (a leader's: a new one).
+    /// Returns the wall clock and timestamp for an outgoing frame. The leader issues a new timestamp, and other members repeat the last
+    /// known one.
     pub(super) fn frame_times(&self) -> (u64, u64) {
         self.frame_times_at(self.wall_ms(), Instant::now())
     }
@@ -199,8 +198,8 @@ impl ShardClock {
         (wall_ms, state.timestamp_ms())
     }
 
-    /// Now, for a read that asks no other member: the last stamp heard plus the time since, never before `at_least`, and never before an
-    /// earlier answer of this member. On a leader it is the shard's time.
+    /// Returns the current time for a local read: the last received timestamp plus the time since, or the shard's time on the leader. It is
+    /// never below `min_ms` or an earlier result.
     pub fn local_now(&self, min_ms: u64) -> u64 {
         self.local_now_at(min_ms, || self.wall_ms(), Instant::now())
     }
@@ -215,12 +214,12 @@ impl ShardClock {
         } else {
             to_millis(state.uncorrected(now))
         };
-        // A frame that was held up takes the estimate back by as much.
+        // A delayed frame would move the estimate back by its delay.
         state.last_read_ms = state.last_read_ms.max(estimate);
         min_ms.max(state.last_read_ms)
     }
 
-    /// How far a voter's clock is ahead of the median of the voters' clocks, milliseconds; none when it has said nothing lately.
+    /// Returns how many milliseconds a voter's clock is ahead of the voters' median, or `None` without a recent reading.
     pub fn skew_of(&self, member: u64) -> Option<i64> {
         let wall_ms = self.wall_ms();
         let now = Instant::now();
@@ -230,14 +229,14 @@ impl ShardClock {
         reading.is_fresh(now).then(|| difference(reading.extrapolate(now), median))
     }
 
-    /// How far this member's own clock is ahead of the median of the voters' clocks, milliseconds.
+    /// Returns how many milliseconds the local clock is ahead of the voters' median.
     pub fn skew_ms(&self) -> i64 {
         let wall_ms = self.wall_ms();
         difference(wall_ms, self.lock().median(wall_ms, Instant::now()))
     }
 
-    /// Looks at the own clock; call it several times a second. By how many milliseconds it was stepped since the last look, if it was: as
-    /// far as can be told, for a machine that was suspended finds its clock stepped ahead.
+    /// Checks the local wall clock; call it several times per second. If the clock was stepped since the last poll, returns the step in
+    /// milliseconds. A machine suspension also appears as a forward step.
     pub fn poll(&self) -> Option<i64> {
         let now = Instant::now();
         let wall_ms = self.wall_ms();
@@ -248,7 +247,7 @@ impl ShardClock {
     fn poll_at(&self, wall_ms: u64, now: Instant, was_delayed: bool) -> Option<i64> {
         let mut state = self.lock();
         if self.is_leading() {
-            // Also when nothing is asked for: so what followers and sweeps make of the last stamp stays close to the next one.
+            // Advance even without requests, so that the estimates of followers and sweeps stay close to the next timestamp.
             state.advance(|| wall_ms, now);
         }
         let reading = Reading {
@@ -266,12 +265,12 @@ impl State {
         to_millis(self.time)
     }
 
-    /// The shard's time if nothing corrects it.
+    /// Returns the shard's time without any wall clock correction.
     fn uncorrected(&self, now: Instant) -> u128 {
         self.time + now.saturating_duration_since(self.updated_at).as_nanos()
     }
 
-    /// Whether that was news.
+    /// Raises the time to a received timestamp, and returns whether it was newer.
     fn raise(&mut self, timestamp_ms: u64, now: Instant) -> bool {
         let is_newer = timestamp_ms > self.timestamp_ms();
         if is_newer {
@@ -281,7 +280,7 @@ impl State {
         is_newer
     }
 
-    /// Moves the shard's time on to now.
+    /// Advances the shard's time to `now`.
     fn advance(&mut self, wall_ms: impl FnOnce() -> u64, now: Instant) {
         let elapsed = now.saturating_duration_since(self.updated_at);
         if self.time != 0 && !self.resumed && elapsed < RESOLUTION {
@@ -292,7 +291,7 @@ impl State {
         let wall_ms = wall_ms();
         let may_jump = self.resumed || self.voters.len() > 1;
         self.time = match self.majority_bounds(wall_ms, now) {
-            // Too few clocks are known to correct anything; the very first stamp has to be some time all the same.
+            // Too few clocks are known for a correction, but the very first timestamp needs some value.
             None if self.time == 0 => nanos(wall_ms),
             None => expected,
             Some((lower, _)) if lower > expected && may_jump => lower,
@@ -304,24 +303,24 @@ impl State {
         self.resumed = false;
     }
 
-    /// What a majority of the voters' clocks have reached, and what a majority have not passed: equal for an odd number of known clocks,
-    /// otherwise the first is the earlier. None when less than a majority of the clocks are known.
+    /// Returns the latest time that a majority of the voters' clocks have reached, and the earliest that a majority have not passed.
+    /// Returns `None` if fewer than a majority of the clocks are known.
     fn majority_bounds(&mut self, wall_ms: u64, now: Instant) -> Option<(u128, u128)> {
         self.sort(wall_ms, now);
-        // Before the voters are known, as if all who were heard were voters.
+        // Until the voters are known, every observed member counts as one.
         let majority = self.voters.len().max(self.sorted.len()) / 2 + 1;
         let lower = self.sorted.len().checked_sub(majority)?;
         let nth = |index: usize| self.sorted.get(index).copied().map(nanos);
         Some((nth(lower)?, nth(majority - 1)?))
     }
 
-    /// The lower median of the voters' clocks that are known, our own among them.
+    /// Returns the lower median of the known clocks, including the local one.
     fn median(&mut self, wall_ms: u64, now: Instant) -> u64 {
         self.sort(wall_ms, now);
         self.sorted.get((self.sorted.len() - 1) / 2).copied().unwrap_or(wall_ms)
     }
 
-    /// The clocks that are known: our own is.
+    /// Fills `sorted` with the fresh readings and the local clock.
     fn sort(&mut self, wall_ms: u64, now: Instant) {
         self.sorted.clear();
         self.sorted.push(wall_ms);
@@ -343,7 +342,7 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// By how much the first is later, milliseconds.
+/// Returns `clock_ms - other_ms`, saturating.
 fn difference(clock_ms: u64, other_ms: u64) -> i64 {
     i64::try_from(i128::from(clock_ms) - i128::from(other_ms)).unwrap_or(if clock_ms > other_ms { i64::MAX } else { i64::MIN })
 }

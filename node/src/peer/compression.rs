@@ -1,8 +1,8 @@
-//! Bodies on their way: compressed where they are long and that makes them shorter. In: a body. Out: what is sent, and a body again; a
-//! claimed length is checked before anything is allocated for it. Also counts what goes over the wire and what it stands for.
+//! LZ4 compression of frame bodies, and traffic counters. A body is compressed if it is long and shrinks. A claimed length is checked
+//! before any memory is allocated for it.
 //!
-//! A packed body is the length of the plain one (u32) and an LZ4 block. Whether a body is packed is a bit of the frame's header, so either
-//! end may stop packing at any time.
+//! A compressed body is the raw length (u32) followed by an LZ4 block. A bit in each frame header marks it, so either end may stop
+//! compressing at any time.
 
 use std::sync::{
     Arc,
@@ -15,28 +15,28 @@ use lz4_flex::block;
 use super::frame::{HEADER_BYTES, LENGTH_BYTES, MAX_FRAME_BYTES};
 use crate::runtime;
 
-/// The plain length in front of a packed body.
+/// Size of the length prefix of a compressed body.
 const PREFIX_BYTES: usize = 4;
-/// No LZ4 block stands for more than this many times its own length.
+/// The maximum compression ratio of an LZ4 block.
 const MAX_RATIO: usize = 255;
-/// After bodies that did not shrink, at most this many are sent as they are before it is tried again.
+/// Maximum number of bodies that skip compression after earlier ones failed to shrink.
 const MAX_SKIPPED: u32 = 15;
 
-/// From this plain length on a body is packed and unpacked on a thread for work that blocks: 64 KiB take some 50 µs, a whole frame tens of
-/// milliseconds, and the thread that asks may be the one that sends heartbeats.
+/// Bodies of at least this raw length are processed on a blocking thread. 64 KiB take about 50 µs and a full frame tens of milliseconds,
+/// and the calling thread may be the one that sends heartbeats.
 pub(super) const OFFLOAD_BYTES: usize = 64 << 10;
 
-/// A body as it is sent.
+/// A body in its wire form.
 #[derive(Clone, Debug)]
 pub(super) struct WireBody {
     pub(super) bytes: Bytes,
     pub(super) compressed: bool,
-    /// The length before packing.
+    /// The length before compression.
     pub(super) raw_len: usize,
 }
 
 impl WireBody {
-    /// As it is.
+    /// Wraps an uncompressed body.
     pub(super) fn raw(bytes: Bytes) -> Self {
         WireBody {
             raw_len: bytes.len(),
@@ -49,23 +49,23 @@ impl WireBody {
 /// Bytes that this member has sent to its peers and received from them since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Sent, as they went over the wire (before TLS).
+    /// Bytes sent, after compression and before TLS.
     pub sent: u64,
-    /// Sent, as they would have gone without compression.
+    /// Bytes sent, before compression.
     pub sent_raw: u64,
-    /// Received, as they came over the wire.
+    /// Bytes received, before decompression.
     pub received: u64,
-    /// Received, as they would have come without compression.
+    /// Bytes received, after decompression.
     pub received_raw: u64,
 }
 
-/// Packs and unpacks for one member, and counts.
+/// Compresses one member's frame bodies and counts its traffic.
 #[derive(Debug, Default)]
 pub(super) struct Compressor {
-    /// Bodies from this length on are packed; 0: none is.
+    /// The minimum length to compress; 0 disables compression.
     min_bytes: usize,
-    /// How many attempts in a row have brought nothing, and how many bodies are still to be let pass for it: values that are random or
-    /// compressed already cost no time then.
+    /// Consecutive bodies that did not shrink. They set `skip`, the number of bodies to send without an attempt, so that random or already
+    /// compressed values cost no time.
     misses: AtomicU32,
     skip: AtomicU32,
     sent: AtomicU64,
@@ -74,12 +74,12 @@ pub(super) struct Compressor {
     received_raw: AtomicU64,
 }
 
-/// A packed body that cannot be one. The connection is closed.
+/// An invalid compressed body. The connection is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum DecompressError {
-    #[error("a packed body of {compressed} bytes claims {raw}: at most {} are possible", MAX_FRAME_BYTES - HEADER_BYTES)]
+    #[error("a compressed body of {compressed} bytes claims an impossible length of {raw}: the maximum is {}", MAX_FRAME_BYTES - HEADER_BYTES)]
     Length { compressed: usize, raw: usize },
-    #[error("a packed body cannot be unpacked: it was damaged, or run versions that follow each other")]
+    #[error("cannot decompress a body: it is corrupt, or the members do not run consecutive versions")]
     Corrupt,
 }
 
@@ -91,7 +91,7 @@ impl Compressor {
         }
     }
 
-    /// Packs a body, if it is long and becomes shorter.
+    /// Compresses a body if it is long enough and shrinks.
     pub(super) fn compress(&self, raw: Bytes) -> WireBody {
         if self.min_bytes == 0 || raw.len() < self.min_bytes || self.should_skip() {
             return WireBody::raw(raw);
@@ -106,7 +106,7 @@ impl Compressor {
                 }
             }
             None => {
-                // Two threads may count one miss twice: then it is tried a little later.
+                // A race may overcount misses, which only delays the next attempt.
                 let misses = self.misses.fetch_add(1, Ordering::Relaxed).min(MAX_SKIPPED);
                 self.skip.store((1 << misses).min(MAX_SKIPPED), Ordering::Relaxed);
                 WireBody::raw(raw)
@@ -114,7 +114,7 @@ impl Compressor {
         }
     }
 
-    /// Whether packing this would hold up a thread of Raft's.
+    /// Checks whether compressing this body would stall the Raft thread.
     pub(super) fn should_offload(&self, raw: &Bytes) -> bool {
         self.min_bytes != 0 && raw.len() >= self.min_bytes.max(OFFLOAD_BYTES)
     }
@@ -124,14 +124,14 @@ impl Compressor {
         self.skip.fetch_update(Ordering::Relaxed, Ordering::Relaxed, decrement).is_ok()
     }
 
-    /// Notes a frame that goes out.
+    /// Counts a sent frame.
     pub(super) fn count_sent(&self, body: &WireBody) {
         let frame = (LENGTH_BYTES + HEADER_BYTES) as u64;
         self.sent.fetch_add(frame + body.bytes.len() as u64, Ordering::Relaxed);
         self.sent_raw.fetch_add(frame + body.raw_len as u64, Ordering::Relaxed);
     }
 
-    /// Notes a frame that came in with so many bytes of body, which stand for so many.
+    /// Counts a received frame, given its body's length before and after decompression.
     pub(super) fn count_received(&self, wire_len: usize, raw_len: usize) {
         let frame = (LENGTH_BYTES + HEADER_BYTES) as u64;
         self.received.fetch_add(frame + wire_len as u64, Ordering::Relaxed);
@@ -149,18 +149,18 @@ impl Compressor {
     }
 }
 
-/// [Packs](Packing::pack), aside if that takes long.
+/// [Compresses](Compressor::compress) a body, on a blocking thread if it is large.
 pub(super) async fn compress_async(compressor: &Arc<Compressor>, raw: Bytes) -> WireBody {
     if !compressor.should_offload(&raw) {
         return compressor.compress(raw);
     }
     let (compressor, fallback) = (Arc::clone(compressor), raw.clone());
-    // A runtime that closes down runs nothing more; neither is the body sent then.
+    // This fails only if the runtime is shutting down, and then the body is not sent anyway.
     let compressed = runtime::blocking(move || compressor.compress(raw)).await;
     compressed.unwrap_or_else(|_| WireBody::raw(fallback))
 }
 
-/// [Unpacks](unpack), aside if that takes long.
+/// [Decompresses](decompress) a body, on a blocking thread if it is large.
 pub(super) async fn decompress_async(body: Bytes) -> Result<Bytes, DecompressError> {
     if raw_length(&body)? < OFFLOAD_BYTES {
         return decompress(body);
@@ -178,12 +178,12 @@ pub(super) fn compress_block(raw: &[u8]) -> Option<Bytes> {
     if bytes.len() >= raw.len() {
         return None;
     }
-    // It waits in queues whose bytes are counted.
+    // Queues account for the length, not the capacity.
     bytes.shrink_to_fit();
     Some(bytes.into())
 }
 
-/// How long a packed body is when it is unpacked.
+/// Reads and validates the raw length of a compressed body.
 pub(super) fn raw_length(body: &Bytes) -> Result<usize, DecompressError> {
     let mut rest = body.clone();
     let raw = rest.try_get_u32().map_err(|_| DecompressError::Corrupt)? as usize;
@@ -196,7 +196,6 @@ pub(super) fn raw_length(body: &Bytes) -> Result<usize, DecompressError> {
     Ok(raw)
 }
 
-/// Unpacks a body.
 pub(super) fn decompress(mut body: Bytes) -> Result<Bytes, DecompressError> {
     let mut raw = vec![0; raw_length(&body)?];
     body.advance(PREFIX_BYTES);
@@ -219,7 +218,8 @@ mod tests {
         bytes.into()
     }
 
-    /// Golden bytes: members of two versions speak to each other. Another version may choose other matches, but must read these.
+    /// Golden bytes, because members of different versions must interoperate. Another version may choose different matches, but must decode
+    /// these.
     #[test]
     fn compressed_encoding_is_stable() {
         let text = Bytes::from_static(b"abcabcabcabcabcabcabcabcabcabcabc");
@@ -239,7 +239,7 @@ mod tests {
         assert!(!compressor.compress(random_bytes(5_000)).compressed);
         assert!(
             !Compressor::new(0).compress(Bytes::from(vec![7; 1 << 20])).compressed,
-            "0 means never"
+            "0 disables compression"
         );
     }
 
@@ -251,8 +251,8 @@ mod tests {
         }
         let text = Bytes::from(vec![b'x'; 1_000]);
         let first = (0..=MAX_SKIPPED).position(|_| compressor.compress(text.clone()).compressed);
-        assert!(first.is_some(), "within {MAX_SKIPPED} bodies");
-        assert!(compressor.compress(text).compressed, "and at once after that");
+        assert!(first.is_some(), "compression resumes within {MAX_SKIPPED} bodies");
+        assert!(compressor.compress(text).compressed, "a success resets the backoff");
     }
 
     #[test]
@@ -300,7 +300,7 @@ mod tests {
         for index in 4..good.len() {
             let mut bytes = good.to_vec();
             *bytes.get_mut(index).unwrap() ^= 0x80;
-            // LZ4 has no checksum (TLS has): what matters is that nothing longer than claimed comes out, and no panic.
+            // LZ4 has no checksum (TLS does). It suffices that the output never exceeds the claimed length and nothing panics.
             if let Ok(raw) = decompress(Bytes::from(bytes)) {
                 assert_eq!(raw.len(), text.len());
             }

@@ -1,5 +1,5 @@
-//! The asking end of one connection. In: requests. Out: their answers, each to its own waiter, in whatever order they come. When the
-//! connection ends, every waiter is told at once. Absent: dialing (`link`).
+//! The client side of a peer connection. It sends requests and matches responses, which arrive in any order, to their waiters. When the
+//! connection ends, all waiters fail immediately.
 
 use std::{
     collections::HashMap,
@@ -31,10 +31,10 @@ use super::{
 };
 use crate::runtime;
 
-/// An idle connection is used this often, so that the other end (which closes idle ones after three times as long) keeps it.
+/// Ping interval for an idle connection. The peer closes a connection that is idle for three times as long.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A connection that requests can be sent on. Dropping it closes it, and every caller that still waits is told that it ended.
+/// An outgoing connection. Dropping it closes the connection and fails all pending requests.
 #[derive(Debug)]
 pub(super) struct PeerConnection {
     target: u64,
@@ -47,12 +47,12 @@ pub(super) struct PeerConnection {
 
 #[derive(Debug)]
 struct Waiters {
-    /// Why the connection ended.
+    /// Set once the connection has ended.
     close_reason: Option<String>,
-    /// Since when there has been a waiter without a pause.
+    /// Start of the current uninterrupted period with at least one waiter.
     since: Instant,
-    /// Since when a caller waited that has left without an answer, while nothing was heard. A caller that is less patient than the
-    /// connection must not keep it from being given up.
+    /// Start of the wait of a caller that gave up while nothing was received. Callers with short timeouts must not keep a dead connection
+    /// open.
     abandoned_since: Option<Instant>,
     responses: HashMap<u64, oneshot::Sender<Result<Bytes, CallError>>>,
 }
@@ -61,7 +61,7 @@ fn lock(waiters: &Mutex<Waiters>) -> MutexGuard<'_, Waiters> {
     waiters.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A request on its way. Its answer, when it comes; dropping it forgets the request.
+/// The future response to a request. Dropping it abandons the request.
 #[derive(Debug)]
 pub(crate) struct PendingResponse {
     target: u64,
@@ -99,7 +99,7 @@ fn disconnected(target: u64, reason: &str) -> CallError {
 }
 
 impl PeerConnection {
-    /// Runs a connection over `stream`, which has been authenticated.
+    /// Starts a connection over an authenticated `stream`.
     pub(super) fn start<S>(stream: S, endpoints: Endpoints, lane: Lane, context: Arc<PeerContext>) -> Self
     where
         S: AsyncRead + AsyncWrite + Send + 'static,
@@ -112,12 +112,12 @@ impl PeerConnection {
             responses: HashMap::new(),
         }));
         let (reader, writer) = tokio::io::split(stream);
-        // Weak, so that the connection ends with its handle.
+        // A weak sender, so that dropping the handle closes the connection.
         let pings = outgoing.downgrade();
         let shared = Arc::clone(&waiters);
         let shared_context = Arc::clone(&context);
         runtime::spawn(async move {
-            // Both ends in one task: when one side of the connection is over, so is the other.
+            // One task runs both directions, so that they end together.
             let reason = tokio::select! {
                 reason = receive(reader, endpoints, lane, &shared_context, &shared, pings) => reason,
                 reason = outgoing::send(writer, endpoints, &shared_context, queue) => reason,
@@ -127,11 +127,11 @@ impl PeerConnection {
                 waiters.close_reason = Some(reason.clone());
                 std::mem::take(&mut waiters.responses)
             };
-            // In the order of the requests: a hash map's would differ from run to run.
+            // Sort by request id, because hash map order is not deterministic.
             let mut responses: Vec<_> = responses.into_iter().collect();
             responses.sort_unstable_by_key(|(request_id, _)| *request_id);
             for (_, response) in responses {
-                // A waiter that has gone needs no answer.
+                // The waiter may have been dropped.
                 let _ = response.send(Err(disconnected(endpoints.target, &reason)));
             }
         });
@@ -145,15 +145,14 @@ impl PeerConnection {
         }
     }
 
-    /// Whether it can take requests.
     pub(super) fn is_open(&self) -> bool {
         lock(&self.waiters).close_reason.is_none()
     }
 
-    /// Hands a request to the connection; requests of one caller go out in the order of the calls.
+    /// Queues a request. One caller's requests are sent in call order.
     ///
     /// # Errors
-    /// As [`CallError::Unreachable`], with the reason only: nothing was sent.
+    /// Returns the reason for a [`CallError::Unreachable`]. Nothing was sent.
     pub(super) async fn send(&self, method: RpcMethod, body: Bytes) -> Result<PendingResponse, String> {
         if body.len() > MAX_FRAME_BYTES - HEADER_BYTES {
             return Err(format!("a request of {} bytes is larger than a frame", body.len()));
@@ -178,7 +177,7 @@ impl PeerConnection {
             response,
             waiters: Arc::clone(&self.waiters),
         };
-        // If the task has just ended, `pending` is told; whether the frame was among the last ones written is not known then.
+        // If the task has just ended, `pending` fails, and it is unknown whether the frame was written.
         let _ = self.outgoing.send(OutgoingFrame {
             kind: FrameKind::Request,
             method,
@@ -202,7 +201,7 @@ async fn receive<R: AsyncRead + Unpin>(
         let ping = OutgoingFrame {
             kind: FrameKind::Request,
             method: RpcMethod::Ping,
-            // Its answer has no waiter.
+            // No waiter has this id, so the response is ignored.
             request_id: 0,
             body: WireBody::raw(Bytes::new()),
             permit: None,
@@ -218,14 +217,14 @@ async fn receive<R: AsyncRead + Unpin>(
         loop {
             match frame::read(&mut bytes) {
                 Ok(Some((header, body))) => {
-                    // Who is asked for its name may be any member of the cluster.
+                    // An `Identify` request without a target accepts a response from any member of the cluster.
                     let is_from_target = header.kind == FrameKind::Response && endpoints.target != 0;
                     if is_from_target && header.sender != endpoints.target {
-                        return format!("member {:x} answered in place of {:x}", header.sender, endpoints.target);
+                        return format!("member {:x} responded instead of {:x}", header.sender, endpoints.target);
                     }
                     if is_from_target && header.shard != endpoints.shard {
                         return format!(
-                            "member {:x} of shard {} answered in shard {}",
+                            "member {:x} of shard {} responded on a connection for shard {}",
                             header.sender, header.shard, endpoints.shard
                         );
                     }
@@ -238,7 +237,7 @@ async fn receive<R: AsyncRead + Unpin>(
             }
         }
         match tokio::time::timeout(read_timeout / 3, reader.read_buf(&mut bytes)).await {
-            Ok(Ok(0)) => return "the other end closed it".to_owned(),
+            Ok(Ok(0)) => return "the peer closed it".to_owned(),
             Ok(Ok(_)) => {
                 last_read = Instant::now();
                 lock(waiters).abandoned_since = None;
@@ -251,8 +250,10 @@ async fn receive<R: AsyncRead + Unpin>(
                 };
                 let now = Instant::now();
                 match waiting_since {
-                    // A partition ends no connection by itself; one that is silent while a caller waits is given up.
-                    Some(since) if now >= last_read.max(since) + read_timeout => return format!("nothing was heard for {read_timeout:?}"),
+                    // A partition does not close a connection, so close it if it stays silent while a caller waits.
+                    Some(since) if now >= last_read.max(since) + read_timeout => {
+                        return format!("nothing was received for {read_timeout:?}");
+                    }
                     Some(_) => ping(),
                     None if now >= last_read + KEEPALIVE_INTERVAL => {
                         lock(waiters).abandoned_since = Some(now);
@@ -288,13 +289,13 @@ async fn dispatch(
             target: endpoints.target,
             refusal,
         }),
-        FrameKind::Lost => Err(disconnected(endpoints.target, "it stopped working on the request")),
-        // It may have acted on the request.
+        FrameKind::Lost => Err(disconnected(endpoints.target, "the peer dropped the request")),
+        // The peer may have acted on the request.
         FrameKind::Other(_) => Err(disconnected(
             endpoints.target,
-            "it answered in a way that this program does not know",
+            "the peer sent a frame kind that this version does not support",
         )),
-        // Each connection asks in one direction only.
+        // Requests flow in only one direction on a connection.
         FrameKind::Request => Err(CallError::Refused {
             target: endpoints.target,
             refusal: PeerRefusal::Malformed,
@@ -313,8 +314,8 @@ mod tests {
     use crate::peer::hello::{self, FeatureLevels};
     use kvfleet_identity::ClusterId;
 
-    /// A firewall that has forgotten the connection lets nothing through, in silence. An election asks every few hundred milliseconds
-    /// and waits for less than the connection's limit.
+    /// A firewall that has lost the connection's state drops packets silently. An election sends a request every few hundred milliseconds,
+    /// with a timeout shorter than the connection's.
     #[tokio::test]
     async fn silent_connection_is_closed_even_if_callers_time_out_first() {
         let (near, _far) = tokio::io::duplex(1 << 20);
@@ -331,12 +332,12 @@ mod tests {
         while connection.is_open() {
             assert!(
                 started.elapsed() < 10 * Lane::Control.read_timeout(),
-                "the connection is never given up"
+                "the connection was never closed"
             );
             if let Ok(pending) = connection.send(RpcMethod::Vote, Bytes::new()).await {
                 let _ = tokio::time::timeout(Lane::Control.read_timeout() / 9, pending).await;
             }
-            // Until the next election.
+            // Wait for the next election.
             tokio::time::sleep(Lane::Control.read_timeout() / 9).await;
         }
     }

@@ -1,5 +1,5 @@
-//! What this member's frames carry beside their bodies, and what is learned from those of others: clocks, stamps and room; and how bodies
-//! are packed and members greeted. One for all connections of a member.
+//! State shared by all peer connections of a member: the clock and free disk space that frames piggyback, compression, hellos and
+//! reachability.
 
 use std::sync::Arc;
 
@@ -14,7 +14,6 @@ use super::{
     states::PeerStates,
 };
 
-/// Shared by all connections.
 #[derive(Debug)]
 pub(super) struct PeerContext {
     pub(super) clock: Arc<ShardClock>,
@@ -24,10 +23,10 @@ pub(super) struct PeerContext {
     pub(super) states: PeerStates,
 }
 
-/// Who speaks to whom.
+/// The two ends of a connection, as written in its frame headers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Endpoints {
-    /// The format of the frames.
+    /// The negotiated frame format.
     pub(super) format: u8,
     pub(super) cluster: ClusterId,
     pub(super) shard: u32,
@@ -46,7 +45,7 @@ impl PeerContext {
         }
     }
 
-    /// Takes in what a frame of another member carried.
+    /// Records the clock, timestamp and free space from a peer's frame.
     pub(super) fn observe(&self, header: &FrameHeader) {
         self.clock.observe(header.sender, header.clock_ms, header.timestamp_ms);
         self.space.observe(header.sender, header.free_bytes);

@@ -1,6 +1,5 @@
-//! The free space of the members' disks. In: how large this member's own disk is and what it has above its reserve, and what frames of
-//! others tell of theirs. Out: the same, by member. Absent: the reserve (`lifecycle` knows it), and what is refused for want of space
-//! (`raft`).
+//! Tracks the free disk space above the reserve, of this member and, from their frames, of its peers. `lifecycle` measures it, and `raft`
+//! decides what to reject when it runs out.
 
 use std::{
     collections::BTreeMap,
@@ -13,10 +12,10 @@ use std::{
 
 use tokio::time::Instant;
 
-/// A member that has said nothing for this long is not counted on.
+/// Older reports are ignored.
 const REPORT_TTL: Duration = Duration::from_secs(5);
 
-/// Sent in place of the room while the sender's disk is stalled. A member that does not know this value reads it as ample room.
+/// Sent instead of the free space while the sender's disk is stalled. A member that does not know this value reads it as ample space.
 const STALLED: u64 = u64::MAX - 1;
 
 /// The last report of another member.
@@ -31,9 +30,9 @@ struct Report {
 #[derive(Debug)]
 pub struct DiskSpace {
     local_free: AtomicU64,
-    /// The size of this member's own volume; 0 while it is not known.
+    /// The size of the local volume, or 0 if unknown.
     volume: AtomicU64,
-    /// Something here waits for space, whatever the file system says is free.
+    /// A local write is waiting for space, regardless of what the file system reports.
     blocked: AtomicBool,
     stalled: AtomicBool,
     reports: Mutex<BTreeMap<u64, Report>>,
@@ -52,27 +51,27 @@ impl Default for DiskSpace {
 }
 
 impl DiskSpace {
-    /// Tells what this member's disk has above its reserve, bytes. Until then it counts as boundless.
+    /// Sets the local free space above the reserve. It counts as unlimited until the first call.
     pub fn set_local_free(&self, bytes: u64) {
         self.local_free.store(bytes, Ordering::Relaxed);
     }
 
-    /// Tells how large the file system of this member's data is, bytes.
+    /// Sets the size of the data volume.
     pub fn set_volume(&self, bytes: u64) {
         self.volume.store(bytes, Ordering::Relaxed);
     }
 
-    /// How large the file system of this member's data is, bytes; none until it was measured.
+    /// Returns the size of the data volume in bytes, or `None` until it is measured.
     pub fn volume(&self) -> Option<u64> {
         Some(self.volume.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
     }
 
-    /// Tells whether a write of this member waits for space.
+    /// Sets whether a local write is waiting for space.
     pub fn set_blocked(&self, blocked: bool) {
         self.blocked.store(blocked, Ordering::Relaxed);
     }
 
-    /// This member's, bytes; 0 when growth must stop.
+    /// Returns the local free bytes. 0 means that the data must not grow.
     pub fn local_free(&self) -> u64 {
         if self.blocked.load(Ordering::Relaxed) {
             0
@@ -86,7 +85,7 @@ impl DiskSpace {
         self.stalled.store(stalled, Ordering::Relaxed);
     }
 
-    /// The value for the `room` field of a frame.
+    /// Returns the value for the `free_bytes` field of a frame.
     pub(super) fn advertised(&self) -> u64 {
         if self.stalled.load(Ordering::Relaxed) {
             STALLED
@@ -95,7 +94,7 @@ impl DiskSpace {
         }
     }
 
-    /// Another member's, bytes; none when it has said nothing lately.
+    /// Returns a peer's free bytes, or `None` without a recent report.
     pub fn peer_free(&self, member: u64) -> Option<u64> {
         self.report(member).map(|report| report.free_bytes)
     }
@@ -128,7 +127,7 @@ impl DiskSpace {
         } else {
             advertised
         };
-        // Members that left are forgotten when a new one comes, so the table stays as small as the group.
+        // Prune stale reports whenever a new member appears, so that the table stays as small as the group.
         if reports
             .insert(
                 member,

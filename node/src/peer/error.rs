@@ -1,56 +1,37 @@
-//! Why a call has no answer. The variants differ in the one thing that the caller of a write must know: can the other end have seen it?
+//! Errors of peer calls. The variants distinguish whether the peer may have seen the request, which the caller of a write must know.
 
-/// A call that failed.
+/// A failed peer call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// The request was not sent: no member can have acted on it.
+    /// The request was not sent, so no member has acted on it.
     #[error("member {target:x} at {address} cannot be reached: {reason}")]
-    Unreachable {
-        /// The member's id.
-        target: u64,
-        /// Where it was looked for.
-        address: String,
-        /// What stood in the way.
-        reason: String,
-    },
-    /// The connection ended after the request was handed to it: it may have been acted on.
-    #[error("the connection to member {target:x} ended before it answered: {reason}")]
-    Disconnected {
-        /// The member's id.
-        target: u64,
-        /// Why it ended.
-        reason: String,
-    },
-    /// The deadline passed after the request was handed to a connection: it may have been acted on.
-    #[error("member {target:x} did not answer in time")]
-    TimedOut {
-        /// The member's id.
-        target: u64,
-    },
+    Unreachable { target: u64, address: String, reason: String },
+    /// The connection ended after the request was queued. The peer may have acted on it.
+    #[error("the connection to member {target:x} ended before it responded: {reason}")]
+    Disconnected { target: u64, reason: String },
+    /// The deadline passed after the request was queued. The peer may have acted on it.
+    #[error("member {target:x} did not respond in time")]
+    TimedOut { target: u64 },
     /// The member at the address belongs to another shard.
-    #[error("at {address} there is {name} of shard {found}, and this member is of shard {own}: give the address of a member of this shard")]
+    #[error(
+        "{name} at {address} belongs to shard {found}, but this member belongs to shard {own}: give the address of a member of this shard"
+    )]
     OtherShard {
-        /// Where it was looked for.
         address: String,
-        /// The name of the member that answered.
+        /// The name of the member that responded.
         name: String,
-        /// Its shard.
+        /// The shard of the member that responded.
         found: u32,
-        /// This member's.
+        /// The shard of this member.
         own: u32,
     },
-    /// The other end answered that it does not do this.
+    /// The peer refused the request.
     #[error("member {target:x} refused: {refusal}")]
-    Refused {
-        /// The member's id.
-        target: u64,
-        /// Why.
-        refusal: PeerRefusal,
-    },
+    Refused { target: u64, refusal: PeerRefusal },
 }
 
 impl CallError {
-    /// Whether the other end certainly did nothing.
+    /// Checks whether it is certain that the peer did not act on the request.
     pub fn had_no_effect(&self) -> bool {
         match self {
             CallError::Unreachable { .. } | CallError::OtherShard { .. } | CallError::Refused { .. } => true,
@@ -59,34 +40,34 @@ impl CallError {
     }
 }
 
-/// Why a member does not serve a frame. It has done nothing then.
+/// The reason that a member refused a request without acting on it. The variant names appear in a golden file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PeerRefusal {
-    /// The frame names another member: the one that was at this address before.
+    /// The frame is addressed to another member, such as the previous one at this address.
     #[error("the frame is for another member")]
     NotMe,
     /// The frame names another cluster.
-    #[error("the frame is of another cluster")]
+    #[error("the frame is for another cluster")]
     OtherCluster,
-    /// The member is starting or closing down.
-    #[error("the member takes no calls at the moment")]
+    /// The member is starting or shutting down.
+    #[error("the member is not accepting calls")]
     Closed,
-    /// The body cannot be read: the versions are too far apart.
+    /// The body cannot be decoded, because the versions are too far apart.
     #[error("the member does not understand the request")]
     Malformed,
-    /// The answer is larger than a frame.
-    #[error("the answer is too large")]
+    /// The response exceeds the maximum frame size.
+    #[error("the response is too large")]
     TooLarge,
     /// The frame names another shard.
-    #[error("the frame is of another shard")]
+    #[error("the frame is for another shard")]
     OtherShard,
-    /// Nothing was done: the call came with a later version of the program.
-    #[error("the other member's program does not know this call: upgrade it")]
+    /// The call was introduced by a newer version.
+    #[error("the peer's version does not support this call: upgrade it")]
     Unknown,
-    /// A reason that came with a later version of the program.
-    #[error("for a reason that this program does not know ({0}): upgrade it")]
+    /// A reason introduced by a newer version.
+    #[error("unknown reason code {0}: upgrade this member")]
     Other(u8),
-    /// The member cannot vouch for its data and takes no part until it is replaced.
+    /// The member cannot trust its data and does not participate until it is replaced.
     #[error("the member is quarantined")]
     Quarantined,
 }

@@ -1,15 +1,14 @@
-//! The bytes between members. In: frames, or bytes as they come. Out: bytes, or whole frames; a length that is too large is refused
-//! before anything is allocated for it. Absent: what a body means.
+//! Frame encoding of the peer protocol. An excessive length is rejected before any memory is allocated for it.
 //!
 //! ```text
 //! length u32 (of all that follows) | format u8 | kind u8 | method u8 | detail u8 | header u16 (its length, from the format on) |
-//! shard u32 | cluster 16 B | sender u64 | target u64 | clock_ms u64 | stamp_ms u64 | room u64 | request u64 | body
+//! shard u32 | cluster 16 B | sender u64 | target u64 | clock_ms u64 | timestamp_ms u64 | free_bytes u64 | request_id u64 | body
 //! ```
-//! Numbers are big-endian. The detail of a refusal is its reason; otherwise bit 0 says that the body is packed (`packing`), and the other
-//! bits are 0. A later program may write a longer header: what is behind the fields above is skipped. A kind, a detail or a method that is
-//! not known costs no more than the one call: the frame's place is known, so it is answered.
+//! Numbers are big-endian. In a refusal, `detail` is the reason. Otherwise bit 0 marks a compressed body (see `compression`) and the other
+//! bits are 0. A newer version may write a longer header, whose extra bytes are skipped. An unknown kind, detail or method fails only that
+//! call, because the frame boundary is still known.
 //!
-//! The format is what both ends of the connection said that they know (`hello`); it changes only when this layout does.
+//! The format is negotiated per connection (see `hello`), and changes only with this layout.
 
 use std::io;
 
@@ -19,52 +18,52 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::error::PeerRefusal;
 
-/// The largest frame, header included. Larger bodies are refused by the sender.
+/// The maximum frame size, including the header. The sender rejects larger bodies.
 pub const MAX_FRAME_BYTES: usize = 32 << 20;
 
-/// The oldest format that is read and written …
+/// The oldest supported frame format.
 pub(super) const MIN_FORMAT: u8 = 3;
-/// … and the newest.
+/// The newest supported frame format.
 pub(super) const MAX_FORMAT: u8 = 3;
 pub(super) const LENGTH_BYTES: usize = 4;
 pub(super) const HEADER_BYTES: usize = 74;
 
-/// What is asked.
+/// The operation that a request invokes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RpcMethod {
-    /// Are you there? Answered by the connection itself.
+    /// Liveness check, handled by the session itself.
     Ping,
-    /// Who are you? The one request that needs no target.
+    /// Returns the member's identity. This is the only request that needs no target id.
     Identify,
-    /// Entries, or a heartbeat.
+    /// Appends entries, or is a heartbeat.
     Append,
-    /// A vote.
+    /// Requests a vote.
     Vote,
-    /// Whether a vote would be granted.
+    /// Checks whether a vote would be granted.
     PreVote,
-    /// Stand for election now.
+    /// Makes the target start an election immediately.
     TransferLeader,
-    /// Propose a command.
+    /// Proposes a command on the leader.
     Forward,
-    /// The index that a linearizable read must have applied.
+    /// Returns the index that a linearizable read must wait for.
     ReadIndex,
-    /// Who belongs to the group, or a change of that.
+    /// Reads or changes the group's membership.
     Membership,
-    /// Take this member into the place of another.
+    /// Adds the sender as the replacement of another member.
     Join,
-    /// May this member put its data aside?
+    /// Requests permission for the sender to set its data aside.
     Release,
-    /// Say when a revision is applied.
+    /// Waits until a revision is applied.
     WaitApplied,
-    /// A part of a snapshot, or its end.
+    /// Transfers a chunk of a snapshot, or completes it.
     Snapshot,
-    /// What the state was at fixed places of the log.
+    /// Returns the state digests at fixed log positions.
     Checkpoints,
-    /// What was read of caches, and which of their records may go.
+    /// Exchanges the recent reads and eviction candidates of caches.
     Evict,
-    /// What was kept of the changes of records.
+    /// Reads stored record changes.
     History,
-    /// A call of a later program, by its code.
+    /// The code of a method from a newer version.
     Unknown(u8),
 }
 
@@ -114,28 +113,25 @@ impl RpcMethod {
     }
 }
 
-/// Whether a frame asks or answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FrameKind {
     Request,
     Response,
     Refusal(PeerRefusal),
-    /// The work on the request ended without an answer; what it did is not known.
+    /// The handler dropped the request without a response, so its outcome is unknown.
     Lost,
-    /// A kind of a later program, or one that it says more of.
+    /// A kind from a newer version, or a known kind with unknown detail bits.
     Other(u8),
 }
 
-/// The bit of the detail that says that the body is packed.
+/// The detail bit that marks a compressed body.
 const COMPRESSED: u8 = 1;
 
-/// What is on top of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FrameHeader {
     pub(super) format: u8,
     pub(super) kind: FrameKind,
     pub(super) method: RpcMethod,
-    /// Whether the body is packed.
     pub(super) compressed: bool,
     pub(super) shard: u32,
     pub(super) cluster: ClusterId,
@@ -143,24 +139,24 @@ pub(super) struct FrameHeader {
     pub(super) target: u64,
     pub(super) clock_ms: u64,
     pub(super) timestamp_ms: u64,
-    /// What the sender's disk has above its reserve, bytes; the largest number when it does not know.
+    /// The sender's free disk space above its reserve, or `u64::MAX` if unknown.
     pub(super) free_bytes: u64,
-    /// Chosen by the asker, repeated in the answer; of one connection.
+    /// Chosen by the client and echoed in the response. Unique within a connection.
     pub(super) request_id: u64,
 }
 
-/// Why bytes are no frame. The connection has lost its place then and must be closed.
+/// An invalid frame. The frame boundary is lost, so the connection must be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FrameError {
-    #[error("a frame of {length} bytes: {HEADER_BYTES} to {MAX_FRAME_BYTES} are possible")]
+    #[error("a frame of {length} bytes is outside the allowed range of {HEADER_BYTES} to {MAX_FRAME_BYTES}")]
     Length { length: usize },
-    #[error("a frame of format {found}, and this member knows {MIN_FORMAT} to {MAX_FORMAT}")]
+    #[error("unsupported frame format {found}: this member supports {MIN_FORMAT} to {MAX_FORMAT}")]
     Format { found: u8 },
-    #[error("a header of {header} bytes in a frame of {length}: {HEADER_BYTES} are the least")]
+    #[error("invalid header length {header} in a frame of {length} bytes: the minimum is {HEADER_BYTES}")]
     FrameHeader { header: usize, length: usize },
 }
 
-/// Appends a frame to `bytes`. The caller has checked that it is not too large.
+/// Appends a frame to `bytes`. The caller must have checked its size.
 pub(super) fn write(bytes: &mut BytesMut, header: &FrameHeader, body: &[u8]) {
     let length = HEADER_BYTES + body.len();
     bytes.reserve(LENGTH_BYTES + length);
@@ -176,7 +172,7 @@ pub(super) fn write(bytes: &mut BytesMut, header: &FrameHeader, body: &[u8]) {
     bytes.put_u8(kind);
     bytes.put_u8(header.method.code());
     bytes.put_u8(detail);
-    bytes.put_u16(u16::try_from(HEADER_BYTES).expect("it is 74"));
+    bytes.put_u16(u16::try_from(HEADER_BYTES).expect("the header length fits in u16"));
     bytes.put_u32(header.shard);
     bytes.put_slice(header.cluster.as_bytes());
     bytes.put_u64(header.sender);
@@ -188,13 +184,13 @@ pub(super) fn write(bytes: &mut BytesMut, header: &FrameHeader, body: &[u8]) {
     bytes.put_slice(body);
 }
 
-/// Sends what was written.
+/// Writes `bytes` and flushes.
 pub(super) async fn send<W: AsyncWrite + Unpin>(writer: &mut W, bytes: &[u8]) -> io::Result<()> {
     writer.write_all(bytes).await?;
     writer.flush().await
 }
 
-/// Takes the first whole frame off `bytes`; none when more bytes are needed (room for them is made).
+/// Splits the first complete frame off `bytes`. If more bytes are needed, reserves capacity for them and returns `None`.
 pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>, FrameError> {
     let Some(mut prefix) = bytes.get(..LENGTH_BYTES) else {
         return Ok(None);
@@ -270,7 +266,7 @@ mod tests {
         }
     }
 
-    /// Golden bytes: members of two versions speak to each other.
+    /// Golden bytes, because members of different versions must interoperate.
     #[test]
     fn frame_encoding_is_stable() {
         let mut bytes = BytesMut::new();
@@ -352,8 +348,8 @@ mod tests {
         let read = |offset, value| read_with_byte(offset, value).unwrap().unwrap().0;
         assert_eq!(read(5, 9).kind, FrameKind::Other(9));
         assert_eq!(read(6, 99).method, RpcMethod::Unknown(99));
-        assert_eq!(read(7, 2).kind, FrameKind::Other(1), "something about the body that is not known");
-        // Three more bytes of header.
+        assert_eq!(read(7, 2).kind, FrameKind::Other(1), "an unknown detail bit");
+        // The header is three bytes longer.
         let (header, body) = read_with_byte(9, 77).unwrap().unwrap();
         assert_eq!((header, body.as_ref()), (self::header(), b"y".as_slice()));
     }

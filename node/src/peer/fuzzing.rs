@@ -1,4 +1,4 @@
-//! The parsers of what comes from other members, as functions of any bytes (`crate::fuzzing`).
+//! Fuzz targets for the parsers of peer input (see `crate::fuzzing`).
 
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
@@ -13,14 +13,14 @@ use super::{
 
 pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("frame", frame), ("hello", hello), ("packed", compressed)];
 
-/// Bytes as they come on a connection.
+/// Parses the input as a stream of frames.
 fn frame(bytes: &[u8]) {
     let mut bytes = BytesMut::from(bytes);
     while let Ok(Some((header, body))) = frame::read(&mut bytes) {
         let mut encoded = BytesMut::new();
         frame::write(&mut encoded, &header, &body);
         let read = frame::read(&mut encoded).unwrap().unwrap();
-        // Of what a later program says beside its kind, nothing is kept.
+        // The detail of an unknown kind is not preserved.
         assert!(matches!(header.kind, FrameKind::Other(_)) || read == (header, body));
     }
 }
@@ -33,7 +33,7 @@ fn hello(bytes: &[u8]) {
     }
 }
 
-/// A packed body; and a plain one, which is the same after it was packed.
+/// Decompresses the input, and checks that it round-trips through compression.
 fn compressed(bytes: &[u8]) {
     let bytes = Bytes::copy_from_slice(bytes);
     let _ = compression::decompress(bytes.clone());

@@ -1,8 +1,8 @@
-//! Bytes that are kept in `tests/golden`, a line each: its name, and its bytes in hexadecimal.
+//! Golden files in `tests/golden`. Each line holds a sample's name and its bytes in hexadecimal.
 
 use std::{fmt::Write, path::Path};
 
-/// Compares with the file; `KVNODE_BLESS=1` writes it.
+/// Compares the samples with the file. `KVNODE_BLESS=1` rewrites it.
 pub(crate) fn check<'s>(file: &str, samples: impl Iterator<Item = (&'s str, &'s [u8])>) {
     let mut lines = String::new();
     for (name, bytes) in samples {

@@ -1,13 +1,12 @@
-//! The first bytes on a connection, from both ends at once: who speaks, and which formats it can. In: a stream that has been authenticated.
-//! Out: the wire format that both ends know, or why there is none. What members tell of themselves is remembered by member. Absent: the
-//! frames that follow (`frame`), and what a feature level means (`state`).
+//! The hello that both ends send first on an authenticated connection. It identifies the member and negotiates the frame format. Each
+//! peer's feature levels are recorded.
 //!
 //! ```text
 //! "kvhi" | length u16 | message with numbered fields
 //! ```
-//! Neither end waits for the other before it says hello; the one that dialed waits for the other's before its first frame, once per
-//! connection. These bytes stay as they are whatever the frames become: a member reads the hello of every later program, skips the fields
-//! that it does not know, and can say which of the two must be upgraded.
+//! Both ends send their hello without waiting. The dialer waits for the peer's hello before its first frame, once per connection. This
+//! encoding never changes, whatever happens to the frame format: a member can read the hello of any newer version, skip unknown fields, and
+//! report which side must be upgraded.
 
 use std::{
     collections::BTreeMap,
@@ -34,46 +33,45 @@ use super::frame;
 use crate::logging::LogSampler;
 
 const MAGIC: &[u8; 4] = b"kvhi";
-/// The longest hello that is read; today's are about 65 bytes.
+/// The maximum accepted length. A typical hello has about 65 bytes.
 const MAX_HELLO_BYTES: usize = 4 << 10;
-/// How long the other end may take to say hello.
 pub(super) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
-/// Members that are remembered: many times the size of a group, for those that were replaced.
+/// Maximum number of recorded peers: many times the size of a group, to allow for replaced members.
 const MAX_PEERS: usize = 64;
 
-/// What a member says of feature levels.
+/// The feature levels that a member supports.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct FeatureLevels {
-    /// The lowest level of a group that it can be part of.
+    /// The lowest group level that the member supports.
     #[prost(uint32, tag = "1")]
     pub lowest: u32,
-    /// The highest one.
+    /// The highest group level that the member supports.
     #[prost(uint32, tag = "2")]
     pub highest: u32,
-    /// Whether it asks the group not to raise its level.
+    /// Whether the member keeps the group from raising its level.
     #[prost(bool, tag = "3")]
     pub hold_level: bool,
 }
 
-/// What a member says first.
+/// The first message on a connection.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct Hello {
-    /// The oldest wire format that it can.
+    /// The oldest supported frame format.
     #[prost(uint32, tag = "1")]
     pub(super) lowest: u32,
-    /// The newest.
+    /// The newest supported frame format.
     #[prost(uint32, tag = "2")]
     pub(super) highest: u32,
     #[prost(bytes = "bytes", tag = "3")]
     pub(super) cluster: Bytes,
     #[prost(uint32, tag = "4")]
     pub(super) shard: u32,
-    /// Its id; 0 of one that has none at the moment.
+    /// The member's id, or 0 if it currently has none.
     #[prost(fixed64, tag = "5")]
     pub(super) sender: u64,
     #[prost(string, tag = "6")]
     pub(super) name: String,
-    /// The version of its program, for people.
+    /// The `kvnode` version, for display only.
     #[prost(string, tag = "7")]
     pub(super) version: String,
     #[prost(message, required, tag = "8")]
@@ -81,7 +79,7 @@ pub(super) struct Hello {
 }
 
 impl Hello {
-    /// As it goes over the wire.
+    /// Encodes the hello with its magic and length prefix.
     pub(super) fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::from(&MAGIC[..]);
         let length = u16::try_from(self.encoded_len()).expect("a name and a version are a few hundred bytes");
@@ -91,31 +89,31 @@ impl Hello {
     }
 }
 
-/// Why two members do not speak.
+/// A failed hello exchange.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum HelloError {
     #[error(
-        "member {} (program {}) speaks the wire formats {} to {}, and member {} (program {}) {} to {}: upgrade {}",
+        "member {} (version {}) speaks the wire formats {} to {}, and member {} (version {}) {} to {}: upgrade {}",
         remote.name, remote.version, remote.lowest, remote.highest, local.name, local.version, local.lowest, local.highest,
         if remote.highest < local.lowest { &remote.name } else { &local.name }
     )]
     NoCommonFormat { local: Box<Hello>, remote: Box<Hello> },
-    #[error("member {name} is of another cluster")]
+    #[error("member {name} belongs to another cluster")]
     OtherCluster { name: String },
-    #[error("it did not begin with a hello: it is no member, or it runs kvnode 0.1.0: stop all members and upgrade them together")]
+    #[error("it did not begin with a hello: it is not a member, or it runs kvnode 0.1.0: stop all members and upgrade them together")]
     NoHello,
-    #[error("it said no hello within {HELLO_TIMEOUT:?}")]
+    #[error("no hello was received within {HELLO_TIMEOUT:?}")]
     TimedOut,
     #[error("the connection ended before the hello: {0}")]
     Closed(String),
 }
 
-/// Says hello for one member, and remembers what others said.
+/// Exchanges hellos for the local member, and records those of its peers.
 #[derive(Debug)]
 pub(super) struct Greeter {
     local: Hello,
     members: Mutex<BTreeMap<u64, PeerRecord>>,
-    /// The sender of each hello, for the dials that are under way.
+    /// Broadcasts the sender of each hello to the dials in progress.
     senders: broadcast::Sender<u64>,
     refused: AtomicU64,
     error_log: LogSampler,
@@ -124,19 +122,19 @@ pub(super) struct Greeter {
 #[derive(Debug)]
 struct PeerRecord {
     levels: FeatureLevels,
-    /// Why it was refused, if it was.
+    /// Set if the peer's last hello was refused.
     error: Option<HelloError>,
     seen_at: Instant,
-    /// The address from which it last dialed this member.
+    /// The address from which the peer last dialed this member.
     source: Option<IpAddr>,
 }
 
 /// The result of an exchange of hellos.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Negotiated {
-    /// The newest wire format that both ends know.
+    /// The newest frame format that both ends support.
     pub(super) format: u8,
-    /// The id of the other end.
+    /// The peer's id.
     pub(super) member: u64,
 }
 
@@ -155,7 +153,7 @@ impl Greeter {
         &self.local
     }
 
-    /// What a member said of feature levels when it was last connected.
+    /// Returns the feature levels from a member's last hello.
     pub(super) fn levels_of(&self, member: u64) -> Option<FeatureLevels> {
         let members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
         members.get(&member).map(|record| record.levels)
@@ -180,7 +178,7 @@ impl Greeter {
         }
     }
 
-    /// An item for each hello of `member` from now on, whoever dialed. It ends for a reader that is [`MAX_PEERS`] hellos behind.
+    /// Yields an item for each future hello of `member`, whichever side dialed. The stream ends if it lags by [`MAX_PEERS`] hellos.
     pub(super) fn hellos_of(&self, member: u64) -> impl Stream<Item = ()> + use<> {
         stream::unfold(self.senders.subscribe(), move |mut senders| async move {
             while senders.recv().await.ok()? != member {}
@@ -188,12 +186,12 @@ impl Greeter {
         })
     }
 
-    /// How many connections were refused for their hello.
+    /// Returns the number of connections refused because of their hello.
     pub(super) fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
     }
 
-    /// Says hello and hears the other's.
+    /// Sends the local hello, reads the peer's, and negotiates the frame format.
     pub(super) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: &mut S) -> Result<Negotiated, HelloError> {
         let exchange = async {
             frame::send(stream, &self.local.encode()).await.map_err(closed)?;
@@ -234,7 +232,7 @@ impl Greeter {
             })
     }
 
-    /// Whether a refusal was told: once per member, and again after it has changed.
+    /// Records a peer's hello, and returns whether a refusal was logged. A refusal is logged once per member, and again when it changes.
     pub(super) fn remember(&self, remote: Hello, rejection: Option<HelloError>) -> bool {
         if rejection.is_some() {
             self.refused.fetch_add(1, Ordering::Relaxed);
@@ -244,10 +242,10 @@ impl Greeter {
         let previous = members.get(&remote.sender).and_then(|record| record.error.as_ref());
         let new_error = rejection.as_ref().filter(|error| previous != Some(error));
         if let Some(error) = new_error {
-            tracing::warn!(%error, member = format_args!("{:x}", remote.sender), "a member and this one cannot speak to each other");
+            tracing::warn!(%error, member = format_args!("{:x}", remote.sender), "incompatible peer");
         }
         let was_logged = new_error.is_some();
-        // The levels of another shard's members are nothing to this one.
+        // The feature levels of other shards' members are irrelevant here.
         if remote.sender == 0 || (is_foreign && rejection.is_none()) {
             return was_logged;
         }
@@ -264,13 +262,13 @@ impl Greeter {
             source: members.get(&remote.sender).and_then(|record| record.source),
         };
         members.insert(remote.sender, record);
-        // An error only says that no dial is under way.
+        // Sending fails only if no dial is in progress.
         let _ = self.senders.send(remote.sender);
         was_logged
     }
 }
 
-/// What this program says for a member.
+/// Builds a member's hello with the formats and version of this binary.
 pub(super) fn local_hello(cluster: ClusterId, shard: u32, sender: u64, name: &str, levels: FeatureLevels) -> Hello {
     Hello {
         lowest: u32::from(frame::MIN_FORMAT),

@@ -1,23 +1,23 @@
-//! The connections to one member, by what goes over them.
+//! Traffic classes. Each lane has its own connection to a peer.
 
 use std::time::Duration;
 
-/// Which of the connections to a member a request takes.
+/// Selects the connection that carries a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
     /// Log entries, in order.
     Log,
-    /// Votes, heartbeats, hand-overs: small, and late is as bad as lost.
+    /// Votes, heartbeats and leadership transfers, which are small and useless when late.
     Control,
     /// Forwarded commands and read indexes.
     Calls,
-    /// Snapshots: large, and nothing else may wait behind them.
+    /// Snapshots, which are large and must not delay other traffic.
     Snapshot,
 }
 
 impl Lane {
-    /// How long nothing may be heard while a caller waits for an answer before the connection counts as dead. The log's and the calls'
-    /// limit is above the time that a slow disk may hold up a member (it exits after 3 s).
+    /// Returns how long a connection may stay silent while a caller waits before it counts as dead. Except on the control lane, this
+    /// exceeds the time for which a slow disk can stall a member (it exits after 3 s).
     pub(super) const fn read_timeout(self) -> Duration {
         match self {
             Lane::Control => Duration::from_millis(900),

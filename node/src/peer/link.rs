@@ -1,7 +1,6 @@
-//! A member as it is called: one connection per lane, dialed when it is needed, dialed again when it ended. In: who, where, which lane.
-//! Out: an open connection, or why there is none. Absent: the requests on it (`connection`).
+//! A link manages the connection for one lane to one peer. It dials on demand, and redials after the connection ends.
 //!
-//! Dialing runs in a task of its own: a caller that gives up after a heartbeat interval must not stop a handshake that takes longer.
+//! Dialing runs in its own task, so that a caller that gives up after one heartbeat interval does not cancel a slower handshake.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -26,29 +25,29 @@ use super::{
 };
 use crate::runtime;
 
-/// How long connecting, the handshake and the hello may take.
+/// Covers the TCP connect, the TLS handshake and the hello.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// After a failure the address is left alone for this long, doubled with each failure …
+/// The delay after a failed dial. It doubles with each failure.
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
-/// … up to this: a member that comes back is found within a heartbeat or two.
+/// Low enough that a returning member is found within one or two heartbeats.
 const MAX_BACKOFF: Duration = Duration::from_millis(160);
-/// The lifetime of a connection that another member has answered. It refuses every request, which tells callers that their member was
-/// replaced; but a cached name may lead there too, so the name is dialed again.
+/// The lifetime of a connection that reached the wrong member. That member refuses every request, which shows callers that their target was
+/// replaced. A stale DNS entry has the same effect, so the name is dialed again.
 const MISDIRECTED_LIFETIME: Duration = Duration::from_secs(1);
 
-/// A member and where it is looked for.
+/// A member's id and peer address.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PeerAddress {
-    /// Its id; 0 when it is not known yet.
+    /// 0 if the id is not known yet.
     #[prost(fixed64, tag = "1")]
     pub id: u64,
-    /// `host:port` of its peer port.
+    /// `host:port` of the peer port.
     #[prost(string, tag = "2")]
     pub address: String,
 }
 
 impl PeerAddress {
-    /// Nothing was sent to it.
+    /// Builds the error for a request that was not sent.
     pub(super) fn unreachable(&self, reason: &str) -> CallError {
         CallError::Unreachable {
             target: self.id,
@@ -64,7 +63,7 @@ pub(super) type DialResult = Result<Established, String>;
 #[derive(Clone)]
 pub(super) struct Established {
     connection: Arc<PeerConnection>,
-    /// Set when another member than the target has answered.
+    /// Set if the connection reached a member other than the target.
     expires: Option<Instant>,
 }
 
@@ -78,13 +77,13 @@ impl Established {
     }
 }
 
-/// How a connection is made: with mutual TLS over TCP, but for the simulation.
+/// Establishes connections: mutual TLS over TCP in production, and test streams in the simulation.
 pub(super) trait Dialer: Send + Sync {
-    /// Connects to `host:port`, makes sure that a member of the cluster answers, and [starts](DialParams::start) the connection.
+    /// Connects to `host:port`, verifies that the peer is a member of the cluster, and [starts](DialParams::start) the connection.
     fn dial(&self, address: String, params: DialParams) -> BoxFuture<'static, DialResult>;
 }
 
-/// Who dials.
+/// The parameters of an outgoing connection.
 #[derive(Clone)]
 pub(super) struct DialParams {
     pub(super) endpoints: Endpoints,
@@ -93,10 +92,7 @@ pub(super) struct DialParams {
 }
 
 impl DialParams {
-    /// Says hello on `stream`, which has been authenticated, and runs a connection over it.
-    ///
-    /// # Errors
-    /// When the two ends know no common format.
+    /// Exchanges hellos on an authenticated `stream` and starts a connection over it.
     pub(super) async fn start(self, mut stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> DialResult {
         let DialParams { endpoints, lane, context } = self;
         let Negotiated { format, member } = context.greeter.greet(&mut stream).await.map_err(|error| error.to_string())?;
@@ -141,10 +137,7 @@ impl Link {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// An open connection, dialed if there is none.
-    ///
-    /// # Errors
-    /// Why there is none. Nothing was sent.
+    /// Returns the open connection, dialing if there is none. After an error, nothing was sent.
     pub(super) async fn connection(self: &Arc<Self>, dialer: &dyn Dialer) -> Result<Arc<PeerConnection>, String> {
         let dialing = {
             let mut state = self.state();
@@ -167,7 +160,7 @@ impl Link {
         let dialing = dialer.dial(self.peer.address.clone(), self.params.clone());
         let task = runtime::spawn(async move {
             let result = tokio::time::timeout(DIAL_TIMEOUT, dialing).await;
-            let result = result.unwrap_or_else(|_| Err(format!("no connection, or no hello, within {DIAL_TIMEOUT:?}")));
+            let result = result.unwrap_or_else(|_| Err(format!("no connection or no hello within {DIAL_TIMEOUT:?}")));
             let mut failures = link.failures.lock().unwrap_or_else(PoisonError::into_inner);
             *link.state() = match &result {
                 Ok(open) => {
@@ -178,14 +171,14 @@ impl Link {
                         link.params
                             .context
                             .states
-                            .down(link.peer.id, &link.peer.address, "another member answers at its address");
+                            .down(link.peer.id, &link.peer.address, "another member responds at its address");
                     }
                     LinkState::Open(open.clone())
                 }
                 Err(reason) => {
                     let backoff = MAX_BACKOFF.min(MIN_BACKOFF.saturating_mul(1 << (*failures).min(8)));
                     *failures = failures.saturating_add(1);
-                    // Who asks for a name says itself what became of it.
+                    // The caller of `identify`, which has no target id, reports failures itself.
                     if *failures == 1 && link.peer.id != 0 {
                         link.params.context.states.down(link.peer.id, &link.peer.address, reason);
                     }

@@ -1,8 +1,7 @@
-//! The peer port. In: connections. Out: a session for each caller that shows a certificate of this cluster's members; the others are
-//! turned away, and one line a second says so. Absent: the requests (`session`).
+//! Accepts connections on the peer port, and starts a session for each client with a member certificate of this cluster. Others are
+//! refused, which is logged at most once per second.
 //!
-//! Callers without a certificate are counted apart: strangers who reach the port can only push one another out, and never keep a member from
-//! dialing again.
+//! Unauthenticated connections have a separate limit, so they can only displace each other and never keep a member from reconnecting.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -23,13 +22,12 @@ use crate::{
     runtime::descriptors::FdBudget,
 };
 
-/// How long a caller may take to show its certificate.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a caller with a certificate waits for another session to end. Seven members with four connections each are 24; a port's share is room
-/// for as many old ones that have not ended yet.
+/// Maximum wait of an authenticated client for a free session. Six peers with four lanes each need 24 sessions, and the limit allows for as
+/// many old ones that have not ended yet.
 const SESSION_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What sessions share.
+/// State shared by all sessions.
 struct Acceptor {
     tls: TlsDirectory,
     local: Arc<LocalMember>,
@@ -37,7 +35,7 @@ struct Acceptor {
     error_log: LogSampler,
 }
 
-/// Accepts until the task is aborted; its sessions end with it.
+/// Accepts connections until the task is aborted, which also ends its sessions.
 pub(super) async fn run(listener: TcpListener, tls: TlsDirectory, local: Arc<LocalMember>) {
     let limit = FdBudget::current().other;
     let unauthenticated = ConnectionLimiter::new("peer", limit);
@@ -62,7 +60,7 @@ impl Acceptor {
         let Some(stream) = self.handshake(stream, caller).await else {
             return;
         };
-        // No stranger any more.
+        // The client is authenticated, so it no longer counts against the unauthenticated limit.
         drop(slot);
         let Some(_permit) = self.acquire_session(caller).await else {
             return;
@@ -73,21 +71,21 @@ impl Acceptor {
 
     async fn handshake(&self, stream: TcpStream, caller: SocketAddr) -> Option<TlsStream<TcpStream>> {
         if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%caller, %error, "a peer connection ended at once");
+            tracing::debug!(%caller, %error, "a peer connection ended before the handshake");
             return None;
         }
         let handshake = TlsAcceptor::from(self.tls.peer_port()).accept(stream);
         let reason = match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await {
             Ok(Ok(stream)) => return Some(stream),
             Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                tracing::debug!(%caller, "a caller of the peer port left before it showed a certificate");
+                tracing::debug!(%caller, "a client of the peer port disconnected before presenting a certificate");
                 return None;
             }
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("it showed no certificate within {HANDSHAKE_TIMEOUT:?}"),
+            Err(_) => format!("no certificate was presented within {HANDSHAKE_TIMEOUT:?}"),
         };
         if let Some(left_out) = self.error_log.sample() {
-            tracing::warn!(%caller, reason, left_out, "a caller of the peer port was refused");
+            tracing::warn!(%caller, reason, left_out, "a client of the peer port was refused");
         }
         None
     }
@@ -98,7 +96,7 @@ impl Acceptor {
             Ok(Ok(permit)) => Some(permit),
             _ => {
                 if let Some(left_out) = self.error_log.sample() {
-                    tracing::warn!(%caller, left_out, "a member has more connections to the peer port than it can need");
+                    tracing::warn!(%caller, left_out, "the peer port has too many authenticated connections");
                 }
                 None
             }

@@ -1,4 +1,4 @@
-//! This member, as its connections know it: who it is, what its frames say beside their bodies, and what serves its requests.
+//! The local member's identity and request handler, shared by all its connections.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -12,50 +12,44 @@ use super::{
     service::PeerService,
 };
 
-/// The longest member name that is sent.
+/// Longer member names are truncated.
 const MAX_NAME_BYTES: usize = 253;
 
-/// Who this member is.
+/// The identity and options of the local member's transport.
 #[derive(Clone, Debug)]
 pub struct TransportSettings {
-    /// Its cluster.
     pub cluster: ClusterId,
-    /// Its shard.
     pub shard: u32,
-    /// Its id, made with its data directory.
+    /// The member id, generated with the data directory.
     pub id: u64,
-    /// Its name.
     pub name: String,
-    /// Bodies of at least so many bytes are compressed when that makes them shorter; 0: none is.
+    /// Bodies of at least this many bytes are compressed if that makes them shorter. 0 disables compression.
     pub compress_above: u64,
-    /// The feature levels that its program knows.
+    /// The feature levels that this binary supports.
     pub levels: FeatureLevels,
 }
 
-/// What a member says of itself.
+/// The response to an `Identify` request.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct PeerInfo {
-    /// Its id.
     #[prost(fixed64, tag = "1")]
     pub id: u64,
-    /// Its name.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// Whether it has never been part of a group.
+    /// Whether the member has never been part of a group.
     #[prost(bool, tag = "3")]
     pub blank: bool,
-    /// Its shard.
     #[prost(uint32, tag = "4")]
     pub shard: u32,
-    /// The feature levels that its program knows.
+    /// The feature levels that the member supports.
     #[prost(message, required, tag = "5")]
     pub levels: FeatureLevels,
-    /// The version of its program.
+    /// The member's `kvnode` version.
     #[prost(string, tag = "6")]
     pub version: String,
 }
 
-/// What the sessions need to know of this member.
+/// The local member's state that sessions need.
 pub(super) struct LocalMember {
     pub(super) cluster: ClusterId,
     pub(super) shard: u32,
@@ -85,7 +79,7 @@ impl LocalMember {
         }
     }
 
-    /// This member and another one.
+    /// Returns the endpoints of a connection from this member to `target`.
     pub(super) fn endpoints(&self, format: u8, target: u64) -> Endpoints {
         Endpoints {
             format,
@@ -96,7 +90,7 @@ impl LocalMember {
         }
     }
 
-    /// From now on requests go to `service`; none refuses them.
+    /// Sets the request handler. With `None`, requests are refused.
     pub(super) fn set_service(&self, service: Option<Arc<dyn PeerService>>) {
         *self.service.write().unwrap_or_else(PoisonError::into_inner) = service;
     }

@@ -1,4 +1,4 @@
-//! The way out of a connection, from either end. In: frames that wait. Out: their bytes, in the same order. Absent: who waits for an answer.
+//! The write loop of a peer connection, used by both the client and the server side.
 
 use bytes::BytesMut;
 use tokio::{
@@ -12,21 +12,21 @@ use super::{
     frame::{self, FrameHeader, FrameKind, RpcMethod},
 };
 
-/// Frames that wait are written together up to this many bytes.
+/// Queued frames are combined into one write of up to about this size.
 const MAX_BATCH_BYTES: usize = 256 << 10;
 
-/// A frame that waits.
+/// A queued frame.
 #[derive(Debug)]
 pub(super) struct OutgoingFrame {
     pub(super) kind: FrameKind,
     pub(super) method: RpcMethod,
     pub(super) request_id: u64,
     pub(super) body: WireBody,
-    /// For the memory of the body.
+    /// Accounts for the body's memory.
     pub(super) permit: Option<OwnedSemaphorePermit>,
 }
 
-/// Sends until the connection ends; the reason is for the log.
+/// Writes queued frames in order until the connection ends, and returns the reason for logging.
 pub(super) async fn send<W: AsyncWrite + Unpin>(
     mut writer: W,
     endpoints: Endpoints,
@@ -65,7 +65,7 @@ pub(super) async fn send<W: AsyncWrite + Unpin>(
         if let Err(error) = frame::send(&mut writer, &bytes).await {
             return error.to_string();
         }
-        // Only now have the bodies left memory.
+        // The bodies occupy memory until they are written.
         permits.clear();
         bytes.clear();
         if bytes.capacity() > 4 * MAX_BATCH_BYTES {

@@ -1,5 +1,4 @@
-//! What answers the requests of other members. In: requests, which the connection has checked to be for this very member. Out: their
-//! answers, by way of a [`Responder`] each. Absent: what a request does (`raft`).
+//! The interface for handling peer requests. Sessions pass on only requests that are addressed to this member.
 
 use std::sync::Arc;
 
@@ -15,31 +14,28 @@ use super::{
 };
 use crate::runtime;
 
-/// What this member does for others. Called on the connection's task: it hands work on and returns.
+/// Handles peer requests. It is called on the connection's task, so it must dispatch the work and return.
 pub trait PeerService: Send + Sync + 'static {
-    /// One request. Those of one connection come in the order in which they were sent. Dropping `reply` unanswered tells the asker that the
-    /// outcome is unknown.
+    /// Handles one request. A connection's requests arrive in send order. Dropping `reply` reports an unknown outcome to the client.
     fn serve(&self, request: PeerRequest, reply: Responder);
 
-    /// The appends of one connection of lane `Log`, in order. They are answered in the order that the service likes.
+    /// Handles the ordered appends of one `Log` lane connection. Responses may be sent in any order.
     fn serve_appends(&self, requests: mpsc::Receiver<(PeerRequest, Responder)>);
 
     /// Whether this member has never been part of a group.
     fn is_blank(&self) -> bool;
 }
 
-/// A request for this member.
+/// A request from a peer.
 #[derive(Debug)]
 pub struct PeerRequest {
-    /// The id of the member that asks.
+    /// The id of the requesting member.
     pub sender: u64,
-    /// What it asks.
     pub method: RpcMethod,
-    /// The rest.
     pub body: Bytes,
 }
 
-/// Where the answer to one request goes.
+/// Sends the response to one request.
 #[derive(Debug)]
 pub struct Responder {
     pub(super) outgoing: mpsc::UnboundedSender<OutgoingFrame>,
@@ -51,11 +47,10 @@ pub struct Responder {
 }
 
 impl Responder {
-    /// Answers.
     pub fn send(self, body: Bytes) {
         if body.len() > MAX_FRAME_BYTES - HEADER_BYTES {
-            // What was asked for may have been done, so this is no refusal: the caller is told that the answer is lost.
-            tracing::error!(method = ?self.method, bytes = body.len(), "an answer to another member is too large to be sent; please report this");
+            // The request may have taken effect, so this is not a refusal. Dropping `self` reports the response as lost.
+            tracing::error!(method = ?self.method, bytes = body.len(), "a response to another member is too large to send; please report this");
             return;
         }
         if self.context.compressor.should_offload(&body) {
@@ -69,7 +64,7 @@ impl Responder {
         self.finish(FrameKind::Response, body);
     }
 
-    /// Says that nothing was done.
+    /// Refuses the request, which guarantees that it had no effect.
     pub fn refuse(self, refusal: PeerRefusal) {
         self.finish(FrameKind::Refusal(refusal), WireBody::raw(Bytes::new()));
     }
@@ -80,7 +75,7 @@ impl Responder {
     }
 
     fn enqueue(&self, kind: FrameKind, body: WireBody) {
-        // If the connection has ended, so has the wait for the answer.
+        // If the connection has ended, the client is no longer waiting.
         let _ = self.outgoing.send(OutgoingFrame {
             kind,
             method: self.method,
@@ -94,7 +89,7 @@ impl Responder {
 impl Drop for Responder {
     fn drop(&mut self) {
         if !self.responded {
-            // Whether something was done before the work was dropped is not known here, so this is no refusal.
+            // The handler may have acted before it dropped the request, so this is not a refusal.
             self.enqueue(FrameKind::Lost, WireBody::raw(Bytes::new()));
         }
     }

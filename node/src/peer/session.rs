@@ -1,5 +1,5 @@
-//! The answering end of one connection. In: a caller that has shown a certificate of this cluster's members. Out: its requests, checked
-//! to be for this very member, handed to the [`PeerService`]; and its answers. Absent: what a request does.
+//! The server side of an authenticated peer connection. It checks that each request is addressed to this member, passes it to the
+//! [`PeerService`], and sends the responses.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -20,12 +20,12 @@ use super::{
     service::{PeerRequest, PeerService, Responder},
 };
 
-/// A caller that has not been heard for this long is gone: callers use idle connections every minute.
+/// A client that is silent for this long is dead, because clients ping idle connections every minute.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(180);
-/// How many appends of one connection may wait for the log; then the caller is held up.
+/// Appends of one connection that may wait for the log before backpressure applies.
 const MAX_QUEUED_APPENDS: usize = 64;
 
-/// Serves one connection until it ends; the reason is for the log. `source` is the address of the caller.
+/// Serves one connection until it ends, and returns the reason for logging. `source` is the client's address.
 pub(super) async fn serve<S>(mut stream: S, local: &LocalMember, source: Option<IpAddr>) -> String
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -61,18 +61,18 @@ async fn receive<R: AsyncRead + Unpin>(mut reader: R, local: &LocalMember, outgo
             }
         }
         match tokio::time::timeout(IDLE_TIMEOUT, reader.read_buf(&mut bytes)).await {
-            Ok(Ok(0)) => return "the caller closed it".to_owned(),
+            Ok(Ok(0)) => return "the client closed it".to_owned(),
             Ok(Ok(_)) => {}
             Ok(Err(error)) => return error.to_string(),
-            Err(_) => return format!("nothing was heard for {IDLE_TIMEOUT:?}"),
+            Err(_) => return format!("nothing was received for {IDLE_TIMEOUT:?}"),
         }
     }
 }
 
-/// The service that the appends of a connection go to, and the way there.
+/// The service that handles a connection's appends, and the queue to it.
 type AppendStream = (Arc<dyn PeerService>, mpsc::Sender<(PeerRequest, Responder)>);
 
-/// Checks who a frame is for before anything else is done with it: nothing of a frame for another member is believed, not even its clock.
+/// Handles one frame. The target is checked first: nothing in a frame for another member is trusted, not even its clock.
 async fn dispatch(
     header: FrameHeader,
     body: Bytes,
@@ -82,7 +82,7 @@ async fn dispatch(
     appends: &mut Option<AppendStream>,
 ) -> Result<(), String> {
     if !matches!(header.kind, FrameKind::Request | FrameKind::Other(_)) {
-        return Err("the caller sent an answer where it should ask".to_owned());
+        return Err("the client sent a response instead of a request".to_owned());
     }
     let wire_len = body.len();
     let raw_len = if header.compressed {
@@ -108,7 +108,7 @@ async fn dispatch(
         reply.refuse(PeerRefusal::NotMe);
         return Ok(());
     }
-    // Who asks for the name of another shard's member is told its shard with it.
+    // Discovery works across shards, because the response includes the shard.
     if header.shard != local.shard && !is_discovery {
         reply.refuse(PeerRefusal::OtherShard);
         return Ok(());
@@ -137,7 +137,7 @@ async fn dispatch(
         (_, None) => reply.refuse(PeerRefusal::Closed),
         (RpcMethod::Identify, Some(service)) => reply.send(local.identify(service.is_blank())),
         (RpcMethod::Append, Some(service)) if request.body.first() == Some(&LOG_STREAM) => {
-            // A new service (the member's group was started again) gets a stream of its own.
+            // A new service, after the member's group has restarted, needs a new stream.
             let is_current = appends
                 .as_ref()
                 .is_some_and(|(current, queue)| Arc::ptr_eq(current, &service) && !queue.is_closed());
@@ -147,7 +147,7 @@ async fn dispatch(
                 *appends = Some((service, queue));
             }
             if let Some((_, queue)) = appends {
-                // When the service has dropped its end, the reply is dropped and says so.
+                // If the service has dropped the receiver, the dropped responder reports the request as lost.
                 let _ = queue.send((request, reply)).await;
             }
         }
@@ -156,5 +156,5 @@ async fn dispatch(
     Ok(())
 }
 
-/// The first byte of an append's body that belongs to an ordered stream. Any other append stands alone.
+/// The first body byte of an append that belongs to an ordered stream. Other appends are handled individually.
 pub(crate) const LOG_STREAM: u8 = 1;

@@ -1,4 +1,4 @@
-//! A transport over streams that a test makes: no sockets, no TLS. Everything above that edge is the real thing.
+//! A transport over streams supplied by a test, without sockets or TLS. All layers above are the production code.
 
 use std::{
     net::SocketAddr,
@@ -18,22 +18,21 @@ use super::{
     transport::{PeerPort, Transport},
 };
 
-/// Answers all who connect to a member.
+/// Serves the incoming connections of a simulated member.
 #[derive(Clone)]
 pub(crate) struct SimServer(Arc<LocalMember>);
 
 impl SimServer {
-    /// For the member of these settings.
     pub(crate) fn new(settings: TransportSettings) -> Self {
         SimServer(Arc::new(LocalMember::new(settings)))
     }
 
-    /// Serves one caller until it leaves; the reason is for the log.
+    /// Serves one connection until it ends, and returns the reason for logging.
     pub(crate) async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> String {
         session::serve(stream, &self.0, None).await
     }
 
-    /// The member's transport, which calls others through `connect`. `listening` is aborted when it closes.
+    /// Builds the member's transport, which dials through `connect`. Closing it aborts `task`.
     pub(crate) fn transport<C>(&self, connect: C, local_addr: SocketAddr, task: JoinHandle<()>) -> Transport
     where
         C: Connect,
@@ -48,7 +47,7 @@ impl SimServer {
     }
 }
 
-/// Makes streams to other members.
+/// Opens streams to other members.
 pub(crate) trait Connect: Send + Sync + 'static {
     type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
 

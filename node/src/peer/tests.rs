@@ -1,4 +1,4 @@
-//! What a member makes of peers that speak otherwise than it does: over real sockets, the other end by hand.
+//! Protocol compatibility tests. A real transport talks over loopback sockets to a scripted peer.
 
 mod frames;
 mod golden_frames;
@@ -29,14 +29,14 @@ use crate::net::tls::TlsDirectory;
 const CLUSTER: ClusterId = ClusterId::from_bytes([0x5c; 16]);
 /// The member under test.
 const LOCAL: u64 = 0x11;
-/// The one that is played.
+/// The scripted peer.
 const REMOTE: u64 = 0x22;
 
 fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(20)
 }
 
-/// Answers every request with its own body.
+/// Responds to every request with the request's body.
 struct Echo;
 
 impl PeerService for Echo {
@@ -79,10 +79,10 @@ fn hello_of(lowest: u32, highest: u32) -> Hello {
     }
 }
 
-/// Certificates of one cluster.
+/// Holds the certificates of one cluster.
 struct TestNetwork {
     path: PathBuf,
-    /// It goes with the last of its readers.
+    /// Deletes the files on drop.
     _directory: TempDir,
 }
 
@@ -123,7 +123,7 @@ impl TestNetwork {
         RawConnection::new(stream.into())
     }
 
-    /// Where the other member is looked for, and the callers that come there.
+    /// Listens as the scripted peer, and returns its address and the accepted connections.
     async fn listen(&self) -> (PeerAddress, mpsc::Receiver<RawConnection>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let peer = PeerAddress {
@@ -144,14 +144,14 @@ impl TestNetwork {
     }
 }
 
-/// The member under test, in a net of its own.
+/// Starts the member under test in a new network.
 async fn member() -> (TestNetwork, Transport) {
     let net = TestNetwork::new();
     let member = net.member(LOCAL, 0).await;
     (net, member)
 }
 
-/// A connection whose bytes are made by hand.
+/// A connection on which the test reads and writes raw bytes.
 struct RawConnection {
     stream: TlsStream<TcpStream>,
     buffer: BytesMut,
@@ -170,7 +170,7 @@ impl RawConnection {
         self.stream.flush().await.unwrap();
     }
 
-    /// Says hello for a program that knows these formats, and hears the other end's.
+    /// Sends a hello with the given format range, and reads the member's hello.
     async fn greet(&mut self, lowest: u32, highest: u32) -> Hello {
         self.send(&hello_of(lowest, highest).encode()).await;
         self.read_hello().await
@@ -180,7 +180,6 @@ impl RawConnection {
         self.send(&frame_of(&header(method, request_id), b"body")).await;
     }
 
-    /// The other end's hello, whatever this end has said.
     async fn read_hello(&mut self) -> Hello {
         let mut head = [0; 6];
         self.stream.read_exact(&mut head).await.unwrap();
@@ -190,7 +189,7 @@ impl RawConnection {
         prost::Message::decode(Bytes::from(message)).unwrap()
     }
 
-    /// Whether the other end closes it, without another byte.
+    /// Checks that the member closes the connection without sending another byte.
     async fn is_closed(&mut self) -> bool {
         let mut rest = Vec::new();
         let result = tokio::time::timeout_at(deadline(), self.stream.read_to_end(&mut rest)).await;

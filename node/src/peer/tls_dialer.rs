@@ -1,5 +1,4 @@
-//! Connections to other members as they are in production: TCP, with mutual TLS on it. In: an address. Out: an authenticated connection.
-//! Absent: when to dial (`link`).
+//! The production dialer: resolves a peer's name and connects with mutual TLS over TCP.
 
 use std::{io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
@@ -17,16 +16,16 @@ use super::{
 };
 use crate::net::tls::TlsDirectory;
 
-/// While an address does not answer, its name is resolved again this often: 20 times at most in the 2 s of a dial.
+/// Interval for resolving a name again while its address does not respond: at most 20 times in the 2 s of a dial.
 const RESOLVE_INTERVAL: Duration = Duration::from_millis(100);
 /// The delay before a dial also tries the source of the member's last hello, and the connect timeout of that attempt.
 const SOURCE_TIMEOUT: Duration = Duration::from_millis(250);
-/// How many hellos of a member start a lookup, in one dial: as many as there are lanes.
+/// Maximum lookups that a member's hellos trigger in one dial: one per lane.
 const MAX_EXTRA_LOOKUPS: usize = 4;
-/// Lookups of all dials together. Each holds one of Raft's 64 blocking threads, and the log needs some too.
+/// Maximum concurrent lookups across all dials. Each holds one of Raft's 64 blocking threads, and the log needs some too.
 const MAX_LOOKUPS: usize = 48;
 
-/// Dials with the certificates of a directory, as they are at that moment.
+/// Dials with the current certificates of a TLS directory.
 pub(super) struct TlsDialer {
     tls: TlsDirectory,
     lookups: Arc<Semaphore>,
@@ -78,14 +77,14 @@ impl Dialer for TlsDialer {
 
 async fn handshake(tls: &TlsConnector, tcp: TcpStream, params: DialParams) -> DialResult {
     tcp.set_nodelay(true).map_err(|error| error.to_string())?;
-    // The verifier looks at the URI in the certificate, not at this name; rustls wants one all the same.
+    // The verifier checks the certificate's URI and ignores this name, but rustls requires one.
     let name = ServerName::try_from("member.kvfleet.invalid").map_err(|error| error.to_string())?;
     let stream = tls.connect(name, tcp).await.map_err(|error| error.to_string())?;
     params.start(stream).await
 }
 
-/// Dials the address from which the member's last hello came, at the port of `address`. Resolvers cache a name for 30 s, during which a
-/// restarted pod has a new address. The source may also be a proxy's, so the connection counts only if the member itself answers.
+/// Dials the source address of the member's last hello, at the port of `address`. Resolvers cache a name for 30 s, during which a restarted
+/// pod already has a new address. The source may be a proxy, so the connection is used only if it reaches the target.
 async fn dial_source(tls: &TlsConnector, address: &str, params: &DialParams) -> Option<Established> {
     if address.parse::<SocketAddr>().is_ok() {
         return None;
@@ -102,7 +101,8 @@ async fn dial_source(tls: &TlsConnector, address: &str, params: &DialParams) -> 
     open
 }
 
-/// Runs `lookup` once there is room. The system's resolver cannot be interrupted, so it counts until it ends, also after its dial.
+/// Runs `lookup` once a permit is available. The system resolver cannot be interrupted, so the permit is held until the lookup ends, even
+/// if the dial is canceled.
 async fn limit_lookup<T: Send + 'static>(
     permits: &Arc<Semaphore>,
     lookup: impl Future<Output = io::Result<T>> + Send + 'static,
@@ -111,11 +111,11 @@ async fn limit_lookup<T: Send + 'static>(
     tokio::spawn(lookup.inspect(move |_| drop(permit))).await?
 }
 
-/// Follows a name that moves. Packets to a pod that is gone are dropped silently, so a dial to it would last until its time is up, and hold
-/// up all calls on its lane to the pod that has the name by then.
+/// Connects while following DNS changes. Packets to a deleted pod are dropped silently, so a dial to it would run until its timeout and
+/// block all calls on its lane to the pod that has taken over the name.
 ///
-/// A lookup can hang as well: a name without a record is passed to the upstream resolver. So each of `hellos`, which show that the member
-/// is back, starts a lookup beside it. A restarted member says hello at the latest when it becomes primary.
+/// A lookup can hang too, because a name without a record is passed to the upstream resolver. Each item of `hellos` shows that the member
+/// is back, and starts a concurrent lookup. A restarted member sends a hello at the latest when it becomes the leader.
 async fn connect<F>(lane: Lane, resolve: impl Fn() -> F, hellos: impl Stream<Item = ()>) -> io::Result<TcpStream>
 where
     F: Future<Output = io::Result<Vec<SocketAddr>>>,
@@ -143,8 +143,8 @@ where
             connected = TcpStream::connect(addresses.as_slice()) => return connected,
             new = moved => new,
         };
-        tracing::info!(from = ?addresses, to = ?new, ?lane, "a member has moved while it was dialed");
-        // The old ones stay known, so that a name whose answers take turns does not restart the dial repeatedly.
+        tracing::info!(from = ?addresses, to = ?new, ?lane, "a member's address changed while it was being dialed");
+        // Keep the old addresses, so that a name with rotating records does not restart the dial repeatedly.
         addresses.splice(..0, new);
     }
 }
@@ -162,7 +162,7 @@ mod tests {
 
     #[tokio::test]
     async fn dial_to_a_silent_address_follows_a_dns_change() {
-        // Linux drops what is sent to a port whose backlog is full.
+        // Linux drops packets to a port whose backlog is full.
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let (silent, listening) = (socket.listen(0).unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
@@ -172,7 +172,14 @@ mod tests {
         let results = RefCell::new([Ok(vec![old]), Ok(vec![old]), Err(io::ErrorKind::NotFound.into())].into_iter());
         let resolve = || ready(results.borrow_mut().next().unwrap_or_else(|| Ok(vec![new])));
         let connected = tokio::time::timeout(Duration::from_secs(20), connect(Lane::Calls, resolve, stream::pending())).await;
-        assert_eq!(connected.expect("it waits for the old address").unwrap().peer_addr().unwrap(), new);
+        assert_eq!(
+            connected
+                .expect("the dial is stuck on the old address")
+                .unwrap()
+                .peer_addr()
+                .unwrap(),
+            new
+        );
     }
 
     #[tokio::test]
@@ -183,7 +190,11 @@ mod tests {
         let resolve = || results.borrow_mut().next().unwrap_or_else(|| pending().boxed());
         let connected = tokio::time::timeout(Duration::from_secs(20), connect(Lane::Calls, resolve, stream::iter([(); 2]))).await;
         assert_eq!(
-            connected.expect("it waits for the first lookup").unwrap().peer_addr().unwrap(),
+            connected
+                .expect("the dial is stuck on the first lookup")
+                .unwrap()
+                .peer_addr()
+                .unwrap(),
             address
         );
     }

@@ -1,5 +1,4 @@
-//! This member's place among its peers: the port that it listens on, and its connections to the others. In: calls. Out: answers. Absent:
-//! what calls mean.
+//! The transport of one member: its peer port and its outgoing connections.
 
 use std::{
     collections::BTreeMap,
@@ -40,17 +39,12 @@ use crate::{
     runtime,
 };
 
-/// Why the transport cannot start.
+/// An error starting the transport.
 #[derive(Debug, thiserror::Error)]
 pub enum TransportError {
-    /// The port is taken, or the address is not one of this machine.
+    /// The port is in use, or the address does not belong to this machine.
     #[error("cannot listen for peers on {address}: give a free address of this machine as peerListen")]
-    Listen {
-        /// The address.
-        address: String,
-        /// The system's reason.
-        source: io::Error,
-    },
+    Listen { address: String, source: io::Error },
 }
 
 fn decode_info(target: u64, body: Bytes) -> Result<PeerInfo, CallError> {
@@ -58,7 +52,8 @@ fn decode_info(target: u64, body: Bytes) -> Result<PeerInfo, CallError> {
     PeerInfo::decode(body).map_err(|_| CallError::Refused { target, refusal })
 }
 
-/// The peer port and the connections to peers. A cheap handle; the port closes when [`Transport::close`] is called or the last one goes.
+/// A cheaply cloneable handle to the peer port and the connections to peers. The port closes on [`Transport::close`] or when the last
+/// handle is dropped.
 #[derive(Clone)]
 pub struct Transport {
     inner: Arc<Inner>,
@@ -87,11 +82,8 @@ impl Drop for Inner {
 }
 
 impl Transport {
-    /// Listens on `address` (`host:port`; port 0 takes a free one) with the certificates of `tls`. Requests are refused until a group
-    /// runs.
-    ///
-    /// # Errors
-    /// [`TransportError::Listen`].
+    /// Listens on `address` (`host:port`; port 0 picks a free one) with the certificates of `tls`. Requests are refused until a service is
+    /// set.
     pub async fn start(settings: TransportSettings, address: &str, tls: TlsDirectory) -> Result<Self, TransportError> {
         let listen = |source| TransportError::Listen {
             address: address.to_owned(),
@@ -123,52 +115,49 @@ impl Transport {
         }
     }
 
-    /// For a group of one: no port, and no member can be called.
+    /// Creates a transport for a group of one. It has no port and cannot call other members.
     pub fn standalone(settings: TransportSettings) -> Self {
         Transport::new(Arc::new(LocalMember::new(settings)), None)
     }
 
-    /// Where it listens.
     pub fn local_address(&self) -> Option<SocketAddr> {
         self.inner.port.as_ref().map(|port| port.local_addr)
     }
 
-    /// The cluster that it belongs to.
     pub fn cluster(&self) -> ClusterId {
         self.inner.member.cluster
     }
 
-    /// This member's id.
     pub fn id(&self) -> u64 {
         self.inner.member.id
     }
 
-    /// The shard's time as it is heard here.
+    /// Returns this member's view of the shard's time.
     pub fn clock(&self) -> &Arc<ShardClock> {
         &self.inner.member.context.clock
     }
 
-    /// The room of the members' disks, as far as it is heard here.
+    /// Returns the free disk space of the members, as last reported.
     pub fn disk_space(&self) -> &Arc<DiskSpace> {
         &self.inner.member.context.space
     }
 
-    /// The log of peers that go down and come back.
+    /// Returns the tracker that logs when peers go down and come back.
     pub fn peer_states(&self) -> &PeerStates {
         &self.inner.member.context.states
     }
 
-    /// What a member said of feature levels when it was last connected; none before that.
+    /// Returns the feature levels from a member's last hello, or `None` if it has not connected yet.
     pub fn levels_of(&self, member: u64) -> Option<FeatureLevels> {
         self.inner.member.context.greeter.levels_of(member)
     }
 
-    /// What this member says of feature levels.
+    /// Returns the feature levels that this member advertises.
     pub fn levels(&self) -> FeatureLevels {
         self.inner.member.context.greeter.local().levels
     }
 
-    /// How many connections, dialed or accepted, were refused for their hello.
+    /// Returns the number of connections, dialed or accepted, that were refused because of their hello.
     pub fn refused_hellos(&self) -> u64 {
         self.inner.member.context.greeter.refused()
     }
@@ -178,12 +167,12 @@ impl Transport {
         self.inner.member.context.compressor.traffic()
     }
 
-    /// From now on requests go to `service`; none refuses them.
+    /// Sets the request handler. With `None`, requests are refused.
     pub fn set_service(&self, service: Option<Arc<dyn PeerService>>) {
         self.inner.member.set_service(service);
     }
 
-    /// Closes the port and all connections, permanently. Callers of this member are told at once, and it calls no member any more.
+    /// Permanently closes the port and all connections. Peers' pending calls fail immediately, and no further calls are made.
     pub fn close(&self) {
         self.inner.closed.store(true, Ordering::Release);
         self.set_service(None);
@@ -193,7 +182,7 @@ impl Transport {
         self.inner.links.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
-    /// [Closes](Transport::close), and returns when the port is free for another transport.
+    /// [Closes](Transport::close) the transport and waits until the port can be reused.
     pub async fn close_and_wait(&self) {
         self.close();
         let handle = self
@@ -202,15 +191,12 @@ impl Transport {
             .as_ref()
             .and_then(|port| port.task.lock().unwrap_or_else(PoisonError::into_inner).take());
         if let Some(task) = handle {
-            // It was aborted, and says so.
+            // The task was aborted, so an error is expected.
             let _ = task.await;
         }
     }
 
-    /// Asks the member at `address` who it is; for forming a group before ids are known. Only members of this shard are found.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// Identifies the member at `address`, for forming a group before ids are known. Fails if it belongs to another shard.
     pub async fn identify(&self, address: &str, deadline: Instant) -> Result<PeerInfo, CallError> {
         let peer = PeerAddress {
             id: 0,
@@ -219,7 +205,7 @@ impl Transport {
         let link = Arc::new(self.new_link(peer.clone(), Lane::Control));
         let body = await_response(&peer, deadline, self.send_on(&link, RpcMethod::Identify, Bytes::new())).await?;
         let info = decode_info(0, body)?;
-        // Whatever is asked for, a member of another shard is no answer: it must not be taken in, nor asked for a leader.
+        // A member of another shard must neither be added to the group nor queried for a leader.
         if info.shard != self.inner.member.shard {
             return Err(CallError::OtherShard {
                 address: peer.address,
@@ -231,19 +217,13 @@ impl Transport {
         Ok(info)
     }
 
-    /// Asks a member what it says of itself: its answer is of this very moment.
-    ///
-    /// # Errors
-    /// [`CallError`].
+    /// Fetches the current identity and feature levels of a known member.
     pub async fn peer_info(&self, peer: &PeerAddress, deadline: Instant) -> Result<PeerInfo, CallError> {
         let body = self.call(peer, Lane::Calls, RpcMethod::Identify, Bytes::new(), deadline).await?;
         decode_info(peer.id, body)
     }
 
-    /// Sends a request and waits for the answer.
-    ///
-    /// # Errors
-    /// [`CallError`]; [`CallError::untouched`] says whether the member can have acted.
+    /// Sends a request and waits for the response. After an error, [`CallError::had_no_effect`] shows whether the peer may have acted.
     pub async fn call(
         &self,
         peer: &PeerAddress,
@@ -255,7 +235,7 @@ impl Transport {
         await_response(peer, deadline, self.send(peer, lane, method, body)).await
     }
 
-    /// Sends a request. Requests of one task on one lane go out in the order of the calls.
+    /// Sends a request without waiting for the response. One task's requests on one lane are sent in call order.
     pub(crate) async fn send(&self, peer: &PeerAddress, lane: Lane, method: RpcMethod, body: Bytes) -> Result<PendingResponse, CallError> {
         let link = self.link(peer, lane);
         self.send_on(&link, method, body).await
@@ -296,14 +276,14 @@ impl Transport {
     }
 }
 
-/// Waits for the sending and the answer. A request that could not be handed to a connection in time was not sent.
+/// Waits until `deadline` for the request to be queued and for its response. A request that was not queued in time was not sent.
 async fn await_response(
     peer: &PeerAddress,
     deadline: Instant,
     send: impl Future<Output = Result<PendingResponse, CallError>>,
 ) -> Result<Bytes, CallError> {
     let sent = tokio::time::timeout_at(deadline, send).await;
-    let pending = sent.map_err(|_| peer.unreachable("there was no connection in time"))??;
+    let pending = sent.map_err(|_| peer.unreachable("timed out waiting for a connection"))??;
     let response = tokio::time::timeout_at(deadline, pending).await;
     response.map_err(|_| CallError::TimedOut { target: peer.id })?
 }

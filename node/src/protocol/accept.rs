@@ -78,7 +78,7 @@ fn weight(parameters: &str) -> u16 {
     q.and_then(|(_, value)| parse_weight(value)).unwrap_or(1_000)
 }
 
-/// Parses a weight from 0 to 1 (RFC 9110, 12.4.2).
+/// Parses a weight from 0 to 1 into thousandths (RFC 9110, 12.4.2).
 pub(crate) fn parse_weight(text: &str) -> Option<u16> {
     let weight = text.trim().parse::<f32>().ok().filter(|weight| (0.0..=1.0).contains(weight))?;
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is from 0 to 1,000")]

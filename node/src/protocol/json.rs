@@ -1,4 +1,4 @@
-//! JSON bodies, read strictly: an unknown member, a wrong type and a missing member are refused with a pointer to their place.
+//! Strict parsing of JSON bodies. An unknown, missing or mistyped field is rejected with a JSON pointer to it.
 
 mod encoding;
 mod interoperable;
@@ -15,12 +15,12 @@ use serde_path_to_error::{Path, Segment};
 
 use crate::protocol::problem::Failure;
 
-/// The body as a `T`, which may borrow from it. A request body goes through [`to_utf8`] first.
+/// Parses the body as a `T`, which may borrow from it. A request body goes through [`to_utf8`] first.
 pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Failure> {
     let mut deserializer = serde_json::Deserializer::from_slice(body);
     let reject = |message: String, pointer: String| {
         let failure = match std::str::from_utf8(body) {
-            Ok(_) => Failure::new(Code::InvalidBody, format!("the body is not what this call takes: {message}")),
+            Ok(_) => Failure::new(Code::InvalidBody, format!("invalid request body: {message}")),
             Err(error) => encoding::not_utf8(error.valid_up_to()),
         };
         failure.pointer(pointer)
@@ -31,7 +31,7 @@ pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Failure
     Ok(value)
 }
 
-/// The parser's message, with the cause where it is one that people and tools often produce.
+/// Returns the parser's message, with a hint for the mistakes that people and tools often make.
 fn describe(error: &serde_json::Error, body: &[u8]) -> String {
     let line = body.split(|byte| *byte == b'\n').nth(error.line().saturating_sub(1));
     let rest = line.and_then(|line| line.get(error.column().saturating_sub(1)..));
@@ -47,13 +47,13 @@ fn describe(error: &serde_json::Error, body: &[u8]) -> String {
     format!("{error}; {cause}")
 }
 
-/// What a member at this place cannot mean.
+/// The failure for an invalid field at this JSON pointer.
 pub(crate) fn invalid(pointer: &str, detail: &str) -> Failure {
     let subject = if pointer.is_empty() { "the body" } else { pointer };
     Failure::new(Code::InvalidBody, format!("{subject}: {detail}")).pointer(pointer)
 }
 
-/// A JSON pointer (RFC 6901).
+/// Formats a path as a JSON pointer (RFC 6901).
 fn json_pointer(path: &Path) -> String {
     let segments = path.iter().filter_map(|segment| match segment {
         Segment::Seq { index } => Some(format!("/{index}")),
@@ -84,19 +84,19 @@ mod tests {
         serde_json::to_value(config).expect("serialises")
     }
 
-    /// The pointer and the words about a configuration with this change.
+    /// Returns the pointer and the detail of the error for a configuration with this edit.
     fn parse_error(edit: fn(&mut serde_json::Value)) -> (String, String) {
         let mut value = config();
         edit(&mut value);
         let body = Bytes::from(value.to_string());
-        let Failure(problem) = parse::<TenantConfig>(&body).expect_err("it is not acceptable");
+        let Failure(problem) = parse::<TenantConfig>(&body).expect_err("the configuration is invalid");
         (problem.pointer.unwrap_or_default(), problem.detail)
     }
 
     /// covers row 44
     #[test]
     fn error_points_to_the_invalid_field() {
-        parse::<TenantConfig>(&Bytes::from(config().to_string())).expect("the whole configuration");
+        parse::<TenantConfig>(&Bytes::from(config().to_string())).expect("the unchanged configuration is valid");
 
         let (pointer, _) = parse_error(|value| value["limits"]["quotaStorage"] = "1Gi".into());
         assert_eq!(pointer, "/limits/quotaStorage");

@@ -1,4 +1,4 @@
-//! Recognizes the Rust client of release 0.1.0, which refuses responses with newer fields (docs/adr/0047).
+//! Recognizes the Rust client of release 0.1.0, which rejects responses with newer fields (docs/adr/0047).
 
 use axum::{
     Json,
@@ -13,7 +13,7 @@ pub(crate) fn is_v0_1(headers: &HeaderMap) -> bool {
     !headers.contains_key(header::USER_AGENT) && headers.get(header::ACCEPT).is_some_and(|accept| accept == "*/*")
 }
 
-/// Responds with `body`, or to that client with the form that `v0_1` makes of it.
+/// Responds with `body`, converted by `v0_1` if the request comes from that client.
 pub(crate) fn json<T: Serialize + ?Sized>(headers: &HeaderMap, body: &T, v0_1: impl FnOnce(&T) -> Value) -> Response {
     match is_v0_1(headers) {
         true => Json(v0_1(body)).into_response(),

@@ -1,7 +1,7 @@
-//! Problem documents as HTTP answers, for the ports that the process itself serves (health, metrics, admin).
+//! Renders a [`Problem`] as an `application/problem+json` response, and generates trace ids.
 //!
-//! In: a [`Problem`], or what `raft` says when a command or a read has no answer: the same words on every port. Out: an
-//! `application/problem+json` answer with the problem's own status. Absent by design: refusals, which are described where they are met.
+//! It also maps the errors of `raft` to problems, so that every port uses the same wording. Refusals of the state machine are mapped where
+//! they occur.
 
 use std::{
     hash::{BuildHasher, RandomState},
@@ -19,7 +19,7 @@ use kvfleet_api::{Code, Problem, error::Outcome};
 
 use crate::raft::{ProposeError, ReadError};
 
-/// Thirty-two hexadecimal digits, as W3C Trace Context names a trace.
+/// Generates a W3C Trace Context trace id: 32 hexadecimal digits.
 pub fn new_trace_id() -> String {
     let mut id = String::with_capacity(32);
     push_random_hex(&mut id);
@@ -27,57 +27,54 @@ pub fn new_trace_id() -> String {
     id
 }
 
-/// Adds sixteen hexadecimal digits that no other call adds: a count, hashed with keys that the process drew at random. Asking the system for
-/// randomness at each request would be a system call at each request.
+/// Appends a new random id as 16 hexadecimal digits.
 pub fn push_random_hex(text: &mut String) {
     let digits = random_id();
     let digit = |shift: u32| char::from_digit((digits >> shift & 0xf) as u32, 16).unwrap_or('0');
     text.extend((0..64).step_by(4).rev().map(digit));
 }
 
-/// The same as a number.
+/// Returns a counter hashed with a random per-process key. This avoids a system call for randomness in every request.
 pub fn random_id() -> u64 {
     static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
     static NEXT: AtomicU64 = AtomicU64::new(0);
     KEY.hash_one(NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// A problem as the error of a handler. Its trace id is added where it is answered.
+/// The error type of handlers. The trace id is added when the response is built.
 #[derive(Debug)]
 pub struct Failure(pub Box<Problem>);
 
 impl Failure {
-    /// A problem of this code.
     pub fn new(code: Code, detail: impl Into<String>) -> Self {
         Failure(Box::new(Problem::new(code, detail, "")))
     }
 
-    /// With the part of the request that is at fault.
+    /// Sets the part of the request that is at fault.
     pub fn pointer(mut self, pointer: impl Into<String>) -> Self {
         self.0.pointer = Some(pointer.into());
         self
     }
 
-    /// With the limit that was exceeded.
+    /// Sets the limit that was exceeded.
     pub fn limit(mut self, limit: u64) -> Self {
         self.0.limit = Some(limit);
         self
     }
 
-    /// With what became of the write.
+    /// Sets whether the write may have been applied.
     pub fn outcome(mut self, outcome: Outcome) -> Self {
         self.0.outcome = Some(outcome);
         self
     }
 }
 
-/// What a caller hears of a member that cannot go on. Why is for the log: it may name files, or quote what another member sent.
+/// Logs why the member failed, and returns a generic detail. The reason may name files or quote another member, so clients never see it.
 fn internal_detail(reason: &str) -> String {
-    tracing::error!(reason, "a request failed with this member");
-    "this member has failed, and will be started again; try again: another member usually answers".to_owned()
+    tracing::error!(reason, "request failed because this member has failed");
+    "this member has failed and will be restarted; retry, preferably on another member".to_owned()
 }
 
-/// A command that has no answer.
 impl From<ProposeError> for Failure {
     fn from(error: ProposeError) -> Self {
         let detail = match &error {
@@ -99,7 +96,6 @@ impl From<ProposeError> for Failure {
     }
 }
 
-/// A read that could not be made.
 impl From<ReadError> for Failure {
     fn from(error: ReadError) -> Self {
         let code = match &error {
@@ -123,7 +119,7 @@ impl IntoResponse for Failure {
     }
 }
 
-/// The answer that carries this problem, with a trace id of its own if it has none.
+/// Builds the response for a problem, and generates a trace id if it has none.
 pub fn to_response(mut problem: Problem) -> Response {
     if problem.trace_id.is_empty() {
         problem.trace_id = new_trace_id();
@@ -138,18 +134,21 @@ pub fn to_response(mut problem: Problem) -> Response {
         .into_response()
 }
 
-/// For a path that the port does not have.
+/// Fallback handler for an unknown path.
 pub async fn route_not_found(uri: Uri) -> Failure {
     Failure::new(Code::RouteNotFound, format!("this port has nothing at {}", uri.path()))
 }
 
-/// For a method that the path does not have.
+/// Fallback handler for an unsupported method.
 pub async fn method_not_allowed(method: Method, uri: Uri) -> Failure {
-    let detail = format!("{} does not take {method}; `Allow` names what it takes", uri.path());
+    let detail = format!(
+        "{} does not support {method}; the `Allow` header lists the supported methods",
+        uri.path()
+    );
     Failure::new(Code::MethodNotAllowed, detail)
 }
 
-/// Gives an error that axum itself answered (a body over its limit, a path that is no UTF-8) a problem for a body.
+/// Gives axum's own error responses (oversized body, path that is not UTF-8) a problem document as their body.
 pub async fn ensure_problem_body(response: Response) -> Response {
     let status = response.status();
     let is_problem = response

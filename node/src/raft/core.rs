@@ -1,5 +1,4 @@
-//! What all parts of a member share: its settings, openraft, the log, the transport, the published views, who leads, and whether this member
-//! can go on. Absent: what any part does with them. A part takes the core and keeps its own state.
+//! State shared by all components of a member: settings, openraft, the log, the transport, views, leadership and failure status.
 
 pub(super) mod data_faults;
 pub(super) mod leader;
@@ -57,7 +56,7 @@ pub(crate) struct Core {
 }
 
 impl Core {
-    /// `started` is when openraft was.
+    /// `started` is the time at which openraft was started.
     pub(super) fn new(
         settings: GroupSettings,
         (raft, started): (Raft, Instant),
@@ -91,7 +90,7 @@ impl Core {
         self.draining.load(Ordering::Acquire)
     }
 
-    /// Answers whether it was draining already.
+    /// Returns whether the member was already draining.
     pub(super) fn start_draining(&self) -> bool {
         self.draining.swap(true, Ordering::AcqRel)
     }
@@ -108,7 +107,7 @@ impl Core {
         self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ends these tasks with the group.
+    /// Registers tasks to be aborted when the group shuts down.
     pub(super) fn track_tasks(&self, handles: impl IntoIterator<Item = JoinHandle<()>>) {
         let mut tasks = self.tasks();
         tasks.retain(|task| !task.is_finished());
@@ -121,8 +120,8 @@ impl Core {
         }
     }
 
-    /// Whether this member may have acknowledged, before it was started, a leader whose lease still runs: openraft forgets such a promise
-    /// with the process. A leader answers reads from its lease without asking, so until the lease is over no other member is voted for.
+    /// Whether a lease that this member granted before its restart may still be valid. openraft keeps leases in memory only, and a leader
+    /// serves reads from its lease without contacting a quorum, so this member must not vote until the lease has expired.
     pub(super) fn may_have_granted_lease(&self) -> bool {
         let blank = self.raft.metrics().borrow_watched().last_log_index.is_none();
         !blank && self.started.elapsed() < self.settings.lease()
@@ -144,19 +143,19 @@ impl Core {
         });
     }
 
-    /// The first reason is the one that is told.
+    /// Marks this member as failed. Only the first reason is kept.
     pub(super) fn fail(&self, reason: String) {
         self.failure.send_if_modified(|current| {
             let first = current.is_none();
             if first {
-                tracing::error!(reason, "this member cannot go on");
+                tracing::error!(reason, "this member cannot continue");
                 *current = Some(reason);
             }
             first
         });
     }
 
-    /// Found to be damaged: no answer from here is to be believed any more.
+    /// Fails the member once its data is found to be damaged, because its responses cannot be trusted.
     pub(super) async fn fail_on_damage(self: Arc<Self>) {
         let mut damage = self.faults.watch_damage();
         if let Ok(reason) = damage.wait_for(Option::is_some).await {
@@ -173,7 +172,7 @@ impl Core {
         metrics.membership_config.get_node(&member).map(|node| node.peer_address(member))
     }
 
-    /// All members but this one, as the log says.
+    /// All other members, according to the log.
     pub(super) fn peers(&self) -> Vec<PeerAddress> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -181,13 +180,13 @@ impl Core {
         peers.map(|(id, node)| node.peer_address(*id)).collect()
     }
 
-    /// All voters; during a change of members the old ones and the new ones.
+    /// All voters. During a membership change this includes both configurations.
     pub(super) fn voters(&self) -> BTreeSet<u64> {
         self.raft.metrics().borrow_watched().membership_config.voter_ids().collect()
     }
 
-    /// Until the group has committed everything that this member's log held when it started, a local read could go back behind one that
-    /// was answered before the restart.
+    /// Marks the member as recovered once the group has committed everything that its log held at startup. Until then a local read could
+    /// return older data than one served before the restart.
     pub(super) async fn watch_recovery(self: Arc<Self>) {
         if self.raft.wait_for_recovery(None).await.is_ok() {
             self.recovered.store(true, Ordering::Release);

@@ -1,5 +1,4 @@
-//! What openraft runs on, and our bytes for what it speaks of. In: its entries, votes and snapshots. Out: the log on disk, and answers of
-//! the state machine. Absent: who leads, who belongs to the group, and every other member (`network`, `serve`).
+//! Adapters between openraft and kvfleet: the log store, the state machine, the type configuration and the encodings.
 
 pub(super) mod encoding;
 pub(super) mod log_store;

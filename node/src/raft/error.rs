@@ -1,4 +1,4 @@
-//! What can go wrong with a group, for its callers.
+//! Errors returned by a group.
 
 use std::io;
 
@@ -6,200 +6,160 @@ use kvfleet_api::error::Outcome;
 
 use crate::{limits::rate::RateExceeded, state::Level, storage::StoreError};
 
-/// The largest command, encoded: the values of the largest batch, and a quarter as much for keys and metadata. A frame holds one.
+/// Maximum size of an encoded command: the values of the largest batch, plus a quarter for keys and metadata. Fits in one frame.
 pub(super) const MAX_COMMAND_BYTES: usize = 20 << 20;
 
-/// A group could not be started.
+/// Failure to start a group.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The timing makes no sense.
+    /// The timing settings are inconsistent.
     #[error(
         "heartbeatInterval and electionTimeout do not fit together: make electionTimeout at least six times heartbeatInterval ({reason})"
     )]
-    Settings {
-        /// openraft's reason.
-        reason: String,
-    },
-    /// The transport is of another member.
-    #[error("the transport is of member {transport:x}, the group is started for {group:x}: start both with the id of the data directory")]
-    MemberMismatch {
-        /// The transport's member.
-        transport: u64,
-        /// The group's.
-        group: u64,
-    },
+    Settings { reason: String },
+    /// The transport belongs to another member.
+    #[error(
+        "the transport belongs to member {transport:x}, but the group is started for {group:x}: start both with the id of the data \
+         directory"
+    )]
+    MemberMismatch { transport: u64, group: u64 },
     /// The apply thread could not be started.
     #[error("cannot start applying entries")]
-    Apply {
-        /// The reason.
-        source: io::Error,
-    },
-    /// The rows that the dropped entries made are gone.
+    Apply { source: io::Error },
+    /// The state machine is missing entries that the log has purged.
     #[error(
-        "the log has dropped its entries up to {purged}, and the state machine has only those up to {applied}: its files were lost or \
+        "the log has purged its entries up to {purged}, and the state machine has only those up to {applied}: its files were lost or \
          replaced; replace this member"
     )]
-    StateBehindLog {
-        /// The last entry that the log has dropped.
-        purged: u64,
-        /// The last entry that the state machine has.
-        applied: u64,
-    },
-    /// The log asks for a feature level that this program does not know.
+    StateBehindLog { purged: u64, applied: u64 },
+    /// The log requires a feature level that this binary does not support.
     #[error(transparent)]
     NewerLevel(StoreError),
     /// The log or the state machine cannot be read.
     #[error("cannot recover from the log and the state machine: {reason}")]
-    Recover {
-        /// openraft's reason.
-        reason: String,
-    },
+    Recover { reason: String },
 }
 
-/// A command that has no answer.
+/// Failure to get a response to a command. An `outcome` field states whether the command may have been applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// There is no leader, or the one that had the command is gone.
+    /// There is no leader, or the leader that received the command was lost.
     #[error("the shard has no leader that can take the command; try again")]
-    NoLeader {
-        /// Whether it may have been applied.
-        outcome: Outcome,
-    },
-    /// The deadline passed.
-    #[error("the command was not answered before the deadline")]
-    Deadline {
-        /// Whether it may have been applied.
-        outcome: Outcome,
-    },
-    /// This member is closing down. The command was not proposed.
+    NoLeader { outcome: Outcome },
+    #[error("the command did not complete before the deadline")]
+    Deadline { outcome: Outcome },
+    /// The command was not proposed.
     #[error("the member is shutting down")]
     Draining,
-    /// The command is larger than a log entry may be. It was not proposed.
+    /// The command exceeds the size limit of a log entry. It was not proposed.
     #[error("the command is larger than {} bytes", MAX_COMMAND_BYTES)]
     TooLarge,
-    /// The disks have no room for what the command would add. It was not proposed.
-    #[error("the shard's disks are full up to their reserve: delete records, or enlarge the volumes; reads and deletes go on")]
+    /// The command adds data and the disks are full. It was not proposed.
+    #[error("the shard's disks are full up to their reserve: delete records, or enlarge the volumes; reads and deletes still work")]
     NoSpace,
-    /// Some members may not know the command yet. It was not proposed.
+    /// Some members may not support the command yet. It was not proposed.
     #[error(
-        "this needs feature level {needs}, and the shard is at level {level}: the level rises by itself when every member runs a program \
-         that knows it and nothing holds it"
+        "this needs feature level {needs}, and the shard is at level {level}: the level rises automatically once every member supports \
+         it and nothing holds it"
     )]
-    NotYetSupported {
-        /// The level that it needs.
-        needs: Level,
-        /// The level of the group.
-        level: Level,
-    },
-    /// So much of the tenant's waits at the leader already. It was not proposed.
+    NotYetSupported { needs: Level, level: Level },
+    /// Too many of the tenant's forwarded commands are waiting at the leader. This one was not proposed.
     #[error(
-        "too many bytes of the tenant's writes wait at the shard's leader, handed over by other members: send fewer or smaller ones at a time; then \
-         try again"
+        "too many bytes of the tenant's writes wait at the shard's leader, forwarded by other members: send fewer or smaller ones at a \
+         time; then try again"
     )]
     Overloaded,
-    /// The tenant has sent more than its rate limit, through all members together. It was not proposed.
+    /// The tenant has exceeded its rate limit, summed over all members. The command was not proposed.
     #[error("{0}")]
     RateLimited(RateExceeded),
-    /// The member has failed. Whether the command was applied is not known.
+    /// The command may or may not have been applied.
     #[error("the member has failed: {0}")]
     Failed(String),
 }
 
-/// Not every voter has applied a write in time that a majority has.
+/// A committed write was not applied by every voter before the deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{missing} of {voters} members had not applied it before the deadline")]
 pub struct NotFullyApplied {
-    /// How many have not said that they have.
+    /// Number of members that have not confirmed the write.
     pub missing: usize,
-    /// How many vote.
     pub voters: usize,
 }
 
-/// A read that cannot be answered.
+/// Failure to serve a read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// No leader could be asked before the deadline.
-    #[error("the shard has no leader that can answer for the read; try again")]
+    /// No leader was reachable before the deadline.
+    #[error("the shard has no leader that can confirm the read; try again")]
     NoLeader,
-    /// The deadline passed while the member caught up.
+    /// The deadline passed while the member was catching up.
     #[error("the read was not ready before the deadline")]
     Deadline,
-    /// The member has not been in a group, or has not yet caught up with what it knew before it was restarted.
+    /// The member has never been in a group, or has not yet recovered the state that it had before its restart.
     #[error("the member has not caught up since it started; try another one")]
     NotReady,
-    /// The tenant has sent more than its rate limit, through all members together.
+    /// The tenant has exceeded its rate limit, summed over all members.
     #[error("{0}")]
     RateLimited(RateExceeded),
-    /// The member is closing down.
     #[error("the member is shutting down")]
     Draining,
-    /// The member has failed.
     #[error("the member has failed: {0}")]
     Failed(String),
 }
 
-/// A group that cannot be formed.
+/// Failure to form a group.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InitializeError {
-    /// The list is empty, or lacks this member as a voter.
+    /// The list contains a learner, or does not contain this member.
     #[error("the members must be voters and include this one, {id:x}")]
-    InvalidMembers {
-        /// This member.
-        id: u64,
-    },
-    /// The member is part of a group already, and not of this one.
+    InvalidMembers { id: u64 },
+    /// The member already belongs to a different group.
     #[error("the member is part of another formation: {members:?}")]
     Conflict {
-        /// The ids of that group, hexadecimal; empty while it is not known (it has voted already).
+        /// That group's member ids in hexadecimal. Empty if this member has voted but has not received the membership yet.
         members: Vec<String>,
     },
-    /// The member has failed.
     #[error("the member has failed: {0}")]
     Failed(String),
 }
 
-/// Leadership that could not be handed over.
+/// Failure to transfer leadership.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
-    /// No other member votes.
     #[error("there is no other voter to lead")]
     NoOtherVoter,
-    /// No other voter had everything and answered before the deadline, or none was elected.
+    /// No other voter was both up to date and responsive before the deadline, or none was elected.
     #[error("no other voter took over before the deadline")]
     Deadline,
-    /// The member has failed.
     #[error("the member has failed: {0}")]
     Failed(String),
 }
 
-/// A change that does not hold, or not yet.
+/// A membership change that failed or has not finished yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
-    /// It is refused; nothing was changed for it.
+    /// Nothing was changed.
     #[error("{detail}")]
     Refused {
-        /// By which rule.
         refusal: MembershipRefusal,
-        /// What was found, and what to do.
+        /// The problem and its remedy.
         detail: String,
     },
-    /// It goes on after the deadline, and this is how far it is. Ask again to wait for it.
+    /// The change continues after the deadline; the text describes its progress. Repeat the request to wait for it.
     #[error("{0}")]
     StillRunning(String),
-    /// There was no leader that could take it before the deadline.
+    /// No leader was available before the deadline.
     #[error("the shard has no leader that can change its members; try again")]
     NoLeader,
-    /// This member is closing down.
     #[error("the member is shutting down")]
     Draining,
-    /// The member has failed.
     #[error("the member has failed: {0}")]
     Failed(String),
 }
 
 macro_rules! refusals {
     ($($(#[$doc:meta])* $variant:ident = $code:literal),* $(,)?) => {
-        /// The rules that a change may break.
+        /// The rule that a refused membership change violates.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum MembershipRefusal { $($(#[$doc])* $variant),* }
 
@@ -217,26 +177,26 @@ macro_rules! refusals {
 }
 
 refusals! {
-    /// Too few of the voters that would be left are heard.
+    /// Too few of the resulting voters are reachable.
     QuorumAtRisk = 1,
-    /// The last voter would go.
+    /// The last voter would be removed.
     LastVoter = 2,
-    /// A learner is too far behind, or is not heard.
+    /// The learner is too far behind, or is unreachable.
     NotCaughtUp = 3,
     /// The id belongs to a member with another name or address.
     IdTaken = 4,
-    /// The member is not blank: it has been in a group, and ids are never used again.
+    /// The member has been in a group before, and ids are never reused.
     NotBlank = 5,
     /// Another member has the name or the address.
     AddressTaken = 6,
-    /// Another change has not ended.
+    /// Another change is in progress.
     OtherChange = 7,
-    /// There is no such member, or not in the role that the change needs.
+    /// The member does not exist, or has the wrong role for the change.
     NoSuchMember = 8,
-    /// No member, or another one, answers at the address.
+    /// The address is unreachable, or belongs to a different member.
     Unreachable = 9,
-    /// The group would have more voters than it may.
+    /// The group would exceed the maximum number of voters.
     TooManyVoters = 10,
-    /// Its program does not know the feature level of the group.
+    /// The member's binary does not support the group's feature level.
     LevelUnknown = 11,
 }

@@ -1,8 +1,7 @@
-//! Room in full caches: the leader chooses what goes. In: what was read on this member, and a write that lacks room. Out: keys that the write may
-//! remove. Absent: their removal, which is part of the write (`state`), and when a write asks (`app`).
+//! Chooses the records to evict from a full cache. The leader chooses, and the write that needs the space removes them.
 //!
-//! The other members tell the leader what was read there: with each question, and otherwise a few times a second. So a read that another member
-//! has answered in the last moment may count late. A new leader begins with what it has seen itself.
+//! Followers report their reads to the leader with each request for victims, and otherwise a few times a second, so a very recent read on a
+//! follower may be counted late. A new leader starts with only the reads that it has observed itself.
 
 use std::{
     collections::HashMap,
@@ -28,14 +27,14 @@ use crate::{
     state::{Capacity, TenantId},
 };
 
-/// Between two calls that only tell the leader.
+/// Interval between requests that only report reads.
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
-/// Pools that are kept although no write waits for one: each has up to some hundred KiB.
+/// Idle pools are dropped above this count. Each holds up to a few hundred KiB.
 const MAX_IDLE_POOLS: usize = 100;
-/// Choices that are made at a time, for all tenants.
+/// Limit across all tenants.
 const MAX_CONCURRENT_CHOICES: usize = 4;
 
-/// The pools of all caches, on the member that leads.
+/// The eviction pools of all caches. Only the leader uses them.
 pub(crate) struct Evictor {
     core: Arc<Core>,
     pools: Mutex<HashMap<TenantId, Arc<tokio::sync::Mutex<EvictionPool>>>>,
@@ -51,13 +50,13 @@ impl Evictor {
         }
     }
 
-    /// Notes that a record of a cache was read in the state of this revision.
+    /// Records a read of a cache key at `revision`.
     pub(super) fn record_read(&self, tenant: TenantId, key: &str, revision: u64) {
         let report = !self.core.leadership.borrow().is_leader;
         self.core.recency.record(tenant, key, revision, report);
     }
 
-    /// Records that may go for a write, as the leader says, whichever member that is.
+    /// Returns the keys that a write may evict, as chosen by the leader.
     pub(super) async fn victims(&self, query: VictimQuery, deadline: Instant) -> Result<Vec<String>, ReadError> {
         let mut leadership = self.core.leadership.subscribe();
         loop {
@@ -77,13 +76,13 @@ impl Evictor {
         }
     }
 
-    /// On the member that leads: the next records that go from a cache whose quota was lowered.
+    /// On the leader: returns the next keys to evict from a cache whose quota was lowered.
     pub(super) async fn victims_over_quota(&self, tenant: TenantId, deadline: Instant) -> Option<Vec<String>> {
         let (space, protected) = (Capacity::default(), Vec::new());
         self.choose(VictimQuery { tenant, space, protected }, deadline).await
     }
 
-    /// What another member tells and asks. One that does not lead any more keeps what it is told.
+    /// Handles a request from another member. Reported reads are recorded even if this member is not the leader.
     pub(super) async fn serve(&self, request: EvictRequest) -> EvictResponse {
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.into());
         let (reads, query) = request.into_parts();
@@ -100,14 +99,14 @@ impl Evictor {
         }
     }
 
-    /// One choice at a time for a tenant: the next one knows what this one has given away.
+    /// Choices are serialized per tenant, so that each one sees the reservations of the previous one.
     async fn choose(&self, query: VictimQuery, deadline: Instant) -> Option<Vec<String>> {
         let pool = self.pool(query.tenant);
         let mut pool = timeout_at(deadline, pool.lock_owned()).await.ok()?;
         let _permit = timeout_at(deadline, self.permits.acquire()).await.ok()?.ok()?;
         let core = Arc::clone(&self.core);
         let choice = runtime::blocking(move || pool.choose(&core.views.latest(), &core.recency, &query, Instant::now()));
-        // A store that cannot be read is met again by the next that must read it.
+        // A store error is reported by the next operation that depends on the read.
         choice.await.ok()?.ok()
     }
 
@@ -119,12 +118,12 @@ impl Evictor {
         Arc::clone(pools.entry(tenant).or_default())
     }
 
-    /// Tells the leader what was read here, and asks it. None when there is none that answers.
+    /// Reports local reads to the leader and optionally requests victims. Returns `None` if no leader responds.
     async fn call_leader(&self, query: Option<VictimQuery>, deadline: Instant) -> Option<Vec<String>> {
         let core = &self.core;
         let leader = core.leadership.borrow().leader.filter(|leader| *leader != core.settings.id)?;
         let peer = core.address_of(leader)?;
-        // A leader that is gone is not waited for until the request is over.
+        // Do not spend the whole request deadline on a leader that is down.
         let deadline = deadline.min(Instant::now() + core.settings.grace());
         let timeout = deadline.saturating_duration_since(Instant::now());
         let request = EvictRequest::new(
@@ -140,12 +139,12 @@ impl Evictor {
         is_leader.then_some(keys)
     }
 
-    /// Tells the leader now and then what was read here.
+    /// Periodically reports local reads to the leader.
     pub(super) async fn report_reads(self: Arc<Self>) {
         loop {
             tokio::time::sleep(REPORT_INTERVAL).await;
             if self.core.recency.has_unreported() {
-                // What is lost with a call is known here still, if this member is to lead.
+                // If the report is lost, the reads are still recorded here in case this member becomes the leader.
                 self.call_leader(None, Instant::now() + REPORT_INTERVAL).await;
             }
         }

@@ -1,4 +1,4 @@
-//! A running member of a group: started from its parts, stopped, and asked. Absent: how any part does its work.
+//! `Group`, the public interface of a running member: startup, shutdown, commands, reads and membership changes.
 
 use std::sync::{Arc, PoisonError};
 
@@ -44,10 +44,11 @@ use crate::{
     storage::{Store, StoreError},
 };
 
-/// How many seconds' worth of bytes the leader is told of late. A tenant that writes much and reads once a day must not wait for a day's bytes.
+/// Limit on response bytes that wait to be reported to the leader, in seconds of the tenant's rate. A tenant that writes a lot and reads
+/// once a day must not be throttled for a whole day's bytes.
 const MAX_UNREPORTED_SECONDS: u64 = 10;
 
-/// A running member of a group. A cheap handle.
+/// A running member of a Raft group. Cheap to clone.
 #[derive(Clone)]
 pub struct Group {
     pub(super) parts: Arc<GroupParts>,
@@ -55,13 +56,10 @@ pub struct Group {
 }
 
 impl Group {
-    /// Starts this member on its log and its state machine: applies what is known to be committed, then takes part. A member that has
-    /// never been in a group waits, blank, until it is [initialized](Group::initialize) or another member's group takes it in.
+    /// Starts this member: applies the entries known to be committed, then participates in the group. A member that has never been in a
+    /// group stays blank until it is [initialized](Group::initialize) or added to a group.
     ///
-    /// Needs a tokio runtime with several threads. `wal` stays open: its opener closes it, after [`Group::shutdown`].
-    ///
-    /// # Errors
-    /// [`StartError`].
+    /// Requires a multi-threaded Tokio runtime. The caller closes `wal` after [`Group::shutdown`].
     pub async fn start(
         settings: GroupSettings,
         wal: Wal,
@@ -114,8 +112,8 @@ impl Group {
             Some(error) => StartError::NewerLevel(error),
             None => StartError::Recover { reason: fatal.to_string() },
         })?;
-        // Until openraft's loop answers, its figures are those of an empty log. A member with data would call itself blank for that moment, and
-        // a cluster in memory is formed again when all of its members do. A loop that has ended is told by `failed`.
+        // Until openraft's main loop responds, its metrics describe an empty log. A member with data would briefly report itself as blank,
+        // and an in-memory cluster is formed again if all its members do. If the loop has stopped, `failed` reports it.
         let _ = raft.with_raft_state(|_| ()).await;
         freshness.set_metrics(raft.metrics());
 
@@ -143,62 +141,53 @@ impl Group {
         Ok(Group { parts, reads })
     }
 
-    /// Forms a group of `members`, all voters, of which this is one. Call it on one member only, while all of them are blank. Called again
-    /// for the same members it does nothing.
-    ///
-    /// # Errors
-    /// [`InitializeError`].
+    /// Forms a group of `members`, which must all be voters and include this one. Call it on one member only, while all are blank.
+    /// Repeating it with the same members does nothing.
     pub async fn initialize(&self, members: Vec<MemberAddress>) -> Result<(), InitializeError> {
         initialize(&self.parts.core, members).await
     }
 
-    /// Where this member stands, as of now.
     pub fn status(&self) -> GroupStatus {
         GroupStatus::of(&self.parts.core)
     }
 
-    /// The status whenever state, role, term, leader or members change; the other fields are as of that change.
+    /// Publishes the status whenever state, role, term, leader or members change. The other fields are as of that change.
     pub fn watch(&self) -> watch::Receiver<GroupStatus> {
         self.parts.status.subscribe()
     }
 
-    /// A fenced member is not ready, and hands leadership on as soon as it has it. It still votes, and may win an election: its log may be
-    /// the only complete one.
+    /// A fenced member is not ready, and transfers leadership as soon as it has it. It still votes and may win an election, because its log
+    /// may be the only complete one.
     pub fn set_fenced(&self, fenced: bool) {
         self.parts.health.set_fenced(fenced);
     }
 
-    /// See [`Group::set_fenced`].
     pub fn is_fenced(&self) -> bool {
         self.parts.health.is_fenced()
     }
 
-    /// Whether clients should be sent here.
     pub fn is_ready(&self) -> bool {
         self.readiness().is_ok()
     }
 
-    /// Whether clients should be sent here: a voter that hears a leader (or, leading, a quorum), is not far behind, answers local reads,
-    /// and whose disk keeps up.
-    ///
-    /// # Errors
-    /// Why not, for a person.
+    /// Checks whether clients should be routed here. A ready member is a voter in contact with a leader (or, as the leader, with a quorum),
+    /// is not far behind, serves local reads and has a working disk. The error is a human-readable reason.
     pub fn readiness(&self) -> Result<(), String> {
         readiness(&self.parts.core, &self.parts.health, &self.parts.freshness)
     }
 
-    /// What has waited longest for this member's disk, if anything waits: one call of the log, or of the state machine.
+    /// The log or state machine call that has waited longest for this member's disk, if any.
     pub fn stall(&self) -> Option<Stall> {
         self.parts.health.disk.current()
     }
 
-    /// The stall, if it has lasted `limit` while another member leads whose disk works.
+    /// The stall, if it has lasted `limit` while another member with a working disk is the leader.
     pub fn isolated_stall(&self, limit: std::time::Duration) -> Option<Stall> {
         self.parts.health.disk.isolated(limit)
     }
 
-    /// Stops taking part, at once: other members see this one as lost. Hand leadership over first. Returns when everything applied is
-    /// durable and no thread of the group runs.
+    /// Stops participating immediately, so other members see this one as down. Transfer leadership first. Returns once the applied state is
+    /// durable and the group's threads have exited.
     pub async fn shutdown(&self) {
         let core = &self.parts.core;
         if core.start_draining() {
@@ -223,7 +212,7 @@ impl Group {
         }
     }
 
-    /// Returns when this member cannot go on and the process must exit, and why; never after an ordinary [`Group::shutdown`].
+    /// Resolves with the reason when this member has failed and the process must exit. Never resolves after a normal [`Group::shutdown`].
     pub async fn failed(&self) -> String {
         let mut failure = self.parts.core.failure.subscribe();
         match failure.wait_for(Option::is_some).await {
@@ -232,7 +221,7 @@ impl Group {
         }
     }
 
-    /// How far the log is cut, and what was sent and received instead.
+    /// The log's purge position and the numbers of snapshots made, sent and received.
     pub fn snapshot_counters(&self) -> SnapshotCounters {
         let metrics = self.parts.core.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -248,38 +237,36 @@ impl Group {
         }
     }
 
-    /// Why this member's data cannot be trusted, once that is known: it must not take part again with this data. [`Group::failed`]
-    /// returns then, too.
+    /// The reason why this member's data is damaged, if it is. The member must not rejoin with this data. [`Group::failed`] resolves too.
     pub fn damage(&self) -> Option<String> {
         self.parts.core.faults.damage()
     }
 
-    /// The feature levels that this member's program knows, lowest and highest.
+    /// The lowest and highest feature levels that this binary supports.
     pub fn supported_levels(&self) -> (Level, Level) {
         (Level::FIRST, self.parts.core.faults.max_level)
     }
 
-    /// Who or what holds the feature level, as this member, leading, found at its last look; empty where it does not look.
+    /// The reasons why the feature level was not raised at the leader's last check. Empty on other members.
     pub fn level_held_by(&self) -> Vec<String> {
         self.parts.level.held_by.borrow().clone()
     }
 
-    /// Lets this member, when it leads, raise the feature level without waiting for an operator's first settings.
+    /// Allows the leader to raise the feature level without waiting for an operator's initial settings.
     pub fn expect_no_settings(&self) {
         self.parts.level.expect_no_settings();
     }
 
-    /// Returns when the feature level is not about to rise: it is the newest that this member knows, it is held, or a timeout has passed.
+    /// Waits until the feature level is the highest that this member supports, is held, or a timeout has passed.
     pub async fn level_settled(&self) {
         self.parts.level.settled().await;
     }
 
-    /// The configured election timeout.
     pub fn election_timeout(&self) -> std::time::Duration {
         self.parts.core.settings.election_timeout
     }
 
-    /// That the log asks for a feature level above this program's, once it does. [`Group::failed`] returns then, too.
+    /// The error to report if the log requires a feature level that this binary does not support. [`Group::failed`] resolves too.
     pub fn level_error(&self) -> Option<StoreError> {
         self.parts.core.faults.level_error()
     }
@@ -287,64 +274,47 @@ impl Group {
 
 /// Commands and reads.
 impl Group {
-    /// Has the command applied, through the leader, whichever member that is. The leader stamps it.
-    ///
-    /// # Errors
-    /// [`ProposeError`]; where it carries an outcome, that says whether the command may have been applied.
+    /// Proposes a command through the leader, which timestamps it, and waits for the response.
     pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Response, ProposeError> {
         self.parts.writes.propose(command, ForwardCost::default(), deadline).await
     }
 
-    /// The same for a tenant's command. `cost` travels with it to the leader, which refuses it when the tenant sends too fast, or when too much
-    /// of it waits there.
-    ///
-    /// # Errors
-    /// [`ProposeError`].
+    /// Proposes a tenant's command. `cost` is forwarded to the leader, which rejects the command if the tenant is over its rate limit or
+    /// has too many bytes waiting there.
     pub async fn propose_with_cost(&self, command: Command, cost: ForwardCost, deadline: Instant) -> Result<Response, ProposeError> {
         self.parts.writes.propose(command, cost, deadline).await
     }
 
-    /// Returns when every voter has applied this revision: from then on local reads see it on every one of them.
-    ///
-    /// # Errors
-    /// [`NotFullyApplied`] at the deadline. The write stands nevertheless.
+    /// Waits until every voter has applied `revision`, so that local reads see it on all of them. The write stays committed if this times
+    /// out.
     pub async fn wait_all_applied(&self, revision: u64, deadline: Instant) -> Result<(), NotFullyApplied> {
         wait_for_all(&self.parts.core, revision, deadline).await
     }
 
-    /// A point to read at that contains every write acknowledged, by any member, before this call.
-    ///
-    /// # Errors
-    /// [`ReadError`].
+    /// Returns a read point that includes every write that any member acknowledged before this call.
     pub async fn read_barrier(&self, deadline: Instant) -> Result<ReadPoint, ReadError> {
         self.reads.read(Barrier::Quorum, None, deadline).await
     }
 
-    /// The same for a tenant's request, or by the leader's lease, see [`Barrier::Lease`]: on the leader without a word to any other member. A
-    /// leader that is another member counts the request of the `payer`.
-    ///
-    /// # Errors
-    /// [`ReadError`].
+    /// Like `read_barrier`, for a tenant's request or with [`Barrier::Lease`], which needs no network round trip on the leader. A remote
+    /// leader charges the request to `payer`.
     pub async fn read_barrier_for(&self, payer: Option<TenantId>, barrier: Barrier, deadline: Instant) -> Result<ReadPoint, ReadError> {
         self.reads.read(barrier, payer, deadline).await
     }
 
-    /// Replaces the point of a linearizable read with one whose time is in the log, so that what has expired by then never comes back.
-    /// Costs a write unless another one has advanced the time already.
-    ///
-    /// # Errors
-    /// [`ReadError`].
+    /// Replaces the point of a linearizable read with one whose time is in the log, so that records expired by then never reappear. Costs a
+    /// write unless another one has already advanced the time.
     pub async fn record_time(&self, point: ReadPoint, deadline: Instant) -> Result<ReadPoint, ReadError> {
         self.parts.time.record(point, deadline).await
     }
 
-    /// What each tenant may send by this member.
+    /// The tenants' rate limiters on this member.
     pub fn rates(&self) -> &RateLimiter {
         &self.parts.core.rates
     }
 
-    /// Counts the bytes of a request that has been answered, where the tenant's are limited. What was received has gone to the leader with the
-    /// command; it learns of what was sent with the next read.
+    /// Charges the bytes of a completed request, if the tenant has a byte rate limit. Received bytes reached the leader with the command;
+    /// sent bytes are reported with the next read.
     pub fn charge_bytes(&self, tenant: TenantId, scope: RateScope, received: u64, sent: u64) {
         let core = &self.parts.core;
         if !core.rates.limits_bytes(tenant, scope) {
@@ -358,15 +328,12 @@ impl Group {
         }
     }
 
-    /// Notes that a record of a tenant that evicts was read, in the state of this revision.
+    /// Records a read of a cache key at `revision`, for LRU eviction.
     pub fn record_read(&self, tenant: TenantId, key: &str, revision: u64) {
         self.parts.evictor.record_read(tenant, key, revision);
     }
 
-    /// Records of a full cache that may go for a write that brings so much and names these keys: coldest first, as the leader knows it.
-    ///
-    /// # Errors
-    /// [`ReadError`]
+    /// Returns the keys that the leader chooses to evict, coldest first, for a write that needs `space` and refers to the `protected` keys.
     pub async fn victims(
         &self,
         tenant: TenantId,
@@ -377,18 +344,18 @@ impl Group {
         self.parts.evictor.victims(VictimQuery { tenant, space, protected }, deadline).await
     }
 
-    /// From now on other members get changes of records from here that they lack.
+    /// Starts serving history from `feeds` to other members.
     pub fn serve_history(&self, feeds: Feeds) {
         self.parts.remote_history.set_feeds(feeds);
     }
 
-    /// Changes of records that this member no longer has, from one that does; none when no member that answers has them.
+    /// Fetches changes that are missing here from another member. Returns `None` if no reachable member has them.
     pub async fn fetch_history(&self, query: &HistoryQuery, deadline: Instant) -> Option<ChangeBatch> {
         self.parts.remote_history.fetch(query, deadline).await
     }
 
-    /// The same group for readers of the runtime that this is called in. Their questions are put together there and only then cross to Raft's
-    /// threads: two wake-ups across runtimes for all readers that wait, in place of two for each.
+    /// Returns a handle whose reads are batched on the current runtime before they cross to Raft's threads. This costs two cross-runtime
+    /// wake-ups per batch instead of two per read.
     #[must_use]
     pub fn with_read_queues(&self) -> Group {
         Group {
@@ -397,26 +364,22 @@ impl Group {
         }
     }
 
-    /// A point to read at without asking any member: what this one has applied, as of the last stamp that it heard plus the time since.
-    /// It never goes back on one member, and may be behind other members.
+    /// Returns a read point without contacting any member: the locally applied state, as of the last timestamp received plus the time
+    /// since. It is monotonic on one member, but may be behind other members.
     ///
     /// # Errors
-    /// [`ReadError::NotReady`] until the member has caught up once since its start with a leader that told it how far the group is;
-    /// [`ReadError::Draining`], [`ReadError::Failed`].
+    /// [`ReadError::NotReady`] until the member has caught up with a leader's commit index once since it started.
     pub fn local_read(&self) -> Result<ReadPoint, ReadError> {
         local_read(&self.parts.core, &self.parts.freshness)
     }
 
-    /// The shard's time as far as this member knows it without asking, Unix milliseconds. No single machine's clock decides it.
+    /// This member's estimate of the shard's time, in Unix milliseconds. It does not depend on any single machine's clock.
     pub fn now_ms(&self) -> u64 {
         let core = &self.parts.core;
         core.transport.clock().local_now(core.views.latest().clock_ms())
     }
 
-    /// Returns when this member has applied this revision.
-    ///
-    /// # Errors
-    /// [`ReadError::Deadline`]; [`ReadError::Draining`], [`ReadError::Failed`].
+    /// Waits until this member has applied `revision`.
     pub async fn wait_revision(&self, revision: u64, deadline: Instant) -> Result<(), ReadError> {
         wait_revision(&self.parts.core, revision, deadline).await
     }
@@ -424,24 +387,18 @@ impl Group {
 
 /// Leadership and members.
 impl Group {
-    /// Hands leadership to a voter that has stored the last entry and answered recently, and returns when this member knows another
-    /// leader. If this member does not lead it returns as soon as it knows one.
-    ///
-    /// # Errors
-    /// [`TransferError`].
+    /// Transfers leadership to an up-to-date, responsive voter, and returns once another leader is known. On a follower it only waits until
+    /// a leader is known.
     pub async fn transfer_leadership(&self, deadline: Instant) -> Result<(), TransferError> {
         transfer(&self.parts.core, deadline, |_| true).await
     }
 
-    /// The same, to one of these voters.
-    ///
-    /// # Errors
-    /// [`TransferError`].
+    /// Like `transfer_leadership`, restricted to `voters`.
     pub async fn transfer_leadership_to(&self, voters: &[u64], deadline: Instant) -> Result<(), TransferError> {
         transfer(&self.parts.core, deadline, |id| voters.contains(&id)).await
     }
 
-    /// This member's file system as it was last measured; none before that.
+    /// The size and free space of this member's volume. `None` before the first measurement.
     pub fn disk_headroom(&self) -> Option<DiskStats> {
         let space = self.parts.core.transport.disk_space();
         space.volume().map(|size| DiskStats {
@@ -450,31 +407,31 @@ impl Group {
         })
     }
 
-    /// Changes who belongs to the group, through the leader, whichever member that is. A leader that is to be removed hands leadership over
-    /// first. What already holds is `Ok`; the same change asked for twice is carried out once.
+    /// Changes the membership through the leader. A leader that is to be removed transfers leadership first. Idempotent: a change that is
+    /// already in effect succeeds, and a repeated request joins the running one.
     ///
     /// # Errors
-    /// [`MembershipError`]; after [`MembershipError::StillRunning`] the change goes on without its caller.
+    /// After [`MembershipError::StillRunning`] the change continues in the background.
     pub async fn change_members(&self, change: MemberChange, deadline: Instant) -> Result<(), MembershipError> {
         self.parts.changes.change_members(change, deadline).await
     }
 
-    /// The members with their roles; on the leader also how far each is behind and when it was heard.
+    /// The members and their roles. On the leader this includes each member's lag and time of last contact.
     pub fn member_statuses(&self) -> Vec<MemberInfo> {
         report::member_statuses(&self.parts.core)
     }
 
-    /// The change that this member, leading, carries out.
+    /// On the leader: the membership change in progress.
     pub fn running_change(&self) -> Option<MembershipChange> {
         report::running_change(&self.parts.changes)
     }
 
-    /// From now on join tokens are looked at by this; before, no member joins by one.
+    /// Sets the verifier of join tokens. No token is accepted before this call.
     pub fn set_token_verifier(&self, verifier: JoinTokenVerifier) {
         self.parts.joins.set_verifier(verifier);
     }
 
-    /// Returns when this member knows that it was removed from its group. It stands for no election then and is not ready.
+    /// Resolves when this member learns that it was removed from its group. It then starts no elections and is not ready.
     pub async fn removed(&self) {
         let mut removed = self.parts.core.removed.subscribe();
         if removed.wait_for(|removed| *removed).await.is_err() {
@@ -482,7 +439,7 @@ impl Group {
         }
     }
 
-    /// Reads every row of this member and compares it with what was written. A difference ends the member, see [`Group::damage`].
+    /// Verifies every row against what was written. A mismatch fails the member; see [`Group::damage`].
     pub async fn scrub(&self) {
         self.parts.digests.scrub().await;
     }

@@ -1,4 +1,4 @@
-//! Where this member stands in its group, whether it is fit to lead, and handing leadership over. Absent: elections (openraft holds them).
+//! A member's status, its fitness to lead, heartbeats and leadership transfer. Elections are left to openraft.
 
 pub(super) mod disk_stall;
 pub(super) mod heartbeats;

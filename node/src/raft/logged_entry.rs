@@ -1,5 +1,4 @@
-//! What an entry of the log says, for a reader of a log that is no member of its group. In: the bytes of a log entry. Out: plain
-//! values. Absent: files (`log`), and any effect.
+//! Decodes log entries into plain values, for tools that read a log without running Raft.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +14,7 @@ use crate::state::{
     codec::entry::{self, Proposals},
 };
 
-/// One entry's content.
+/// The content of one log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(
     clippy::large_enum_variant,
@@ -24,23 +23,22 @@ use crate::state::{
 pub enum LoggedEntry {
     /// A new leader's first entry.
     Blank,
-    /// A command with its stamp.
+    /// A command with its timestamp.
     Proposal(Proposal),
-    /// Many writes, each with its stamp.
+    /// Several writes, each with its timestamp.
     Writes(Vec<Proposal>),
-    /// The group's members from here on.
+    /// A new membership.
     Membership {
-        /// The ids of the voters; two sets while one configuration replaces another.
+        /// Voter ids. Two sets during joint consensus.
         configurations: Vec<Vec<u64>>,
-        /// All members, by id.
+        /// All members, sorted by id.
         members: Vec<MemberAddress>,
     },
-    /// Bytes that this version cannot read, and why.
+    /// A payload that this release cannot decode, with the reason.
     Unreadable(String),
 }
 
 impl LoggedEntry {
-    /// Reads the payload of a log entry.
     pub fn decode(payload: Bytes) -> LoggedEntry {
         match encoding::decode_payload(payload) {
             Ok(Payload::Blank) => LoggedEntry::Blank,

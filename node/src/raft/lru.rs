@@ -1,9 +1,8 @@
-//! Which records of caches were read last. In: reads, here and on other members. Out: when a record was used last, and those that were used least
-//! recently ([`EvictionPool`]). Absent: writes, which the records themselves remember, and tenants that refuse what is above their quota: nothing is
-//! noted of them.
+//! LRU tracking for caches: records reads from all members and finds the least recently used records ([`EvictionPool`]). Writes are not
+//! tracked, because each record stores its revision. Tenants without eviction are not tracked either.
 //!
-//! It is in memory and bounded, and goes with the process. A tenant's reads are kept in two halves; when the newer one is full, the older is
-//! dropped: some ten thousand keys are remembered with certainty, and of the others that they were not read lately.
+//! The state is in memory, bounded, and lost on restart. A tenant's reads are kept in two generations; when the newer one is full, the
+//! older one is dropped. The last ten thousand or so keys are always remembered, and any other key counts as not recently read.
 
 mod pool;
 mod reads;

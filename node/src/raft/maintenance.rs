@@ -1,5 +1,4 @@
-//! What a member does without being asked: expired records and deleted tenants go, the log is cut, members compare what they hold, and the
-//! feature level rises. Absent: what a client asks for.
+//! Background tasks of a member: sweeping and reaping, purging the log, comparing digests and raising the feature level.
 
 pub(super) mod compare_digests;
 pub(super) mod purge_log;

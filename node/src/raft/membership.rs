@@ -1,9 +1,9 @@
-//! Who belongs to the group. In: a change that is wished for, on any member. Out: that it holds, why it is refused, or how far it is.
-//! Absent: when to change anything (the operator, a person, or a member that lost its data ask for it).
+//! Group membership: formation, changes, joins, replacement and removal. The operator, an administrator or a member that lost its data
+//! requests the changes.
 //!
-//! Changes run on the leader, one at a time, and may be asked for again: what holds already is done, what runs is joined. So a caller that
-//! lost its answer asks again, whichever member leads then. Voters change by joint consensus only; a leader that finds a change half done,
-//! because the one before it was lost in between, finishes it.
+//! Changes run on the leader, one at a time, and are idempotent: a change that is already in effect succeeds, and a repeated request joins
+//! the running one. A caller that lost its response can therefore retry on any leader. Voters change only by joint consensus, and a new
+//! leader finishes a change that its predecessor left halfway.
 
 mod check;
 pub(super) mod client;

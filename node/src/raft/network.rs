@@ -1,8 +1,7 @@
-//! The other members as openraft wants to see them. In: its requests. Out: calls on the lane that fits, and their answers. Absent:
-//! sockets (`peer`).
+//! openraft's network layer, implemented on the peer transport.
 //!
-//! openraft makes a client per purpose: one for replication, one for heartbeats, short-lived ones for votes. Entries go on the log's
-//! lane, pipelined; everything else goes on the control lane and waits behind nothing large.
+//! openraft creates one client per purpose: replication, heartbeats, and short-lived ones for votes. Entries are pipelined on the log lane.
+//! Everything else uses the control lane, where it never waits behind a large message.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -42,28 +41,27 @@ use super::{
 };
 use crate::peer::{CallError, Lane, PeerAddress, PendingResponse, RpcMethod, Transport};
 
-/// How many appends may be under way to one follower: one that it stores, one that is on its way meanwhile …
+/// Limit on appends in flight to one follower: one being stored and one in transit.
 const MAX_IN_FLIGHT: usize = 2;
-/// … and how many of their bytes.
 const MAX_IN_FLIGHT_BYTES: usize = 16 << 20;
-/// An append of fewer bytes than this is alone under way. Entries that come meanwhile fill the next one: otherwise a busy leader sends every
-/// handful of them by itself, and each costs the follower a flush, an answer and several changes of threads.
+/// Below this many bytes in flight, no further append is sent, and new entries accumulate for the next one. Otherwise a busy leader would
+/// send many tiny appends, each costing the follower a flush, a response and several context switches.
 const MIN_PIPELINE_BYTES: usize = 64 << 10;
-/// A follower that takes longer than this to store entries is tried again.
+/// An append that takes longer is retried.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Error = RPCError<Types>;
 
-/// Makes clients.
+/// Factory of per-member clients.
 pub(super) struct RaftNetwork(Arc<Shared>);
 
-/// What all clients use.
+/// State shared by all clients.
 struct Shared {
     transport: Transport,
     streams: AtomicU64,
     freshness: Arc<Freshness>,
     retention: Arc<LogRetention>,
-    /// The ticks heard, by follower; its clients share one.
+    /// The latest tick received from each follower, shared by all clients of that follower.
     last_ticks: Mutex<BTreeMap<u64, LastTick>>,
     transfers: Arc<SnapshotTransfers>,
 }
@@ -108,11 +106,11 @@ impl RaftNetworkFactory<Types> for RaftNetwork {
     }
 }
 
-/// One member, called for one purpose.
+/// A client for one member and one purpose.
 pub(super) struct Client {
     shared: Arc<Shared>,
     peer: PeerAddress,
-    /// The lane of its appends; everything else goes on the control lane.
+    /// The lane for appends. All other RPCs use the control lane.
     lane: Lane,
     last_tick: LastTick,
 }
@@ -152,7 +150,7 @@ impl Client {
                 timeout,
             }),
             CallError::Disconnected { .. } => RPCError::Network(NetworkError::new(&error)),
-            // openraft pauses before it tries again.
+            // openraft backs off before it retries.
             CallError::Unreachable { .. } | CallError::OtherShard { .. } | CallError::Refused { .. } => {
                 RPCError::Unreachable(Unreachable::new(&error))
             }
@@ -199,7 +197,7 @@ impl RaftNetworkV2<Types> for Client {
         let responses = stream::unfold(Some(pipeline), |pipeline| async move {
             let mut pipeline = pipeline?;
             let item = pipeline.next().await?;
-            // After a conflict, a higher vote or an error what is still under way has no meaning.
+            // After a conflict, a higher vote or an error, the appends still in flight are meaningless.
             let next_state = matches!(item, Ok(Ok(_))).then_some(pipeline);
             Some((item, next_state))
         });
@@ -210,8 +208,8 @@ impl RaftNetworkV2<Types> for Client {
         self.call(RpcMethod::Vote, request.encode(), &option, RPCTypes::Vote).await
     }
 
-    /// Unlike openraft's default, a member that cannot be asked grants nothing: otherwise a member that is cut off would grant itself a
-    /// quorum and raise its term.
+    /// Unlike openraft's default, an unreachable member does not count as granting the vote. Otherwise a partitioned member would reach a
+    /// quorum by itself and raise its term.
     async fn pre_vote(&mut self, request: VoteRequest<Types>, option: RPCOption) -> Result<VoteResponse<Types>, Error> {
         self.call(RpcMethod::PreVote, request.encode(), &option, RPCTypes::Vote).await
     }
@@ -228,7 +226,7 @@ impl RaftNetworkV2<Types> for Client {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = sending => match sent {
                 Ok(vote) => Ok(SnapshotResponse::new(vote)),
-                // openraft pauses, and comes back with a newer view.
+                // openraft backs off, then retries with a newer view.
                 Err(error) => Err(StreamingError::Unreachable(Unreachable::new(&error))),
             },
         }
@@ -244,16 +242,16 @@ impl RaftNetworkV2<Types> for Client {
     }
 }
 
-/// Why entries are not sent although they are there.
+/// Ends a replication stream whose entries are about to be purged.
 #[derive(Debug, thiserror::Error)]
-#[error("the member lacks more of the log than is held for one member, and is sent a snapshot")]
+#[error("the member is further behind than the log retention allows, and is sent a snapshot")]
 struct TooFarBehind;
 
-/// Appends under way to one follower: sent as openraft gives them, answered in order.
+/// The appends in flight to one follower. They are sent as openraft produces them, and complete in order.
 struct Pipeline<'s, S> {
     client: &'s Client,
     stream_id: u64,
-    /// None when openraft has no more.
+    /// `None` once openraft's stream has ended.
     input: Option<S>,
     in_flight: VecDeque<InFlightAppend>,
     bytes: usize,
@@ -269,7 +267,7 @@ impl<S> Pipeline<'_, S>
 where
     S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
 {
-    /// The next answer; none when everything given was answered.
+    /// Returns the next response, or `None` once the input has ended and every append has completed.
     async fn next(&mut self) -> Option<Result<StreamAppendResult<Types>, Error>> {
         loop {
             let has_capacity = self.in_flight.len() < MAX_IN_FLIGHT && (MIN_PIPELINE_BYTES..MAX_IN_FLIGHT_BYTES).contains(&self.bytes);
@@ -302,7 +300,7 @@ where
 
     async fn send(&mut self, request: AppendEntriesRequest<Types>) -> Result<(), Error> {
         let Client { shared, peer, .. } = self.client;
-        // openraft holds back the cut, which every other member has made, until this stream has ended.
+        // openraft defers the leader's purge, which all other members have already done, until this stream ends.
         let first = request.prev_log_id.map_or(0, |previous| previous.index + 1);
         if !shared.retention.may_send(first) {
             return Err(RPCError::Unreachable(Unreachable::new(&TooFarBehind)));

@@ -1,4 +1,4 @@
-//! The parts of a running member, each with its own state, over one core. Absent: what any of them does.
+//! Assembles the components of a running member around one shared `Core`.
 
 use std::sync::{Arc, Mutex};
 
@@ -21,7 +21,6 @@ use super::{
 
 pub(super) struct GroupParts {
     pub(super) core: Arc<Core>,
-    /// The apply thread's.
     pub(super) progress: Arc<ApplyProgress>,
     pub(super) apply_exit: Mutex<Option<ApplyExit>>,
     pub(super) status: Arc<StatusWatch>,

@@ -1,5 +1,4 @@
-//! Reads. In: a wish to read, with a deadline. Out: a view that is as fresh as was asked for, and the moment as of which to read it. Absent:
-//! reading the rows (`state`).
+//! The read path: obtains a view with the requested consistency, and the time as of which to read it.
 
 pub(super) mod expiry;
 pub(super) mod freshness;

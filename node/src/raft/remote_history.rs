@@ -1,6 +1,6 @@
-//! Changes of records that one member no longer has and another does: it was replaced, or has received a copy of the state. In: what a feed lacks.
-//! Out: the changes, a page at a time. Absent: who may see them (`app`); the member that is asked looks at its own files only, so a question never
-//! travels on.
+//! Fetches history from other members when this one lacks it, because it was replaced or has installed a snapshot.
+//!
+//! A member serves such a request from its own files only and never forwards it. `app` authorizes the reader.
 
 use std::{
     sync::{Arc, OnceLock},
@@ -23,36 +23,32 @@ use crate::{
     state::{ChangeBatch, TenantId},
 };
 
-/// How long one member may take: another may have the changes too.
+/// Timeout per member. Short, because another member may have the changes too.
 const PEER_TIMEOUT: Duration = Duration::from_secs(3);
-/// Looks for other members at a time. Each may read 32 MiB.
+/// Limit on concurrent reads for other members. Each may read 32 MiB.
 const MAX_CONCURRENT_READS: usize = 4;
 
-/// What a feed asks for.
+/// The page of changes that a change feed is missing.
 #[derive(Clone, Debug)]
 pub struct HistoryQuery {
-    /// Whose changes.
     pub tenant: TenantId,
-    /// Of keys that begin so.
+    /// Key prefix.
     pub prefix: Arc<str>,
-    /// From where on.
     pub start: HistoryStart,
-    /// How many.
     pub limits: ReadLimits,
 }
 
-/// Where what is lacking begins.
+/// The start of the requested changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HistoryStart {
     /// After this revision.
     After(u64),
-    /// At this moment, Unix milliseconds. Then the answer has no changes, and ends before it.
+    /// At this time, in Unix milliseconds. The response has no changes, only the last revision before that time.
     AtTime(u64),
 }
 
 pub(super) struct RemoteHistory {
     core: Arc<Core>,
-    /// This member's own.
     feeds: OnceLock<Feeds>,
     permits: Arc<Semaphore>,
 }
@@ -67,11 +63,11 @@ impl RemoteHistory {
     }
 
     pub(super) fn set_feeds(&self, feeds: Feeds) {
-        // A second data port of one member would have the same.
+        // A second data port of the same member would pass the same feeds.
         let _ = self.feeds.set(feeds);
     }
 
-    /// Asks one member after the other, the leader first: it is never behind.
+    /// Tries one member after another, starting with the leader, which is never behind.
     pub(super) async fn fetch(&self, query: &HistoryQuery, deadline: Instant) -> Option<ChangeBatch> {
         let leader = self.core.leadership.borrow().leader;
         let mut peers = self.core.peers();
@@ -83,7 +79,7 @@ impl RemoteHistory {
                 .core
                 .transport
                 .call(&peer, Lane::Calls, RpcMethod::History, request.encode(), until);
-            // One that does not answer, or does not know the call, has nothing for us.
+            // Skip a member that does not respond or does not support the method.
             let Ok(response) = response.await else { continue };
             let batch = HistoryResponse::decode(response)
                 .ok()
@@ -131,7 +127,7 @@ impl RemoteHistory {
             })
         };
         let changes = runtime::blocking(read).await.ok()?.ok()?;
-        // A member that is behind the asker has nothing for it, and would be asked again without end.
+        // If this member is behind the caller, an empty page would make the caller retry forever.
         (request.before_ms.is_some() || changes.after > request.after).then_some(changes)
     }
 }

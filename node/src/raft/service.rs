@@ -1,4 +1,4 @@
-//! What this member does for others. In: calls. Out: their answers. Absent: the check of who calls and who is meant (`peer` has made it).
+//! Handles RPCs from other members. `peer` has already verified the sender and the target.
 
 use std::{sync::Arc, time::Duration};
 
@@ -28,10 +28,10 @@ use crate::{
     runtime,
 };
 
-/// How many appends of a stream may wait for openraft.
+/// Limit on the appends of one stream that wait for openraft.
 const MAX_QUEUED_APPENDS: usize = 64;
 
-/// The group as the transport sees it.
+/// The group's RPC handler, registered with the transport.
 pub(super) struct RaftService {
     parts: Arc<GroupParts>,
     /// Snapshots are received one at a time, in order.
@@ -49,7 +49,7 @@ impl RaftService {
 impl PeerService for RaftService {
     fn serve(&self, request: PeerRequest, reply: Responder) {
         if request.method == RpcMethod::Snapshot {
-            // What waits is bounded by what a connection may hold. Without a receiver the reply is dropped, and says so.
+            // The queue is bounded by each connection's byte limit. Without a receiver the reply is dropped, which notifies the caller.
             let _ = self.snapshots.send((request, reply));
             return;
         }
@@ -57,10 +57,10 @@ impl PeerService for RaftService {
         runtime::spawn(async move {
             match dispatch(&parts, request).await {
                 Ok(Some(body)) => reply.send(body),
-                // openraft is closing down. What it made of the call is not known.
+                // The outcome is unknown: openraft is shutting down, or the vote request is ignored.
                 Ok(None) => drop(reply),
                 Err(error) => {
-                    tracing::warn!(%error, "a member's call cannot be read");
+                    tracing::warn!(%error, "cannot decode a request from a member");
                     reply.refuse(PeerRefusal::Malformed);
                 }
             }
@@ -86,7 +86,7 @@ async fn dispatch(parts: &Arc<GroupParts>, PeerRequest { sender, method, body }:
         }
         RpcMethod::Vote | RpcMethod::PreVote => {
             let request = VoteRequest::<Types>::decode(body)?;
-            // A transfer's vote is for the term after that of the leader who asked for it. A delayed one cannot depose a later leader,
+            // A transfer's vote is for the term after that of the leader that requested it. A delayed one cannot depose a later leader,
             // because a term has only one.
             if !request.leadership_transfer && core.may_have_granted_lease() {
                 return Ok(None);
@@ -145,7 +145,7 @@ async fn dispatch(parts: &Arc<GroupParts>, PeerRequest { sender, method, body }:
         }
         RpcMethod::History => Some(parts.remote_history.serve(HistoryRequest::decode(body)?).await.encode()),
         RpcMethod::Evict => Some(parts.evictor.serve(EvictRequest::decode(body)?).await.encode()),
-        // The session answers these, and `serve` has handed the snapshots on.
+        // The session handles these, except snapshots, which `serve` has queued.
         RpcMethod::Snapshot | RpcMethod::Ping | RpcMethod::Identify | RpcMethod::Unknown(_) => None,
     })
 }
@@ -154,7 +154,7 @@ fn deadline_after(timeout_ms: u32) -> Instant {
     Instant::now() + Duration::from_millis(u64::from(timeout_ms))
 }
 
-/// A heartbeat, or the first append of a leader that looks for where the logs part.
+/// Handles a heartbeat, or a leader's probe for the point where the logs diverge.
 async fn append_one(parts: &GroupParts, request: AppendEntriesRequest<Types>) -> Option<AppendResponse> {
     let mut results = Box::pin(parts.core.raft.stream_append(stream::iter([request])));
     let result = results.next().await?.ok()?;
@@ -169,7 +169,7 @@ fn append_response(parts: &GroupParts, result: StreamAppendResult<Types>) -> App
     }
 }
 
-/// Also from a leader that has been replaced: what it says of its time is true.
+/// Records an append's metadata. It is valid for its time even if the sender is a deposed leader.
 fn record_append(parts: &GroupParts, rpc: &AppendRequest) {
     parts.retention.advance(rpc.first_needed);
     parts.health.disk.record_append(rpc.request.vote.leader_id.voted_for);
@@ -178,22 +178,22 @@ fn record_append(parts: &GroupParts, rpc: &AppendRequest) {
     }
 }
 
-/// An append that was not refused for its vote came from the leader.
+/// An append that was not rejected for its vote came from the current leader.
 fn record_contact(parts: &GroupParts, result: &StreamAppendResult<Types>) {
     if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
         parts.core.record_leader_contact();
     }
 }
 
-/// The appends of one connection. Those with one number are one ordered stream of openraft; after it has refused one, the rest of that
-/// number was sent before the leader knew and is dropped.
+/// Handles the appends of one connection. Appends with the same stream id form one ordered openraft stream. Once one is rejected, the rest
+/// of that stream is dropped: it was sent before the leader knew.
 async fn receive_appends(parts: Arc<GroupParts>, mut requests: mpsc::Receiver<(PeerRequest, Responder)>) {
     let mut current: Option<AppendStream> = None;
     while let Some((PeerRequest { body, .. }, reply)) = requests.recv().await {
         let rpc = match AppendRequest::decode(body) {
             Ok(rpc) => rpc,
             Err(error) => {
-                tracing::warn!(%error, "a member's append cannot be read");
+                tracing::warn!(%error, "cannot decode an append from a member");
                 reply.refuse(PeerRefusal::Malformed);
                 continue;
             }
@@ -227,7 +227,7 @@ impl AppendStream {
     }
 
     async fn push(&self, request: AppendEntriesRequest<Types>, reply: Responder) {
-        // The reply first, so that it is there when the answer is. Of a stream that has ended both are dropped.
+        // Queue the reply first, so that it is there when the result arrives. If the stream has ended, both are dropped.
         let _ = self.replies.send(reply);
         let _ = self.requests.send(request).await;
     }

@@ -1,4 +1,4 @@
-//! How a group is run. In: a member's configuration. Out: openraft's, checked.
+//! A member's Raft settings, and their conversion to a validated openraft configuration.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,46 +7,43 @@ use openraft::{Config, SnapshotPolicy};
 
 use super::error::StartError;
 
-/// The longest round trip between members that handovers and replacements allow for.
+/// The longest round trip between members that leadership transfers and replacements allow for.
 const MAX_ROUND_TRIP: Duration = Duration::from_millis(250);
 
-/// A follower that lacks much is told of each message that it has stored, and the next is on its way by then: longer ones gain nothing.
+/// Larger appends would not speed up a lagging follower: the next one is already in flight when it acknowledges one.
 const MAX_APPEND_ENTRIES: u64 = 1_024;
 
-/// What one member of a group needs to know.
+/// The identity and timing of one member.
 #[derive(Clone, Debug)]
 pub struct GroupSettings {
-    /// The cluster.
     pub cluster_id: ClusterId,
     /// The shard's index.
     pub shard: u32,
-    /// This member's id, made with its data directory.
+    /// This member's id, generated with its data directory.
     pub id: u64,
-    /// Its name.
     pub name: String,
-    /// Where the others reach its peer port, `host:port`.
+    /// The `host:port` at which other members reach this member's peer port.
     pub peer_advertise: String,
-    /// How often a leader says that it is there.
     pub heartbeat_interval: Duration,
-    /// E: after a leader is lost, the next one is elected within E/3 to 2E/3 after its lease of 2E/3 has run out.
+    /// With a value of E, a lost leader's lease expires after 2E/3, and the next leader is elected E/3 to 2E/3 later.
     pub election_timeout: Duration,
-    /// How many entries go to the log together at most, and to another member in one message, of which 1,024 are the most.
+    /// Maximum number of entries per log write and per append. Appends are also capped at 1,024.
     pub max_batch: u64,
 }
 
 impl GroupSettings {
-    /// How long a follower that has acknowledged a leader votes for no other member.
+    /// The time for which a follower votes for no other member after acknowledging a leader.
     pub(super) fn lease(&self) -> Duration {
         self.election_timeout * 2 / 3
     }
 
-    /// The longest time that a proposal under way is still worth waiting for once its leader is gone: by then the next one has committed
-    /// it or overwritten it.
+    /// The time to keep waiting for an in-flight proposal after its leader is lost. By then the next leader has committed or overwritten
+    /// it.
     pub(super) fn grace(&self) -> Duration {
         self.election_timeout
     }
 
-    /// A voter not heard for longer than this does not count as live.
+    /// A voter that has not responded for longer than this is not live.
     pub(super) fn alive_within(&self) -> Duration {
         2 * self.election_timeout
     }
@@ -79,7 +76,7 @@ impl GroupSettings {
             max_append_entries: Some(self.max_batch),
             api_batch_capacity: self.max_batch,
             api_batch_linger_ms: 0,
-            // `maintenance::purge_log` decides when, and how much of the log goes then: by bytes, which openraft does not know.
+            // `maintenance::purge_log` decides when and how far to purge, by bytes, which openraft does not track.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             purge_batch_size: 1,

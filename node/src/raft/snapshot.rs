@@ -1,9 +1,7 @@
-//! Snapshots between members: the published view of one becomes the state of another. In: a view and a member, or frames from a member.
-//! Out: frames, or a state that openraft is told to install. Absent: what is in a frame (`state::snapshot`), and when a follower needs
-//! one (openraft knows, when the entries that it lacks are gone).
+//! Snapshot transfer: streams the leader's published view to a follower that lacks purged entries. `state::snapshot` encodes the frames.
 //!
-//! A transfer has a connection of its own, so heartbeats and appends never wait behind it, and no writer is held up: a view does
-//! not change, and the entries that are applied meanwhile are in the log. Each end holds a few frames in memory, whatever the size.
+//! A transfer has its own connection, so it never delays heartbeats or appends. It blocks no writer either: a view is immutable, and
+//! entries applied meanwhile are in the log. Each side holds only a few frames in memory, whatever the size of the state.
 
 pub(super) mod receive;
 mod send;

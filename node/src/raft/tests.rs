@@ -1,5 +1,5 @@
-//! Groups of real members in one process: real sockets on loopback with mutual TLS, real logs and real state machines in temporary
-//! directories. Nothing waits for a fixed time; conditions are awaited, with a limit that fails the test.
+//! Tests of Raft groups whose members run in one process, with real mTLS sockets on loopback and real logs and state machines in temporary
+//! directories. Tests wait for conditions, with a timeout, instead of sleeping.
 
 mod append_batching;
 pub(super) mod assertions;

@@ -1,8 +1,8 @@
-//! A command's way into the log. In: a command and a deadline, on any member. Out: the state machine's answer, or an error that says
-//! whether the command may have been applied; on request, every voter's word that it has it. Absent: what the command does.
+//! The write path: takes a command on any member and returns the state machine's response, or an error that states whether the command may
+//! have been applied.
 //!
-//! On the leader a command waits in a queue, from which one task makes entries: as many writes as wait share one. Each keeps its own
-//! deadline and its own answer.
+//! On the leader, commands wait in a queue, from which one task batches them into log entries. Each write keeps its own deadline and its
+//! own response.
 
 pub(super) mod forward_budget;
 mod in_flight;

@@ -1,20 +1,20 @@
-//! File descriptors: how many the process has, and who may use how many. In: the system's limits. Out: the shares. Absent: what is done when a
-//! share is used up (`connections` lets the least useful connection go, the log and the store wait as they do for disk space).
+//! Divides the process's file descriptors among storage and the ports. A port that uses up its share sheds a connection
+//! (`net::connections`). The log and the store wait, as they do for disk space.
 //!
-//! A connection costs a descriptor and needs no token, so without shares any client could take the descriptors that the log and the
-//! store open their files with, and end the member.
+//! Opening a connection needs no token. Without a budget, any client could use up the descriptors that the log and the store need, and
+//! crash the member.
 
 use std::{io, os::fd::AsRawFd};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// With fewer the member would serve a handful of clients and wait for descriptors all day.
+/// With fewer descriptors, the member could serve only a handful of clients and would constantly wait for more.
 const MIN_LIMIT: u64 = 512;
-/// More than all shares together at their largest; the soft limit is not raised beyond it.
+/// The soft limit is raised to at most this value, which exceeds the sum of the maximum shares.
 const MAX_LIMIT: u64 = 65_536;
-/// What the storage engine keeps open at most: its own default.
+/// Maximum open files of the storage engine, which is its default.
 const MAX_STORE: u64 = 900;
-/// Segments of the log (4 GiB are 64), journals, files that are being written, certificates, connections to other members, epoll.
+/// Reserved for log segments (64 for 4 GiB), journals, files being written, certificates, peer connections and epoll.
 const MAX_FILES: u64 = 1_024;
 /// Connections of the data port.
 const MAX_DATA: u64 = 8_192;
@@ -22,30 +22,30 @@ const MAX_DATA: u64 = 8_192;
 const MAX_RELAY: u64 = 1_280;
 /// Connections of each other port.
 const MAX_OTHER: u64 = 256;
-/// Health, metrics, admin; the peer port's callers without and with a certificate.
+/// Health, metrics, admin, and the peer port twice: before and after authentication.
 const OTHER_PORTS: u64 = 5;
-/// A lowest free descriptor this close to the limit means that files can hardly be opened any more.
+/// The process is near its limit when the lowest free descriptor is this close to it.
 const HEADROOM: u64 = 16;
 
-/// The limit is too low to run with.
+/// The open file limit is too low to run a member.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the process may open {0} files, and needs at least {MIN_LIMIT} (`ulimit -n`, LimitNOFILE= of systemd, the container runtime's limit): raise it"
 )]
 pub struct TooFewDescriptors(u64);
 
-/// Who may have how many descriptors. Together they stay below the limit.
+/// The file descriptor share of each user. The shares add up to less than the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FdBudget {
-    /// All of the process.
+    /// The limit of the whole process.
     pub limit: u64,
-    /// Files that the storage engine keeps open, for each of two stores: a received snapshot is one beside that in use.
+    /// Open files per store. There can be two stores while a snapshot is received.
     pub store: usize,
     /// Connections of the data port.
     pub data: usize,
-    /// Connections of each other port; on the peer port this many callers without a certificate and as many with one.
+    /// Connections of each other port. The peer port allows this many unauthenticated connections and as many authenticated ones.
     pub other: usize,
-    /// Connections to members of other shards: what the ports leave, and at least a quarter of what is kept for files and members.
+    /// Connections to members of other shards: the remainder after the ports, but at least a quarter of the reserve for files and peers.
     pub relay: usize,
 }
 
@@ -53,7 +53,7 @@ impl FdBudget {
     fn for_limit(limit: u64) -> FdBudget {
         let store = (limit / 8).min(MAX_STORE);
         let files = (limit / 6).min(MAX_FILES);
-        // Each port holds one connection more while it makes room for it.
+        // Each port holds one extra connection while it sheds another.
         let connections = limit.saturating_sub(2 * store + files + HEADROOM + OTHER_PORTS + 1);
         let other = (connections / 12).clamp(1, MAX_OTHER);
         let data = connections.saturating_sub(OTHER_PORTS * other).clamp(1, MAX_DATA);
@@ -67,21 +67,18 @@ impl FdBudget {
         }
     }
 
-    /// As the limit is now.
+    /// Returns the budget for the current soft limit.
     pub fn current() -> FdBudget {
         FdBudget::for_limit(soft_limit())
     }
 }
 
 fn soft_limit() -> u64 {
-    // None is a limit too: that there is none.
+    // `None` means unlimited.
     getrlimit(Resource::Nofile).current.unwrap_or(MAX_LIMIT)
 }
 
-/// Raises the soft limit as far as it is useful and allowed, and shares it out.
-///
-/// # Errors
-/// When even the hard limit is too low.
+/// Raises the soft limit as far as is useful and allowed, and returns the resulting budget. Fails if even the hard limit is too low.
 pub fn raise_limit() -> Result<FdBudget, TooFewDescriptors> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let wanted = maximum.map_or(MAX_LIMIT, |maximum| maximum.min(MAX_LIMIT));
@@ -109,14 +106,14 @@ pub fn raise_limit() -> Result<FdBudget, TooFewDescriptors> {
     Ok(budget)
 }
 
-/// Whether an error says that the process, or the system, has no descriptor left. It passes, as a full disk does.
+/// Checks whether `error` means that the process or the system is out of descriptors. Like a full disk, this is transient.
 pub fn is_exhausted(error: &io::Error) -> bool {
     use rustix::io::Errno;
     let codes = [Errno::MFILE, Errno::NFILE].map(Errno::raw_os_error);
     error.raw_os_error().is_some_and(|code| codes.contains(&code))
 }
 
-/// Whether files can hardly be opened at this moment. The system gives the lowest number that is free: one look tells.
+/// Checks whether the process is almost out of descriptors. One probe suffices, because the kernel allocates the lowest free number.
 pub fn is_near_limit() -> bool {
     use std::os::fd::AsFd;
     match io::stderr().as_fd().try_clone_to_owned() {

@@ -1,4 +1,4 @@
-//! The simulation's machine: one thread runs everything; a process can be paused, and its clock set wrong.
+//! The simulated runtime. Everything runs on one thread, and a process can be paused or given a skewed clock.
 
 use std::{
     cell::Cell,
@@ -21,13 +21,13 @@ tokio::task_local! {
     static PROCESS: Arc<SimProcess>;
 }
 
-/// One life of one member.
+/// One incarnation of a simulated member.
 pub(crate) struct SimProcess {
     paused: AtomicBool,
     wakers: Mutex<Vec<Waker>>,
-    /// Milliseconds between its clock and the true time.
+    /// Offset of the process's clock from the true time.
     offset_ms: AtomicI64,
-    /// The true time, for all processes.
+    /// The true time, shared by all processes.
     now_ms: Arc<AtomicU64>,
     next_seed: AtomicU64,
 }
@@ -43,7 +43,7 @@ impl SimProcess {
         })
     }
 
-    /// As SIGSTOP: nothing of it runs until it is resumed. Timers and sockets go on without it.
+    /// Stops all tasks of the process until `resume`, like SIGSTOP. Timers and sockets keep running.
     pub(crate) fn pause(&self) {
         self.paused.store(true, Ordering::Relaxed);
     }
@@ -59,7 +59,6 @@ impl SimProcess {
         self.paused.load(Ordering::Relaxed)
     }
 
-    /// Sets its clock wrong.
     pub(crate) fn set_clock_offset(&self, offset_ms: i64) {
         self.offset_ms.store(offset_ms, Ordering::Relaxed);
     }

@@ -1,28 +1,24 @@
-//! What a member alone prints when it is ready: for a person, with one line to paste.
+//! The banner that a single node prints when it is ready, with an example `curl` command.
 
 use std::{net::SocketAddr, path::Path};
 
-/// The name of the tenant that a member alone has.
+/// The name of a single node's only tenant.
 pub const DEMO_TENANT: &str = "demo";
 
-/// What there is to know.
 pub struct Banner<'a> {
-    /// Where REST is served.
+    /// The address of the data port.
     pub data: SocketAddr,
-    /// Where health is served.
     pub health: SocketAddr,
-    /// Where metrics are served.
     pub metrics: SocketAddr,
     /// The demo tenant's token.
     pub token: &'a str,
-    /// Where the data is.
     pub data_dir: &'a Path,
-    /// Whether the data goes with the process.
+    /// Whether the data is deleted on exit.
     pub temporary: bool,
 }
 
 impl Banner<'_> {
-    /// The text: exactly one of its lines begins with `curl `.
+    /// Renders the banner. Exactly one line starts with `curl `.
     pub fn text(&self) -> String {
         let Banner { token, .. } = self;
         let url = format!("http://{}/api/v1/tenants/{DEMO_TENANT}/keys/greeting", reachable(self.data));
@@ -40,7 +36,7 @@ impl Banner<'_> {
     }
 }
 
-/// An address that a client on this machine can use, where the socket listens on all of them.
+/// Replaces a wildcard address with loopback, so that a local client can connect to it.
 fn reachable(address: SocketAddr) -> SocketAddr {
     match address {
         SocketAddr::V4(v4) if v4.ip().is_unspecified() => (std::net::Ipv4Addr::LOCALHOST, v4.port()).into(),

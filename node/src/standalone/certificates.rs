@@ -1,10 +1,10 @@
-//! `kvnode certs`: everything that a cluster without Kubernetes needs before its first start, in one directory.
+//! `kvnode certs`: generates the certificates and keys that a cluster without Kubernetes needs before its first start.
 //!
 //! ```text
-//! ca.crt ca.key               the certificate authority; ca.key need not be on any member
+//! ca.crt ca.key               the certificate authority; no member needs ca.key
 //! tls.crt tls.key             identity kvfleet://<clusterId>/member: peer and admin ports
-//! operator.crt operator.key   identity kvfleet://<clusterId>/operator: who may write on the admin port
-//! jwt.pem jwks.json           the key that signs tokens, and its public half
+//! operator.crt operator.key   identity kvfleet://<clusterId>/operator: write access to the admin port
+//! jwt.pem jwks.json           the token signing key and its public key
 //! ```
 
 use std::{
@@ -16,38 +16,25 @@ use std::{
 
 use kvfleet_identity::{Authority, ClusterId, IssueError, Pair, Role, Signer, SignerError};
 
-/// Why the files could not be made.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificatesError {
-    /// A file is there already.
-    #[error("{} is there already, and is not replaced: a new one would shut out every member that has the old one; choose another --out", path.display())]
-    Exists {
-        /// The file.
-        path: PathBuf,
-    },
-    /// The file system refused.
+    #[error("{} already exists and is not replaced: a new one would lock out every member that has the old one; choose another --out", path.display())]
+    Exists { path: PathBuf },
     #[error("cannot write {}", path.display())]
     Write {
-        /// The file.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// A certificate could not be made.
     #[error(transparent)]
     Issue(#[from] IssueError),
-    /// The token key could not be made.
-    #[error("the key that signs tokens: {0}")]
+    #[error("cannot generate the token signing key: {0}")]
     Key(#[source] SignerError),
 }
 
-/// Writes the files; none of them may be there.
-///
-/// # Errors
-/// When a file exists or cannot be written, or a host is no name for a certificate.
+/// Writes the files into `out`. Fails if one of them exists or cannot be written, or if a host is not valid in a certificate.
 pub fn write(out: &Path, cluster: ClusterId, hosts: &[String]) -> Result<(), CertificatesError> {
-    // Good as long as the cluster: nothing renews them here.
+    // No expiry, because nothing renews these certificates.
     let authority = Authority::create(cluster, None)?;
     let member = authority.issue(Role::Member.identity(cluster), hosts, None)?;
     let operator = authority.issue(Role::Operator.identity(cluster), &[], None)?;
@@ -66,7 +53,7 @@ pub fn write(out: &Path, cluster: ClusterId, hosts: &[String]) -> Result<(), Cer
         ("jwks.json", PUBLIC_MODE, &keys),
     ];
     fs::create_dir_all(out).map_err(write_error(out))?;
-    // Looked at before the first is written: a directory that holds half of two sets helps no one.
+    // Check all files before writing any, so that the directory never mixes two sets.
     if let Some(path) = files.iter().map(|(name, ..)| out.join(name)).find(|path| path.exists()) {
         return Err(CertificatesError::Exists { path });
     }
@@ -79,7 +66,7 @@ pub fn write(out: &Path, cluster: ClusterId, hosts: &[String]) -> Result<(), Cer
     Ok(())
 }
 
-/// Who may read a file: everyone, or its owner alone.
+/// File modes: readable by everyone, or by the owner only.
 const PUBLIC_MODE: u32 = 0o644;
 const PRIVATE_MODE: u32 = 0o600;
 
@@ -88,10 +75,7 @@ fn write_error(path: &Path) -> impl FnOnce(std::io::Error) -> CertificatesError 
     move |source| CertificatesError::Write { path, source }
 }
 
-/// The certificates of a member alone, beside its data: made at the first start, kept from then on.
-///
-/// # Errors
-/// As [`write`].
+/// Returns the directory of a single node's certificates, and generates them on the first start. Fails like [`write`].
 pub(crate) fn ensure_in_data_dir(data_dir: &Path, cluster: ClusterId) -> Result<PathBuf, CertificatesError> {
     let directory = data_dir.join("certs");
     if directory.exists() {

@@ -1,5 +1,5 @@
-//! Whom to ask. In: the settings, and what the data directory remembers. Out: addresses of peer ports. Absent: trust in any of them; a
-//! certificate of the cluster and the leader's word are what counts.
+//! Finds peer addresses from the settings and from the members saved in the data directory. The addresses are not trusted: a peer must
+//! present a certificate of the cluster, and the leader decides on membership.
 
 use std::{path::Path, time::Duration};
 
@@ -8,10 +8,9 @@ use crate::{
     data_dir,
 };
 
-/// How long a name may take to be resolved.
 const DNS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The peer ports of the other members, the remembered ones first: they are the newest word.
+/// Returns the peer addresses of the other members. The saved ones come first, because they are the most recent.
 pub async fn peers(config: &Config, directory: &Path) -> Vec<String> {
     let path = directory.to_owned();
     let saved = tokio::task::spawn_blocking(move || data_dir::load_members(&path))
@@ -35,7 +34,7 @@ pub async fn peers(config: &Config, directory: &Path) -> Vec<String> {
     addresses
 }
 
-/// Every address of a name, as `ip:port`. A name that cannot be resolved now may be later.
+/// Resolves a name to all of its `ip:port` addresses. A failure returns none, since a later attempt may succeed.
 async fn resolve(name: &str) -> Vec<String> {
     match tokio::time::timeout(DNS_TIMEOUT, tokio::net::lookup_host(name)).await {
         Ok(Ok(addresses)) => addresses.map(|address| address.to_string()).collect(),

@@ -1,4 +1,5 @@
-//! Forms the group of bare processes, on the one with `--bootstrap`: once, and only when every listed member says that it is blank.
+//! Forms the group without Kubernetes. The member with `--bootstrap` does this once, and only when every listed member reports that it is
+//! blank.
 
 use std::time::Duration;
 
@@ -7,22 +8,20 @@ use tokio::time::Instant;
 
 use crate::{config::Peer, peer::Transport, raft::Group};
 
-/// How long one member may take to answer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Between two rounds of asking: the others may be started by hand, minutes later.
+/// Delay between rounds of probes. The other members may be started manually, minutes later.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What one round of asking found.
+/// The result of probing all listed members.
 enum ProbeResult {
-    /// All of them, blank.
     AllBlank(Vec<MemberAddress>),
-    /// One has not answered yet.
+    /// This member has not responded yet.
     Unreachable(String),
-    /// One is part of a group: this blank directory is no place to form another one.
+    /// This member already belongs to a group, so no other group may be formed.
     Formed(String),
 }
 
-/// Resolves when the group is formed, or when this member must not form it (which it logs).
+/// Forms the group. Logs an error and returns if a listed member already belongs to one.
 pub async fn form(group: &Group, transport: &Transport, local: &MemberAddress, members: &[Peer]) {
     let mut last_logged = None;
     loop {
@@ -44,7 +43,7 @@ pub async fn form(group: &Group, transport: &Transport, local: &MemberAddress, m
             }
             ProbeResult::Unreachable(name) => {
                 if last_logged.as_ref() != Some(&name) {
-                    tracing::info!(name, "waiting for a listed member to answer");
+                    tracing::info!(name, "waiting for a listed member to respond");
                 }
                 last_logged = Some(name);
             }
@@ -72,7 +71,7 @@ async fn probe(transport: &Transport, local: &MemberAddress, members: &[Peer]) -
                 voter: true,
             }),
             Err(error) => {
-                tracing::debug!(name, %error, "a listed member does not answer");
+                tracing::debug!(name, %error, "a listed member does not respond");
                 return ProbeResult::Unreachable(name.clone());
             }
         }

@@ -1,5 +1,5 @@
-//! `kvnode join-token`: lets one new process into a group, once. In: the key that signs the cluster's tokens. Out: a token with a
-//! number of its own. Absent: any record of it; the group keeps one of the tokens that it has been shown.
+//! `kvnode join-token`: issues a single-use token that lets a new member join a group. Each token has a random id, and the group records
+//! the ids that have been used.
 
 use std::{
     path::Path,
@@ -12,21 +12,15 @@ use ring::rand::{SecureRandom, SystemRandom};
 
 use super::signing::{self, SigningKeyError};
 
-/// Why there is no token.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinTokenError {
-    /// The key cannot be used.
     #[error("--signing-key: {0}")]
     Key(#[from] SigningKeyError),
-    /// The system gave no random number.
-    #[error("the operating system gave no randomness for the token")]
+    #[error("cannot get random bytes for the token from the operating system")]
     NoRandomness,
 }
 
-/// A token for one new member, good for so long.
-///
-/// # Errors
-/// [`JoinTokenError`].
+/// Issues a token for one new member that expires after `valid_for`.
 pub fn issue(signing_key: &Path, cluster: ClusterId, valid_for: Duration) -> Result<String, JoinTokenError> {
     let signer = signing::read(signing_key)?;
     let mut id = [0; 8];

@@ -1,4 +1,4 @@
-//! Puts the tenants of `--tenants` in force and writes their tokens: what the operator does for Tenant resources.
+//! Applies the tenants of `--tenants` and writes their tokens, as the operator does for Tenant resources.
 
 use std::{
     fs::{self, OpenOptions},
@@ -17,47 +17,34 @@ use crate::{
     state::{Command, Level, Response, Views, first_level_limits},
 };
 
-/// How long one attempt may take; a group without a leader is asked again.
+/// Timeout of one proposal. It is retried while the group has no leader.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why a tenant is not in force.
 #[derive(Debug, thiserror::Error)]
 pub enum ProvisionError {
-    /// The group refused it.
     #[error("tenant `{name}`: the cluster refused its configuration: {reason}")]
-    Refused {
-        /// The tenant.
-        name: String,
-        /// What it answered.
-        reason: String,
-    },
-    /// The member is closing down or has failed.
+    Refused { name: String, reason: String },
+    /// The member is shutting down or has failed.
     #[error("tenant `{name}`: this member cannot propose it any more: {source}")]
     Stopped {
-        /// The tenant.
         name: String,
-        /// Why.
         #[source]
         source: ProposeError,
     },
-    /// The token could not be written.
     #[error("tenant `{name}`: cannot write {}", path.display())]
     Token {
-        /// The tenant.
         name: String,
-        /// The file.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
 }
 
-/// Proposes this tenant until the group has answered; a configuration that is in force already changes nothing. A group may be held below the
-/// feature level that knows all limits: until it rises those are left at their defaults, see [`put_with_all_limits`].
+/// Proposes the tenant until the group responds. A configuration that is already in effect changes nothing. If the group's feature level
+/// does not support all limits yet, those keep their defaults; see [`put_with_all_limits`].
 ///
 /// # Errors
-/// When the group refuses it, or this member ends.
+/// Fails if the group rejects the tenant or this member stops.
 pub async fn put(group: &Group, spec: &TenantSpec) -> Result<TenantStatus, ProvisionError> {
     let TenantSpec { name, config } = spec;
     let mut config = config.clone();
@@ -77,10 +64,10 @@ pub async fn put(group: &Group, spec: &TenantSpec) -> Result<TenantStatus, Provi
             Err(ProposeError::NotYetSupported { .. }) if config.limits != first_level_limits(&config.limits) => {
                 config.limits = first_level_limits(&config.limits);
             }
-            // Repeating is safe: the same configuration a second time is no change. `propose` itself has waited for a leader.
+            // Retrying is safe, because the command is idempotent. `propose` has already waited for a leader.
             Err(error @ (ProposeError::NoLeader { .. } | ProposeError::Deadline { .. })) => {
                 tracing::info!(tenant = name, %error, "the tenant's configuration has not been accepted yet; trying again");
-                // A proposal that a closing group refuses at once would otherwise spin here.
+                // Avoid a busy loop when a group that is shutting down rejects proposals immediately.
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
             Err(source) => {
@@ -93,14 +80,12 @@ pub async fn put(group: &Group, spec: &TenantSpec) -> Result<TenantStatus, Provi
     }
 }
 
-/// Puts all of a tenant's limits in force, as soon as the group knows them: it counts no requests before.
-///
-/// # Errors
-/// As [`put`].
+/// Waits until the feature level supports all limits, then applies the tenant. Rate limits are not enforced before that. Fails like
+/// [`put`].
 pub async fn put_with_all_limits(group: &Group, views: &Views, spec: &TenantSpec) -> Result<(), ProvisionError> {
     let mut applied = views.subscribe();
     while views.peek().level() < Level::FULL_API {
-        // The state machine is gone, and with it the member.
+        // The state machine has stopped, so the member is shutting down.
         if applied.changed().await.is_err() {
             return Ok(());
         }
@@ -108,7 +93,7 @@ pub async fn put_with_all_limits(group: &Group, views: &Views, spec: &TenantSpec
     put(group, spec).await.map(drop)
 }
 
-/// The token of a tenant in force, for reading and writing.
+/// Signs a read-write token for a provisioned tenant.
 pub fn token(signer: &Signer, cluster: ClusterId, shard: u32, status: &TenantStatus) -> String {
     signer.sign(&Claims {
         iss: cluster.to_string(),
@@ -122,10 +107,7 @@ pub fn token(signer: &Signer, cluster: ClusterId, shard: u32, status: &TenantSta
     })
 }
 
-/// Writes `<tenant>.token` whole or not at all, readable by the owner only.
-///
-/// # Errors
-/// When the file system refuses.
+/// Writes `<tenant>.token` atomically, readable by the owner only.
 pub fn write_token(directory: &Path, name: &str, token: &str) -> Result<(), ProvisionError> {
     let path = directory.join(format!("{name}.token"));
     let temporary = directory.join(format!(".{name}.token.{}.tmp", std::process::id()));

@@ -1,4 +1,4 @@
-//! The file of `--tenants`: the fields of a Tenant resource, resolved with the defaults of the REST contract.
+//! Parses the file of `--tenants`. It has the fields of a Tenant resource, and omitted ones get the defaults of the REST API.
 //!
 //! ```yaml
 //! tenants:
@@ -20,42 +20,35 @@ use serde::Deserialize;
 
 use crate::config::{Scalar, is_dns_label};
 
-/// The uid under which such tenants are stored: a Tenant object of Kubernetes has another, so neither can take the other's name.
+/// The uid of all tenants from this file. It differs from that of any Tenant resource, so neither kind can take over the other's name.
 const UID: &str = "standalone";
 
-/// A tenants file that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TenantsFileError {
-    /// It cannot be read.
     #[error("tenants: file {}: cannot be read; check the path and its permissions", path.display())]
     Unreadable {
-        /// The file.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// It says something that cannot be.
     #[error("tenants: file {}: {message}", path.display())]
     Invalid {
-        /// The file.
         path: PathBuf,
         /// The field and the remedy.
         message: String,
     },
 }
 
-/// One tenant of the file.
+/// The desired configuration of one tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TenantSpec {
     /// The name in URLs.
     pub name: String,
-    /// What to put in force.
     pub config: TenantConfig,
 }
 
 impl TenantSpec {
-    /// A tenant of this name with the defaults of the REST contract.
+    /// Returns a tenant with the default limits.
     pub fn with_defaults(name: &str) -> TenantSpec {
         let config = TenantConfig {
             uid: UID.to_owned(),
@@ -131,10 +124,7 @@ struct Ttl {
     max: Option<Scalar>,
 }
 
-/// The tenants of this file, in its order.
-///
-/// # Errors
-/// When the file cannot be read, has an unknown field, or a value that a Tenant could not have.
+/// Reads the tenants in file order. Fails if the file is unreadable, or has an unknown field or an invalid value.
 pub fn read(path: &Path) -> Result<Vec<TenantSpec>, TenantsFileError> {
     let bytes = std::fs::read(path).map_err(|source| TenantsFileError::Unreadable {
         path: path.to_owned(),
@@ -153,7 +143,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<TenantSpec>, String> {
     for tenant in file.tenants {
         let name = tenant.name.clone();
         if specs.iter().any(|other| other.name == name) {
-            return Err(format!("tenants: `{name}` is there twice: give each tenant its own name"));
+            return Err(format!("tenants: `{name}` is listed twice: give each tenant its own name"));
         }
         specs.push(resolve(tenant).map_err(|problem| format!("tenant `{name}`: {problem}"))?);
     }

@@ -1,7 +1,7 @@
-//! A batch that is being made: a copy of the tables, and the rows that differ.
+//! A write batch under construction: a copy of the tables plus the modified rows.
 //!
-//! If anything fails half way the draft is dropped, and rows and tables are as before. The rules that tie rows to one another (a record
-//! to its value and its row in `ttl`, all to the counters) are kept here, so that a command cannot break them.
+//! On failure the batch is dropped, which leaves rows and tables unchanged. The invariants between rows (a record, its value, its `ttl` row
+//! and the usage counters) are enforced here, so that no command can break them.
 
 mod elements;
 mod eviction;
@@ -31,46 +31,43 @@ use super::{
 };
 use crate::storage::{Keyspace, Reader, RowWrite};
 
-/// A batch ends with the entry that has made it read or write this many rows …
+/// A batch ends after the entry with which it has read or written this many rows.
 const MAX_BATCH_ROWS: usize = 4_096;
-/// … or this many bytes of them: what a batch costs and holds in memory depends on these, and not on how many entries it has.
+/// Byte limit of a batch. Together with the row limit it bounds the cost and memory of a batch, regardless of its number of entries.
 const MAX_BATCH_BYTES: u64 = 16 << 20;
 
-/// Work in progress.
 pub(super) struct Batch {
     pub(super) tables: Tables,
     pub(super) rows: Overlay,
     dirty_usage: BTreeSet<TenantId>,
-    /// Whether the rows before this batch say that expired ones are left uncounted.
+    /// Whether uncounted expired rows remained before this batch.
     had_uncounted: bool,
-    /// Rows that were read or written so far, and their bytes.
+    /// Rows and bytes read or written so far.
     touched: (usize, u64),
-    /// What has happened to records, in the order of their revisions.
+    /// In revision order.
     changes: Vec<Change>,
-    /// Tenants that the batch deletes.
     deleted_tenants: Vec<TenantId>,
     savepoints: Savepoints,
     victims: Victims,
-    /// What the write under way has cost so far.
+    /// The cost of the current write so far.
     cost: WriteCost,
 }
 
-/// What was replaced beside rows.
+/// An undo record for state other than rows.
 enum UndoEntry {
-    /// What a tenant used.
+    /// The previous usage of a tenant.
     Usage(TenantId, Usage),
-    /// A tenant whose counters had not changed before.
+    /// The tenant was added to `dirty_usage`.
     Dirty(TenantId),
 }
 
-/// What a draft notes while marks are open.
+/// The number of open savepoints and their undo log.
 #[derive(Default)]
 struct Savepoints {
     open: usize,
     undo: Vec<UndoEntry>,
 }
 
-/// What a draft has come to.
 pub(super) struct FinishedBatch {
     pub(super) tables: Tables,
     pub(super) writes: Vec<RowWrite>,
@@ -94,7 +91,7 @@ impl Batch {
         }
     }
 
-    /// Whether the batch has done enough for one write to the store.
+    /// Whether the batch has reached its row or byte limit.
     pub(super) fn is_full(&self) -> bool {
         let (rows, bytes) = self.touched;
         rows >= MAX_BATCH_ROWS || bytes >= MAX_BATCH_BYTES
@@ -105,12 +102,10 @@ impl Batch {
         self.touched.1 += bytes;
     }
 
-    /// Writes the row of `meta` with this key.
     pub(super) fn put_meta(&mut self, key: &[u8], value: Bytes) {
         self.rows.put(Keyspace::Meta, key.to_vec(), value);
     }
 
-    /// The next revision.
     pub(super) fn next_revision(&mut self) -> u64 {
         self.tables.revision += 1;
         self.tables.revision
@@ -120,12 +115,12 @@ impl Batch {
         self.tables.usage.get(tenant)
     }
 
-    /// The tables and the batch. What goes back together after a crash is written together here: rows, counters, revision, clock,
-    /// membership, and how far the log is applied.
+    /// Returns the new tables and the writes for the store. Rows, counters, revision, clock, membership and `applied` are written
+    /// atomically, so they roll back together after a crash.
     pub(super) fn finish(mut self, applied: EntryId, membership: Option<&(EntryId, Bytes)>) -> FinishedBatch {
         for tenant in std::mem::take(&mut self.dirty_usage) {
             let usage = self.usage(tenant);
-            // Of a deleted tenant it says that its tombstones are to be removed.
+            // A deleted tenant keeps its usage row while it has tombstones to remove.
             let keep_row = self.tables.tenants.by_id(tenant).is_some() || usage.tombstones > 0;
             let usage = keep_row.then(|| usage.encode());
             self.rows.change(Keyspace::Usage, keys::usage(tenant), usage);

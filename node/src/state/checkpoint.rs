@@ -1,27 +1,24 @@
-//! What the state was at fixed places of the log, as numbers that members compare. In: the numbers, as `tables` makes them. Out: the last
-//! few. Absent: comparing (`raft`).
+//! Digests of the state at fixed log indexes. `tables` computes them, and `raft` compares them between members.
 
 use std::{collections::VecDeque, sync::Arc};
 
 use super::digest::Digest;
 
-/// A checkpoint is taken at every index that this divides: often enough to find damage soon, and seldom enough to cost nothing.
+/// A checkpoint is taken at every multiple of this index: often enough to detect corruption early, at negligible cost.
 pub(super) const CHECKPOINT_INTERVAL: u64 = 4096;
-/// Members are at different places in the log when they compare: this many are kept, which is a few seconds of the fastest load.
+/// Members are at different log indexes when they compare, so several checkpoints are kept. These cover a few seconds at peak load.
 const MAX_CHECKPOINTS: usize = 16;
 
-/// The state after one entry, as a number.
+/// A digest of the state after one entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// The entry's index.
     pub index: u64,
-    /// The revision then.
     pub revision: u64,
-    /// Over the rows' digest, the revision, the clock, the next tenant's id and the settings' revision.
+    /// Covers the row digest, the revision, the clock, the index, the settings revision and the next tenant id.
     pub digest: Digest,
 }
 
-/// The last checkpoints, oldest first.
+/// The most recent checkpoints, oldest first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Checkpoints(Arc<VecDeque<Checkpoint>>);
 

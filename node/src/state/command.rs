@@ -1,7 +1,7 @@
-//! What a log entry asks of the state machine, and which file does it.
+//! The commands in the log, and their dispatch to the modules that apply them.
 //!
-//! In: built by `app` (from a request) and by the leader's own tasks (sweep, reap). Out: applied by every member, in the same order,
-//! with the same result. Absent by design: anything that a member would have to ask its own clock, disk or configuration for.
+//! `app` builds commands from requests, and the leader's background tasks build sweeps and reaps. Every member applies them in the same
+//! order with the same result, so no command may depend on a member's own clock, disk or configuration.
 
 use bytes::Bytes;
 use kvfleet_api::{admin::Settings, tenant::TenantConfig};
@@ -25,130 +25,92 @@ use super::{
 };
 use crate::storage::StoreError;
 
-/// A command with the leader's stamp: the only clock that the state machine knows.
+/// A command with the leader's time, which is the state machine's only clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposal {
-    /// Unix milliseconds; never below the stamp of an earlier entry (apply takes the later of the two).
+    /// Unix milliseconds. Apply uses the previous entry's time if that is later, so time never goes backwards.
     pub time_ms: u64,
-    /// What to do.
     pub command: Command,
 }
 
 message!(Proposal { 1 = time_ms, 2 = command });
 
 impl Proposal {
-    /// The bytes that go into the log.
     pub fn encode(&self) -> Bytes {
         fields::encode(self)
     }
 
-    /// Reads them back; values share the memory of `bytes`.
-    ///
-    /// # Errors
-    /// When the bytes are damaged or of another format, or when the command is one of a newer program.
+    /// Decodes a proposal. Values share the memory of `bytes`.
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         fields::decode("a command", bytes)
     }
 }
 
-/// What a log entry asks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Change records of a tenant.
+    /// Changes records of a tenant.
     Write(Write),
-    /// Delete records that are expired at the stamp, earliest first. Proposed by the leader.
-    Sweep {
-        /// At most.
-        limit: WorkLimit,
-    },
-    /// Delete rows of deleted tenants, those of the oldest first. Proposed by the leader.
-    Reap {
-        /// At most.
-        limit: WorkLimit,
-    },
-    /// Create a tenant or replace its configuration.
-    PutTenant {
-        /// The name in URLs.
-        name: String,
-        /// Everything.
-        config: TenantConfig,
-    },
-    /// Refuse access to a tenant and keep its data. `uid` must be the stored one.
-    ReleaseTenant {
-        /// The name in URLs.
-        name: String,
-        /// The Tenant's uid.
-        uid: String,
-    },
-    /// Destroy a tenant: its name is free and its rows are invisible at once; `Reap` removes them. `uid` must be the stored one.
-    DeleteTenant {
-        /// The name in URLs.
-        name: String,
-        /// The Tenant's uid.
-        uid: String,
-    },
-    /// Replace the shard's settings.
+    /// Deletes records that have expired by the entry's time, earliest first. Proposed by the leader.
+    Sweep { limit: WorkLimit },
+    /// Removes elements of deleted lists, expired idempotency records and rows of deleted tenants. Proposed by the leader.
+    Reap { limit: WorkLimit },
+    /// Creates a tenant or replaces its configuration.
+    PutTenant { name: String, config: TenantConfig },
+    /// Blocks access to a tenant and keeps its data. `uid` must match the stored one.
+    ReleaseTenant { name: String, uid: String },
+    /// Deletes a tenant. Its name is freed and its rows are hidden immediately; `Reap` removes them. `uid` must match the stored one.
+    DeleteTenant { name: String, uid: String },
+    /// Replaces the shard's settings.
     PutSettings(Settings),
-    /// Note whom a join token lets in: the first that asks.
+    /// Binds a join token to the first member that presents it.
     SpendToken {
-        /// The token's number.
         token: u64,
-        /// Who asks.
         member: u64,
-        /// From when on the token is worth nothing, Unix milliseconds.
+        /// Expiry of the token, in Unix milliseconds.
         expires_at_ms: u64,
     },
-    /// Delete those of these records of a tenant that are expired at the stamp, in this order: a write that its quota has no room for
-    /// does not wait until the records of others have been swept. The proposer has looked for them, so that no member does it in apply.
+    /// Deletes the listed records, in order, if they have expired by the entry's time. This spares a write that exceeds its quota from
+    /// waiting for the sweep of other tenants. The proposer selects the keys, so that apply does not have to scan.
     SweepTenant {
-        /// Whose.
         tenant: TenantId,
-        /// Which; at most [`WorkLimit::STEP`]'s rows.
+        /// At most as many keys as [`WorkLimit::STEP`] has rows.
         keys: Vec<String>,
-        /// No further one when rows of this many bytes have been read.
+        /// Stops once this many bytes of rows have been read.
         bytes: u64,
     },
-    /// Raise the feature level by one. Proposed by the leader, when every member knows that level.
-    RaiseLevel {
-        /// The level that is then in force.
-        level: Level,
-    },
-    /// Delete all records of a tenant whose keys begin with this. They are absent at once; `ReapRange` removes them.
+    /// Raises the feature level by one. Proposed by the leader once every member supports the new level.
+    RaiseLevel { level: Level },
+    /// Deletes all records of a tenant with a key prefix. They are hidden immediately; `ReapRange` removes them.
     DeleteRange {
-        /// Whose.
         tenant: TenantId,
-        /// May be empty: then it is all of them.
+        /// An empty prefix matches all records.
         prefix: String,
     },
-    /// Remove records that a range delete hides. The proposer has looked for them, so that no member does it in apply.
+    /// Removes records hidden by a range delete. The proposer selects the keys, so that apply does not have to scan.
     ReapRange {
-        /// Whose.
         tenant: TenantId,
-        /// The revision that the range delete took.
+        /// The revision of the range delete.
         revision: u64,
-        /// Which.
         keys: Vec<String>,
-        /// It hides no others before this key; none when it hides no others.
+        /// No other hidden record precedes this key. `None` if no others remain.
         next: Option<String>,
     },
-    /// Remove tombstones. The proposer has looked for them, so that no member does it in apply.
+    /// Removes tombstones. The proposer selects the keys, so that apply does not have to scan.
     ReapTombstones {
-        /// Whose.
         tenant: TenantId,
-        /// Of which records.
         keys: Vec<String>,
-        /// Only those kept since this moment or before, Unix milliseconds.
+        /// Only tombstones created at or before this time are removed. Unix milliseconds.
         until_ms: u64,
-        /// No other is kept since before this moment, Unix milliseconds.
+        /// No remaining tombstone was created before this time. Unix milliseconds.
         next_ms: u64,
     },
-    /// A command that release 0.1.0 logged. It is applied by the rules of that release, so that it has the same outcome on every member,
-    /// whichever version applied it there. Written by the migration of a log, and never proposed.
+    /// A command logged by release 0.1.0. It is applied by the rules of that release, so the outcome is the same on every member, whichever
+    /// release applied it. Only log migration writes it; it is never proposed.
     Converted(Box<Command>),
 }
 
 impl Command {
-    /// The feature level that it needs: below it a member may not know the command, and it must not be proposed.
+    /// Returns the required feature level. Below it a member may not support the command, so it must not be proposed.
     pub fn level(&self) -> Level {
         match self {
             Command::Write(write) => write.level(),
@@ -186,7 +148,7 @@ choice!("command", Command {
 });
 
 impl Command {
-    /// Removes records of a cache until it is within a quota that was lowered: a write of nothing else.
+    /// Builds a write that only evicts, to bring a cache back within a lowered quota.
     pub fn shrink(tenant: TenantId, victims: Vec<String>) -> Self {
         Command::Write(Write {
             tenant,
@@ -199,12 +161,11 @@ impl Command {
         })
     }
 
-    /// A write of one operation.
+    /// Builds a write with a single operation.
     pub fn single(tenant: TenantId, operation: Operation) -> Self {
         Command::Write(Write::single(tenant, operation))
     }
 
-    /// Removes records that a range delete of this tenant hides.
     pub fn reap_range(tenant: TenantId, hidden: HiddenKeys) -> Self {
         let HiddenKeys { revision, keys, next } = hidden;
         Command::ReapRange {
@@ -215,7 +176,6 @@ impl Command {
         }
     }
 
-    /// Removes old tombstones of this tenant.
     pub fn reap_tombstones(tenant: TenantId, old: OldTombstones) -> Self {
         let OldTombstones { keys, until_ms, next_ms } = old;
         Command::ReapTombstones {
@@ -226,7 +186,7 @@ impl Command {
         }
     }
 
-    /// Does what it asks, at this moment. A refusal has changed nothing.
+    /// Applies the command at `now_ms`. A refused command changes nothing.
     pub(super) fn apply(self, batch: &mut Batch, now_ms: u64) -> Result<Response, StoreError> {
         match self.run(batch, now_ms) {
             Ok(response) => Ok(response),
@@ -274,7 +234,7 @@ impl Command {
         })
     }
 
-    /// The operation of a write of one.
+    /// Returns the operation of a single-operation write.
     #[cfg(test)]
     pub(crate) fn single_operation(&self) -> Option<&Operation> {
         match self {

@@ -1,28 +1,26 @@
-//! What the state machine is given: the committed entries of the log, in order.
+//! Committed log entries, the input of the state machine.
 
 use bytes::Bytes;
 
 use super::{command::Proposal, meta::EntryId};
 
-/// What a log entry carries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(
     clippy::large_enum_variant,
-    reason = "most are the large ones, and a box would cost each of them an allocation"
+    reason = "most entries use the large variants, and boxing would add an allocation to each"
 )]
 pub enum EntryBody {
-    /// Nothing: a new leader's first entry.
+    /// The empty first entry of a new leader.
     Blank,
-    /// A membership in raft's own encoding, kept as it is.
+    /// A membership in the encoding of `raft`, stored verbatim.
     Membership(Bytes),
-    /// A command with its stamp.
     Proposal(Proposal),
-    /// Writes, each with its stamp, in order. All of them are in one batch: `applied` names entries, so no batch ends inside of one.
+    /// Writes in apply order, each with its own time. They always share a batch, because `applied` cannot point inside an entry.
     Writes(Vec<Proposal>),
 }
 
 impl EntryBody {
-    /// How many answers it is given.
+    /// Returns the number of responses that the entry produces.
     pub fn response_count(&self) -> usize {
         match self {
             EntryBody::Blank | EntryBody::Membership(_) | EntryBody::Proposal(_) => 1,
@@ -31,11 +29,8 @@ impl EntryBody {
     }
 }
 
-/// A committed entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedEntry {
-    /// Where it stands in the log.
     pub id: EntryId,
-    /// What it carries.
     pub body: EntryBody,
 }

@@ -1,11 +1,12 @@
-//! One number for all records, tenants and remembered requests: members that have applied the same entries have the same number.
+//! An incremental digest of records, tenants, idempotency records and tombstones. Members that have applied the same entries have the same
+//! digest; `checkpoint` describes where they compare it.
 //!
-//! It is the sum of a hash per row. Replacing a row takes the old hash off and adds the new one, so a batch costs two hashes per record
-//! and no look at the others; and the sum of a whole scan must give the same number again, which is how a member finds that a row has
-//! changed under it. A record counts by its header, and the header has the hash of a value that lies apart: so neither the sum nor the scan
-//! reads large values, and members with other values have other sums all the same. Whether a value is the one that its header names is
-//! looked at when it is read (`View::get`, a page, a snapshot). In: rows, old and new. Out: the sum. Absent: where members compare it
-//! (`checkpoint`), and any protection against rows that are forged on purpose: the hash is fast, not cryptographic.
+//! The digest is the sum of one hash per row. Replacing a row subtracts the old hash and adds the new one, so a batch costs two hashes per
+//! record and reads no other rows. A full scan must produce the same sum, which is how a member detects corrupted rows.
+//!
+//! A record contributes only its header, which includes the hash of a separately stored value. Neither the sum nor the scan reads large
+//! values, yet members with different values have different digests. A value is verified against its header when it is read (`View::get`, a
+//! scan, a snapshot). The hash is not cryptographic and does not protect against deliberate forgery.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128, xxh3_128_with_seed};
@@ -13,25 +14,24 @@ use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128, xxh3_128_with_seed};
 use super::codec::{DecodeError, fields};
 use crate::storage::{Direction, KeyRange, Keyspace, Reader, StoreError};
 
-/// What the digest covers. Everything else follows from these rows, or stands in every checkpoint by itself.
+/// All other state is derived from these keyspaces or is included in each checkpoint directly.
 const COVERED_KEYSPACES: [Keyspace; 4] = [Keyspace::Tenants, Keyspace::Records, Keyspace::Requests, Keyspace::Tombstones];
 
-/// The sum over all rows covered.
+/// The sum of the hashes of all covered rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Digest(u128);
 
 impl Digest {
-    /// Adds a row, if it is of a keyspace that the digest covers.
+    /// Adds a row. Rows of uncovered keyspaces are ignored.
     pub(crate) fn add(&mut self, keyspace: Keyspace, key: &[u8], value: &[u8]) {
         self.0 = self.0.wrapping_add(hash(keyspace, key, value));
     }
 
-    /// Takes a row off that was added before.
+    /// Subtracts a row that was added earlier.
     pub(super) fn remove(&mut self, keyspace: Keyspace, key: &[u8], value: &[u8]) {
         self.0 = self.0.wrapping_sub(hash(keyspace, key, value));
     }
 
-    /// Puts a row in the place of another.
     pub(super) fn replace(&mut self, keyspace: Keyspace, key: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
         if let Some(old) = old {
             self.remove(keyspace, key, old);
@@ -41,10 +41,7 @@ impl Digest {
         }
     }
 
-    /// The sum of the rows that are there.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Computes the digest with a full scan.
     pub(super) fn from_rows(reader: &dyn Reader) -> Result<Self, StoreError> {
         let mut digest = Digest::default();
         for keyspace in COVERED_KEYSPACES {
@@ -56,7 +53,7 @@ impl Digest {
         Ok(digest)
     }
 
-    /// Of what is no row.
+    /// Hashes arbitrary bytes.
     pub(super) fn from_bytes(bytes: &[u8]) -> Self {
         Digest(xxh3_128(bytes))
     }
@@ -69,20 +66,18 @@ impl Digest {
         fields::decode("a digest", row).map(|(number,)| Digest(number))
     }
 
-    /// As a number, for messages between members.
     pub fn as_u128(self) -> u128 {
         self.0
     }
 }
 
-/// Hexadecimal, as people compare it.
 impl std::fmt::Display for Digest {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(formatter, "{:032x}", self.0)
     }
 }
 
-/// Key and value are hashed apart, so that bytes which move from the one to the other make a difference. A row that is not covered adds 0.
+/// Hashes key and value separately, so that moving bytes between them changes the result. Returns 0 for an uncovered row.
 fn hash(keyspace: Keyspace, key: &[u8], value: &[u8]) -> u128 {
     if !COVERED_KEYSPACES.contains(&keyspace) {
         return 0;
@@ -94,7 +89,7 @@ fn hash(keyspace: Keyspace, key: &[u8], value: &[u8]) -> u128 {
 mod tests {
     use super::*;
 
-    /// Golden: members of two versions compare these numbers.
+    /// Members of different releases compare these digests.
     #[test]
     fn row_hash_is_stable() {
         let mut digest = Digest::default();

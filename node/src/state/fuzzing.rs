@@ -1,4 +1,4 @@
-//! The parsers of log entries, rows and snapshots, as functions of any bytes (`crate::fuzzing`).
+//! Fuzz targets for the parsers of log entries, rows and snapshots (see `crate::fuzzing`).
 
 use std::{fmt::Debug, sync::Arc};
 
@@ -55,7 +55,7 @@ fn row(bytes: &[u8]) {
     }
 }
 
-/// Equal values are equal bytes: the digest of the state counts on that.
+/// Checks that a decoded message survives an encoding round trip. The state digest depends on a canonical encoding.
 fn message<M: Message + Debug>(bytes: &Bytes) {
     if let Ok(message) = fields::decode::<M>("a row", bytes) {
         let encoded = fields::encode(&message);
@@ -83,7 +83,7 @@ fn row_key(bytes: &[u8]) {
     }
 }
 
-/// Frames of a snapshot: of each its length (two bytes), its kind and its body. Length and checksum are made to fit.
+/// Splits the input into snapshot frames, each a two-byte length, a kind and a body, and adds a valid length and checksum to each.
 fn snapshot(mut bytes: &[u8]) {
     let mut receiver = None;
     while let Some((length, rest)) = bytes.split_first_chunk::<2>() {
@@ -110,7 +110,7 @@ fn snapshot(mut bytes: &[u8]) {
     }
 }
 
-/// Takes rows and keeps none.
+/// Discards all rows.
 struct NullStore;
 
 impl BulkLoader for NullStore {

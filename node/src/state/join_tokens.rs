@@ -1,13 +1,13 @@
-//! Notes whom join tokens let in.
+//! Records which member has used each join token.
 
 use std::sync::Arc;
 
 use super::{batch::Batch, keys, meta::encode_tokens, response::Response};
 
-/// How long a token is remembered after its end, milliseconds: members judge the end by their own clocks.
+/// Retention of a token after it expires. The margin is needed because members check expiry against their own clocks.
 const RETENTION_MS: u64 = 24 * 3_600_000;
 
-/// The first that asks has it, for good.
+/// Binds the token permanently to the first member that presents it, and returns that member.
 pub(super) fn spend(batch: &mut Batch, now_ms: u64, token: u64, member: u64, expires_at_ms: u64) -> Response {
     if let Some((holder, _)) = batch.tables.tokens.get(&token) {
         return Response::TokenSpent { member: *holder };

@@ -1,36 +1,36 @@
-//! The layout of every key. Integers are big-endian and tenant ids are of fixed width, so nothing needs escaping, and bytewise order is
-//! the order that a scan wants.
+//! The key layout of every keyspace. Integers are big-endian and tenant ids have a fixed width, so nothing needs escaping and bytewise
+//! order is scan order.
 //!
 //! ```text
-//! keyspace  key                                             value (its first byte is a format)
-//! meta      "format"                                        u64, not preceded by a format byte
-//!           "applied"                                       term, leader, index of the last applied entry
-//!           "membership"                                    log id, then raft's own bytes
-//!           "rev"                                           last revision
-//!           "clock"                                         last stamp, Unix milliseconds
-//!           "next_tenant"                                   the id that the next tenant takes
-//!           "ttl_cursor"                                    a key of keyspace ttl: no row lies before it
-//!           "ttl_counted"                                   a key of keyspace ttl: the expired rows before it are counted as such; only
-//!                                                           while more are expired at the clock
-//!           "level"                                         the feature level; absent while it is the first
-//!           "settings"                                      settings and the revision that they took
-//!           "tokens"                                        join tokens: number, the member that each lets in, end
-//!           "digest"                                        the sum of the hashes of all headers and tenants
-//! tenants   'c' tenant:u32                                  name, state, configuration
-//!           'g' tenant:u32                                  deleted, rows left: a key of keyspace records, no row lies before it; behind
-//!                                                           them all 0xff and a request, when only requests are left
-//!           'r' tenant:u32 revision:u64                     a range delete that hides records still
-//! usage     tenant:u32                                      bytes and rows, expired ones that no sweep has met included
-//! records   tenant:u32 key:UTF-8                            the record's header: everything but a value above 1 KiB
-//! ttl       expires_ms:u64 tenant:u32 key:UTF-8             the record's revision
-//! values    tenant:u32 key:UTF-8                            a value above 1 KiB, as it was sent, without a format byte
-//! elements  'd' clock:u64 tenant:u32 list:u64               a list that was deleted at this moment: its first place, and that behind its last
-//!           'e' tenant:u32 list:u64 place:u64               elements of a list: JSON strings with commas between them, without a format byte
-//! requests  'e' end_ms:u64 tenant:u32 request:u128          until then a request is remembered; an empty value
-//!           'r' tenant:u32 request:u128                     the same moment, and what is remembered: the request's hash and its answer
+//! keyspace  key                                        value (starts with a format byte, unless marked raw)
+//! meta      "format"                                   raw: u64
+//!           "applied"                                  term and index of the last applied entry
+//!           "membership"                               entry id, then the membership as `raft` encodes it
+//!           "rev"                                      last revision
+//!           "clock"                                    time of the last entry, Unix milliseconds
+//!           "next_tenant"                              next tenant id
+//!           "ttl_cursor"                               raw: a key of keyspace ttl that no row precedes
+//!           "ttl_counted"                              raw: a key of keyspace ttl; rows before it are counted as expired. Present only
+//!                                                      while uncounted expired rows remain
+//!           "level"                                    feature level; absent at the first level
+//!           "settings"                                 settings and their revision
+//!           "tokens"                                   join tokens: number, member, expiry
+//!           "digest"                                   sum of the row hashes of tenants, records, requests and tombstones
+//! tenants   'c' tenant:u32                             name, state, configuration
+//!           'g' tenant:u32                             raw: reap cursor of a deleted tenant. A key of keyspace records that no row
+//!                                                      precedes, or tenant, 0xff and a request id once only requests remain
+//!           'r' tenant:u32 revision:u64                pending range delete
+//! usage     tenant:u32                                 bytes and rows, including expired records that have not been swept
+//! records   tenant:u32 key:UTF-8                       record header: everything except a value above 1 KiB
+//! ttl       expires_ms:u64 tenant:u32 key:UTF-8        revision of the record
+//! values    tenant:u32 key:UTF-8                       raw: a value above 1 KiB
+//! elements  'd' clock:u64 tenant:u32 list:u64          list deleted at this time: its first row index and exclusive end
+//!           'e' tenant:u32 list:u64 index:u64          raw: list elements as comma-separated JSON strings
+//! requests  'e' expires_ms:u64 tenant:u32 request:u128 empty: expiry index of idempotency records
+//!           'r' tenant:u32 request:u128                idempotency record: expiry, request hash and response
 //! tombstones
-//!           'k' tenant:u32 key:UTF-8                        the timestamp of a record that is gone, and since when it is kept
-//!           'w' tenant:u32 moment:u64 key:UTF-8             nothing: which tombstones of a tenant are the oldest
+//!           'k' tenant:u32 key:UTF-8                   timestamp of a removed record, and creation time of the tombstone
+//!           'w' tenant:u32 since_ms:u64 key:UTF-8      empty: index of a tenant's tombstones by age
 //! ```
 
 use std::ops::Bound;
@@ -46,21 +46,21 @@ pub const APPLIED: &[u8] = b"applied";
 pub const MEMBERSHIP: &[u8] = b"membership";
 /// `meta`: the last revision.
 pub const REVISION: &[u8] = b"rev";
-/// `meta`: the last stamp.
+/// `meta`: the time of the last entry.
 pub const CLOCK: &[u8] = b"clock";
 /// `meta`: the next tenant id.
 pub const NEXT_TENANT: &[u8] = b"next_tenant";
-/// `meta`: where the sweep goes on. Without it each sweep would walk the tombstones of all earlier ones.
+/// `meta`: the key at which the sweep resumes. Without it, each sweep would scan the LSM tombstones left by all earlier sweeps.
 pub const TTL_CURSOR: &[u8] = b"ttl_cursor";
-/// `meta`: how far the expired rows are counted; absent when all are that have expired at the clock.
+/// `meta`: the key up to which expired rows are counted. Absent when all are counted.
 pub const TTL_COUNTED: &[u8] = b"ttl_counted";
 /// `meta`: the feature level of the group.
 pub const LEVEL: &[u8] = b"level";
 /// `meta`: the shard's settings.
 pub const SETTINGS: &[u8] = b"settings";
-/// `meta`: whom join tokens have let in.
+/// `meta`: the used join tokens and their members.
 pub const TOKENS: &[u8] = b"tokens";
-/// `meta`: the digest of records and tenants.
+/// `meta`: the row digest.
 pub const DIGEST: &[u8] = b"digest";
 
 const TENANT_CONFIG: u8 = b'c';
@@ -72,12 +72,12 @@ pub fn tenant_config(tenant: TenantId) -> Vec<u8> {
     tagged(TENANT_CONFIG, tenant)
 }
 
-/// `tenants`: a deleted tenant whose rows are not all gone.
+/// `tenants`: a deleted tenant that still has rows.
 pub fn tenant_tombstone(tenant: TenantId) -> Vec<u8> {
     tagged(TENANT_TOMBSTONE, tenant)
 }
 
-/// `tenants`: a range delete that is not finished, by the revision that it took.
+/// `tenants`: a pending range delete, identified by its revision.
 pub fn range_delete(tenant: TenantId, revision: u64) -> Vec<u8> {
     [tagged(RANGE_DELETE, tenant).as_slice(), &revision.to_be_bytes()].concat()
 }
@@ -86,18 +86,16 @@ fn tagged(tag: u8, tenant: TenantId) -> Vec<u8> {
     [&[tag], tenant.0.to_be_bytes().as_slice()].concat()
 }
 
-/// `tenants`: what a key names.
+/// A parsed key of keyspace `tenants`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TenantRow {
-    /// A configuration.
     Config(TenantId),
     /// A deleted tenant.
     Tombstone(TenantId),
-    /// A range delete of a tenant.
     Range(TenantId),
 }
 
-/// A key that [`parse_tenant`] and the like have read, or the damage.
+/// Converts a parse failure into a corruption error.
 fn or_damaged<T>(keyspace: Keyspace, parsed: Option<T>) -> Result<T, StoreError> {
     parsed.ok_or_else(|| StoreError::damaged(keyspace, "unknown key"))
 }
@@ -106,10 +104,7 @@ fn tenant_id(key: &[u8]) -> Option<TenantId> {
     Some(TenantId(u32::from_be_bytes(key.try_into().ok()?)))
 }
 
-/// `tenants`: the reverse of [`tenant_config`], [`tenant_tombstone`] and [`range_delete`], whose revision is in its row too.
-///
-/// # Errors
-/// As of the others that parse: [`StoreError::Damaged`].
+/// Parses a key built by [`tenant_config`], [`tenant_tombstone`] or [`range_delete`]. The revision is omitted, because the row has it too.
 pub fn parse_tenant(key: &[u8]) -> Result<TenantRow, StoreError> {
     let row = match key.split_first() {
         Some((&TENANT_CONFIG, id)) => tenant_id(id).map(TenantRow::Config),
@@ -128,7 +123,7 @@ pub fn usage(tenant: TenantId) -> Vec<u8> {
     tenant.0.to_be_bytes().to_vec()
 }
 
-/// `usage`: the reverse of [`usage`].
+/// Parses a key built by [`usage`].
 pub fn parse_usage(key: &[u8]) -> Result<TenantId, StoreError> {
     or_damaged(Keyspace::Usage, tenant_id(key))
 }
@@ -138,7 +133,7 @@ pub fn record(tenant: TenantId, key: &str) -> Vec<u8> {
     [tenant.0.to_be_bytes().as_slice(), key.as_bytes()].concat()
 }
 
-/// `records`: the reverse of [`record`].
+/// Parses a key built by [`record`].
 pub fn parse_record(key: &[u8]) -> Result<(TenantId, &str), StoreError> {
     or_damaged(Keyspace::Records, tenant_and_key(key))
 }
@@ -148,7 +143,7 @@ fn tenant_and_key(key: &[u8]) -> Option<(TenantId, &str)> {
     Some((TenantId(u32::from_be_bytes(*id)), std::str::from_utf8(key).ok()?))
 }
 
-/// `records`: everything of a tenant that lies at or after `from` (a whole key of this keyspace).
+/// `records`: a tenant's rows starting at `from`, which is a full key of this keyspace.
 pub fn records_of(tenant: TenantId, from: Vec<u8>) -> KeyRange {
     KeyRange {
         start: Bound::Included(from),
@@ -156,7 +151,7 @@ pub fn records_of(tenant: TenantId, from: Vec<u8>) -> KeyRange {
     }
 }
 
-/// `records`: a tenant's rows whose keys begin with `prefix`, from the key `from` on, which begins with it too.
+/// `records`: a tenant's rows with `prefix`, starting at `from`, which must have the same prefix.
 pub fn records_with_prefix(tenant: TenantId, prefix: &str, from: &str) -> KeyRange {
     let end = prefix_end(prefix.as_bytes());
     KeyRange {
@@ -176,12 +171,12 @@ pub fn tenant_end(tenant: TenantId) -> Bound<Vec<u8>> {
         .map_or(Bound::Unbounded, |next| Bound::Excluded(next.to_be_bytes().to_vec()))
 }
 
-/// `ttl`: when a record expires.
+/// `ttl`: the expiry index row of a record.
 pub fn ttl(expires_at_ms: u64, tenant: TenantId, key: &str) -> Vec<u8> {
     [expires_at_ms.to_be_bytes().as_slice(), &tenant.0.to_be_bytes(), key.as_bytes()].concat()
 }
 
-/// `ttl`: the reverse of [`ttl`].
+/// Parses a key built by [`ttl`].
 pub fn parse_ttl(key: &[u8]) -> Result<(u64, TenantId, &str), StoreError> {
     let parsed = key.split_first_chunk::<8>().and_then(|(expires, rest)| {
         let (tenant, key) = tenant_and_key(rest)?;
@@ -190,13 +185,13 @@ pub fn parse_ttl(key: &[u8]) -> Result<(u64, TenantId, &str), StoreError> {
     or_damaged(Keyspace::Ttl, parsed)
 }
 
-/// `ttl`: where the rows begin that expire after `moment_ms`.
+/// `ttl`: the lower bound of the rows that expire after `time_ms`.
 pub fn ttl_end(time_ms: u64) -> Vec<u8> {
     time_ms.saturating_add(1).to_be_bytes().to_vec()
 }
 
-/// `ttl`: the rows from `from` on that expire at `moment_ms` or before. It ends there, and not at the next row: between the two may lie
-/// the tombstones of every record that was refreshed or deleted before it expired.
+/// `ttl`: the rows starting at `from` that expire at or before `time_ms`. The upper bound matters: finding the next live row could mean
+/// scanning the LSM tombstones of every record that was refreshed or deleted before it expired.
 pub fn ttl_until(from: Vec<u8>, time_ms: u64) -> KeyRange {
     KeyRange {
         start: Bound::Included(from),
@@ -207,7 +202,7 @@ pub fn ttl_until(from: Vec<u8>, time_ms: u64) -> KeyRange {
 const DELETED_LIST: u8 = b'd';
 const ELEMENTS: u8 = b'e';
 
-/// `elements`: those at a place of a list.
+/// `elements`: one row of a list.
 pub fn elements(tenant: TenantId, list: u64, index: u64) -> Vec<u8> {
     [
         &[ELEMENTS],
@@ -218,7 +213,7 @@ pub fn elements(tenant: TenantId, list: u64, index: u64) -> Vec<u8> {
     .concat()
 }
 
-/// `elements`: those from one place of a list to another, without the latter.
+/// `elements`: the rows `first..end` of a list.
 pub fn elements_between(tenant: TenantId, list: u64, (first, end): (u64, u64)) -> KeyRange {
     KeyRange {
         start: Bound::Included(elements(tenant, list, first)),
@@ -226,16 +221,13 @@ pub fn elements_between(tenant: TenantId, list: u64, (first, end): (u64, u64)) -
     }
 }
 
-/// `elements`: the place that a key of [`elements`] names.
-///
-/// # Errors
-/// As of the others that parse: [`StoreError::Damaged`].
+/// Parses the row index from a key built by [`elements`].
 pub fn parse_element_index(key: &[u8]) -> Result<u64, StoreError> {
     let index = key.last_chunk::<8>().filter(|_| key.first() == Some(&ELEMENTS));
     or_damaged(Keyspace::Elements, index.map(|index| u64::from_be_bytes(*index)))
 }
 
-/// `elements`: a list whose elements are to go. Those that went first come first: behind the row that was looked at last lie no tombstones.
+/// `elements`: a deleted list that awaits reaping. Ordered by deletion time, so that no LSM tombstones follow the reap cursor.
 pub fn deleted_list(clock_ms: u64, tenant: TenantId, list: u64) -> Vec<u8> {
     [
         &[DELETED_LIST],
@@ -246,7 +238,7 @@ pub fn deleted_list(clock_ms: u64, tenant: TenantId, list: u64) -> Vec<u8> {
     .concat()
 }
 
-/// `elements`: lists that went at this moment or later.
+/// `elements`: the lists deleted at or after `from_ms`.
 pub fn deleted_lists(from_ms: u64) -> KeyRange {
     KeyRange {
         start: Bound::Included([&[DELETED_LIST], from_ms.to_be_bytes().as_slice()].concat()),
@@ -254,10 +246,7 @@ pub fn deleted_lists(from_ms: u64) -> KeyRange {
     }
 }
 
-/// `elements`: the reverse of [`deleted_list`].
-///
-/// # Errors
-/// As of the others that parse: [`StoreError::Damaged`].
+/// Parses a key built by [`deleted_list`].
 pub fn parse_deleted_list(key: &[u8]) -> Result<(u64, TenantId, u64), StoreError> {
     let parsed = || {
         let (clock, rest) = key.strip_prefix(&[DELETED_LIST])?.split_first_chunk::<8>()?;
@@ -271,15 +260,15 @@ pub fn parse_deleted_list(key: &[u8]) -> Result<(u64, TenantId, u64), StoreError
 const REQUEST_EXPIRY: u8 = b'e';
 const REQUEST: u8 = b'r';
 
-/// `requests`: the bytes of both keys of a request.
+/// `requests`: the combined size of both keys of an idempotency record.
 pub const REQUEST_KEY_BYTES: u64 = (1 + 4 + 16) + (1 + 8 + 4 + 16);
 
-/// `requests`: what is remembered of a request.
+/// `requests`: an idempotency record.
 pub fn request(tenant: TenantId, request: u128) -> Vec<u8> {
     [tagged(REQUEST, tenant).as_slice(), &request.to_be_bytes()].concat()
 }
 
-/// `requests`: those of a tenant, from this one on.
+/// `requests`: a tenant's idempotency records, starting at `from`.
 pub fn requests_of(tenant: TenantId, from: u128) -> KeyRange {
     KeyRange {
         start: Bound::Included(request(tenant, from)),
@@ -287,16 +276,13 @@ pub fn requests_of(tenant: TenantId, from: u128) -> KeyRange {
     }
 }
 
-/// `requests`: the number of the request that a key of [`request`] names.
-///
-/// # Errors
-/// As of the others that parse: [`StoreError::Damaged`].
+/// Parses the request id from a key built by [`request`].
 pub fn parse_request(key: &[u8]) -> Result<u128, StoreError> {
     let number = key.last_chunk::<16>().filter(|_| key.first() == Some(&REQUEST));
     or_damaged(Keyspace::Requests, number.map(|number| u128::from_be_bytes(*number)))
 }
 
-/// `requests`: until when a request is remembered.
+/// `requests`: the expiry index row of an idempotency record.
 pub fn request_expiry(expires_ms: u64, tenant: TenantId, request: u128) -> Vec<u8> {
     [
         &[REQUEST_EXPIRY],
@@ -307,7 +293,7 @@ pub fn request_expiry(expires_ms: u64, tenant: TenantId, request: u128) -> Vec<u
     .concat()
 }
 
-/// `requests`: those that are remembered until this moment or longer.
+/// `requests`: the expiry index rows at or after `from_ms`.
 pub fn request_expiries(from_ms: u64) -> KeyRange {
     KeyRange {
         start: Bound::Included([&[REQUEST_EXPIRY], from_ms.to_be_bytes().as_slice()].concat()),
@@ -315,10 +301,7 @@ pub fn request_expiries(from_ms: u64) -> KeyRange {
     }
 }
 
-/// `requests`: the reverse of [`request_expiry`].
-///
-/// # Errors
-/// As of the others that parse: [`StoreError::Damaged`].
+/// Parses a key built by [`request_expiry`].
 pub fn parse_request_expiry(key: &[u8]) -> Result<(u64, TenantId, u128), StoreError> {
     let parsed = || {
         let (expires, rest) = key.strip_prefix(&[REQUEST_EXPIRY])?.split_first_chunk::<8>()?;
@@ -329,15 +312,15 @@ pub fn parse_request_expiry(key: &[u8]) -> Result<(u64, TenantId, u128), StoreEr
     or_damaged(Keyspace::Requests, parsed())
 }
 
-/// No key of a record is UTF-8 with this byte, and it sorts behind all that are.
+/// This byte never occurs in UTF-8, so it sorts after every record key.
 const AFTER_RECORDS: u8 = 0xff;
 
-/// Where the removal of a deleted tenant's rows stands when its records are gone: at this request.
+/// Builds the reap cursor of a deleted tenant whose records are all removed and whose requests remain from `request` on.
 pub fn tombstone_at_request(tenant: TenantId, request: u128) -> Vec<u8> {
     [&tenant.0.to_be_bytes(), [AFTER_RECORDS].as_slice(), &request.to_be_bytes()].concat()
 }
 
-/// The reverse of [`tombstone_at_request`]; none while it stands at a record.
+/// Parses a cursor built by [`tombstone_at_request`]. Returns `None` if the cursor still points at a record.
 pub fn request_of_tombstone(from: &[u8]) -> Option<u128> {
     let request = from.get(4..)?.strip_prefix(&[AFTER_RECORDS])?;
     Some(u128::from_be_bytes(request.try_into().ok()?))
@@ -346,17 +329,17 @@ pub fn request_of_tombstone(from: &[u8]) -> Option<u128> {
 const TOMBSTONE: u8 = b'k';
 const TOMBSTONE_BY_AGE: u8 = b'w';
 
-/// `tombstones`: that of a key.
+/// `tombstones`: the tombstone of a key.
 pub fn tombstone(tenant: TenantId, key: &str) -> Vec<u8> {
     [tagged(TOMBSTONE, tenant).as_slice(), key.as_bytes()].concat()
 }
 
-/// `tombstones`: the same by the moment from which on it is kept, Unix milliseconds.
+/// `tombstones`: the index row of a tombstone, ordered by creation time.
 pub fn tombstone_by_age(tenant: TenantId, since_ms: u64, key: &str) -> Vec<u8> {
     [tagged(TOMBSTONE_BY_AGE, tenant).as_slice(), &since_ms.to_be_bytes(), key.as_bytes()].concat()
 }
 
-/// `tombstones`: those of a tenant from this moment on, the oldest first.
+/// `tombstones`: a tenant's index rows at or after `from_ms`, oldest first.
 pub fn tombstones_from(tenant: TenantId, from_ms: u64) -> KeyRange {
     let end = prefix_end(&tagged(TOMBSTONE_BY_AGE, tenant));
     KeyRange {
@@ -365,10 +348,7 @@ pub fn tombstones_from(tenant: TenantId, from_ms: u64) -> KeyRange {
     }
 }
 
-/// `tombstones`: the moment and the key that a row of [`tombstone_by_age`] names.
-///
-/// # Errors
-/// As of the others that parse: [`StoreError::Damaged`].
+/// Parses the creation time and the record key from a key built by [`tombstone_by_age`].
 pub fn parse_tombstone_by_age(row: &[u8]) -> Result<(u64, &str), StoreError> {
     let parsed = || {
         let (_tenant, rest) = row.strip_prefix(&[TOMBSTONE_BY_AGE])?.split_first_chunk::<4>()?;
@@ -378,7 +358,7 @@ pub fn parse_tombstone_by_age(row: &[u8]) -> Result<(u64, &str), StoreError> {
     or_damaged(Keyspace::Tombstones, parsed())
 }
 
-/// The first key that does not begin with `prefix`, for the end of a range; none when every later key begins with it.
+/// Returns the exclusive upper bound of the keys that start with `prefix`, or `None` if there is no such bound.
 pub fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     let last = prefix.iter().rposition(|byte| *byte != 0xff)?;
     let (head, _) = prefix.split_at(last + 1);
@@ -413,13 +393,10 @@ mod tests {
         assert_eq!((request(a, 0).len() + request_expiry(0, a, 0).len()) as u64, REQUEST_KEY_BYTES);
         assert_eq!(request_of_tombstone(&tombstone_at_request(a, 3)), Some(3));
         assert!(request_of_tombstone(&record(a, "\u{10ffff}")).is_none() && record(a, "\u{10ffff}") < tombstone_at_request(a, 0));
-        assert!(record(a, "zzz") < record(b, "a"), "a tenant is one interval");
+        assert!(record(a, "zzz") < record(b, "a"), "a tenant's keys are contiguous");
         assert_eq!(parse_tombstone_by_age(&tombstone_by_age(b, 9, "k")).unwrap(), (9, "k"));
         assert!(parse_tombstone_by_age(&tombstone(b, "a key that is long enough")).is_err());
-        assert!(
-            ttl(255, b, "z") < ttl(256, a, "a"),
-            "the earliest expiry comes first, of whichever tenant"
-        );
+        assert!(ttl(255, b, "z") < ttl(256, a, "a"), "rows sort by expiry, regardless of tenant");
         assert!(ttl(255, b, "z") < ttl_end(255) && ttl_end(255) < ttl(256, TenantId(0), "a"));
     }
 

@@ -1,7 +1,7 @@
-//! The feature level of a group: which commands, rows and calls every member of it understands.
+//! The feature level of a group, which determines the commands, rows and RPCs that every member supports.
 //!
-//! It is part of the replicated state. A program says which levels it knows; the leader raises the group's level by a log entry when every
-//! member knows the next one and nothing holds it. Until then a member's program can be taken back to the one before.
+//! The level is part of the replicated state. Each member reports the levels that it supports. The leader raises the level with a log entry
+//! once every member supports the next one and nothing holds it back. Until then, a member can be rolled back to the previous release.
 
 use std::fmt;
 
@@ -15,31 +15,27 @@ use super::codec::{
 };
 use crate::storage::StoreError;
 
-/// A feature level. Levels only rise.
+/// A feature level. A group's level never decreases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Level(pub u32);
 
 impl Level {
-    /// Of a group that was just formed.
+    /// The level of a newly formed group.
     pub const FIRST: Level = Level(1);
-    /// One entry of the log may hold many writes.
+    /// A log entry may contain multiple writes.
     pub const MULTI_WRITE: Level = Level(2);
-    /// What the REST contract has beside putting and deleting records: counters, lists, changes of records that are there, transactions.
+    /// The REST API beyond put and delete: counters, lists, updates and transactions.
     pub const FULL_API: Level = Level(3);
-    /// Members obey the shard that a token names, and forward to it: the cluster may have several shards.
+    /// Members forward a request to the shard named in its token, so the cluster may have several shards.
     pub const SHARDS: Level = Level(kvfleet_api::admin::LEVEL_SHARDS);
-    /// The newest that this program knows.
+    /// The highest level that this binary supports.
     pub const NEWEST: Level = Level::SHARDS;
 
-    /// The one after this.
     pub fn next(self) -> Level {
         Level(self.0.saturating_add(1))
     }
 
-    /// The level `found`, if a program that knows up to this one may go on with data of it.
-    ///
-    /// # Errors
-    /// [`StoreError::NewerLevel`] when it is above this one.
+    /// Returns `found` if a binary that supports levels up to `self` can use data of that level, and [`StoreError::NewerLevel`] otherwise.
     pub fn ensure_supports(self, found: Level) -> Result<Level, StoreError> {
         if found > self {
             return Err(StoreError::NewerLevel {
@@ -51,23 +47,23 @@ impl Level {
     }
 }
 
-/// What a program, as it was started, knows of levels and asks for.
+/// The feature level configuration that this process was started with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LevelSupport {
-    /// The newest level that it knows, or pretends to.
+    /// The highest level to advertise, which may be lower than the binary supports.
     pub highest: Level,
-    /// Whether it asks the group not to raise its level.
+    /// Whether this member prevents the group from raising its level.
     pub hold: bool,
 }
 
 impl LevelSupport {
-    /// All that this program knows.
+    /// Every level that this binary supports, without a hold.
     pub const ALL: LevelSupport = LevelSupport {
         highest: Level::NEWEST,
         hold: false,
     };
 
-    /// As the admin port tells it.
+    /// Returns the range that the admin API reports.
     pub fn range(self) -> LevelRange {
         LevelRange {
             lowest: Level::FIRST.0,
@@ -76,7 +72,6 @@ impl LevelSupport {
     }
 }
 
-/// As a field: its number.
 impl Field for Level {
     fn put(&self, number: u32, output: &mut Output) {
         self.0.put(number, output);

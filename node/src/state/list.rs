@@ -1,11 +1,10 @@
-//! A list: how its elements are kept, so that adding to a long one costs what adding to a short one costs.
+//! The storage layout of lists, in which the cost of a push or pop is independent of the list's length.
 //!
-//! Elements lie together in chunks of up to 1 KiB: the last chunk in the record's header, those before it in rows of their own. So a short
-//! list is one row, as any small record is, and a change at either end of a long one touches the header and at most one other row. Elements
-//! are kept as JSON strings with commas between them, because that is how they go out.
+//! Elements are grouped into chunks of up to 1 KiB. The last chunk is in the record's header, and earlier chunks have their own rows. A
+//! short list is therefore one row, like any small record, and a change at either end of a long list touches the header and at most one
+//! other row. Elements are stored as comma-separated JSON strings, the form in which responses return them.
 //!
-//! In: a header's list, a way to read its rows, what to do. Out: the list as it is then, and the rows that differ. Absent: limits and quotas
-//! (`operation::checks`), and where rows are written (`draft`).
+//! `operation::checks` enforces limits and quotas, and `batch` writes the rows.
 
 use std::{borrow::Cow, collections::BTreeMap, fmt};
 
@@ -20,78 +19,71 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 use super::codec::numbered::{message, numbers};
 use crate::storage::StoreError;
 
-/// A chunk has one element, or up to so many bytes.
+/// Maximum size of a chunk, unless it has only one element.
 const CHUNK_BYTES: usize = 1 << 10;
-/// The place of the first row: there is as much room before it as after it.
+/// Row indexes start in the middle of the range, so that a list can grow in both directions.
 const START_INDEX: u64 = 1 << 63;
-/// The longest list that any tenant may have, in elements.
+/// Maximum list length for any tenant.
 pub(crate) const MAX_ELEMENTS: usize = bounds::LIST_LENGTH_MAX as usize;
-/// The longest text of a list that is written at once: less than a command may have.
+/// Maximum JSON text of a list written at once. Below the size limit of a command.
 const MAX_TEXT_BYTES: u64 = 12 << 20;
 
-/// One of the two ends of a list.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ListEnd {
-    /// Where the first element is.
     Head,
-    /// Where the last one is.
     #[default]
     Tail,
 }
 
-numbers!("end of a list", ListEnd { 1 = Head, 2 = Tail });
+numbers!("list end", ListEnd { 1 = Head, 2 = Tail });
 
-/// What a record's header has of a list.
+/// The part of a list that is stored in the record's header.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct List {
-    /// How many elements there are.
     pub count: u64,
-    /// What they are charged: their bytes, and an empty one as one, because it takes room too.
+    /// Bytes charged to the quota. An empty element counts as one byte, because it takes space too.
     pub bytes: u64,
-    /// The bytes of their JSON strings.
+    /// Total size of the elements as JSON strings.
     text_len: u64,
-    /// The last elements.
+    /// The last chunk.
     tail: Bytes,
-    /// Those before them, if they need rows.
+    /// The earlier chunks, if any.
     rows: Option<RowRange>,
 }
 
 message!(List { 1 = count, 2 = bytes, 3 = text_len, 4 = tail, 5 = rows });
 
-/// Rows of a list: one for each place from the first on.
+/// The element rows of a list, one per index in `first..end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowRange {
-    /// The revision at which the list came to have rows: no other one has it.
+    /// The revision at which the list first got rows, which identifies it uniquely.
     pub(super) id: u64,
-    /// The place of the first.
     pub(super) first: u64,
-    /// The place behind the last.
     pub(super) end: u64,
-    /// The sum of their hashes.
+    /// The sum of the row hashes.
     sum: u128,
 }
 
 message!(RowRange { 1 = id, 2 = first, 3 = end, 4 = sum });
 
 impl List {
-    /// How long it is as a JSON array.
+    /// Returns the size of the list as a JSON array.
     pub(super) fn json_len(&self) -> u64 {
         2 + self.text_len + self.count.saturating_sub(1)
     }
 
-    /// Counts one more element, but not its text.
+    /// Adds an element to `count` and `bytes`, but not to `text_len`.
     pub(super) fn count_element(&mut self, element: &str) {
         self.count += 1;
         self.bytes += element_charge(element);
     }
 
-    /// Its rows, where it has some.
     pub(super) fn rows(&self) -> Option<RowRange> {
         self.rows
     }
 
-    /// The JSON array, of the texts of its rows in their order; or why they are not those that were written.
+    /// Builds the JSON array from the list's rows, given in order. The inner error means that the rows fail verification.
     pub(super) fn assemble(
         &self,
         rows: impl Iterator<Item = Result<(u64, Bytes), StoreError>>,
@@ -111,14 +103,14 @@ impl List {
         if let Some(rows) = self.rows
             && (next, sum) != (rows.end, rows.sum)
         {
-            return Ok(Err("the elements of a list are not those that were written".to_owned()));
+            return Ok(Err("the element rows of a list do not match its header".to_owned()));
         }
         append_chunk(&mut json, &self.tail);
         json.push(b']');
         Ok(Ok(Bytes::from(json)))
     }
 
-    /// The JSON array of a list that has no rows; of another one nothing.
+    /// Returns the JSON array of a list without rows, or empty bytes if the list has rows.
     pub(super) fn inline_json(&self) -> Bytes {
         match self.rows {
             None => [b"[", self.tail.as_ref(), b"]"].concat().into(),
@@ -127,12 +119,12 @@ impl List {
     }
 }
 
-/// How long the text of a list may be: quotes, commas and escapes come to its elements.
+/// Returns the limit on a list's JSON text, which allows for quotes, commas and escapes in addition to the elements.
 pub(crate) fn text_limit(limits: &TenantLimits) -> u64 {
     limits.max_value_size.saturating_mul(2).clamp(64 << 10, MAX_TEXT_BYTES)
 }
 
-/// What a list of this JSON array is charged; none when it is no array of strings.
+/// Returns the quota charge of a JSON array, or `None` if it is not an array of strings.
 pub(super) fn charge(json: &[u8]) -> Option<u64> {
     let mut bytes = 0;
     for_each(json, |element| bytes += element_charge(element)).ok()?;
@@ -143,10 +135,10 @@ fn element_charge(element: &str) -> u64 {
     element.len().max(1) as u64
 }
 
-/// Hands over the strings of a JSON array, one at a time.
+/// Calls `visit` for each string of a JSON array.
 ///
 /// # Errors
-/// When it is no such array, or has more elements than any list may have. Some may have been handed over then.
+/// Fails if the input is not an array of strings or has more than `MAX_ELEMENTS`. `visit` may already have been called by then.
 pub(crate) fn for_each(json: &[u8], visit: impl FnMut(&str)) -> Result<(), serde_json::Error> {
     struct Strings<F>(F);
 
@@ -178,29 +170,28 @@ pub(crate) fn for_each(json: &[u8], visit: impl FnMut(&str)) -> Result<(), serde
     deserializer.end()
 }
 
-/// Reads the row at a place.
 type ReadRow<'r> = dyn FnMut(u64) -> Result<Bytes, StoreError> + 'r;
 
-/// A list that is being changed: elements are added, or they are taken off.
+/// Pushes and pops elements, collecting the modified rows in memory.
 pub(super) struct ListEditor<'r> {
     list: List,
     read: &'r mut ReadRow<'r>,
-    /// Rows as they were when they were first looked at.
+    /// The original content of the rows that were read.
     old: BTreeMap<u64, Bytes>,
-    /// Rows that differ; none = it is to go.
+    /// Modified rows. `None` marks a deletion.
     new: BTreeMap<u64, Option<Bytes>>,
 }
 
-/// A list that was changed, and which of its rows differ.
+/// An edited list and its modified rows.
 pub(super) struct ListEdit {
     pub(super) list: List,
-    /// What its rows are called.
+    /// The list id in the row keys.
     pub(super) id: u64,
     pub(super) rows: BTreeMap<u64, Option<Bytes>>,
 }
 
 impl<'r> ListEditor<'r> {
-    /// `revision` is that of the change: if the list comes to have rows, they are called by it.
+    /// `revision` is the revision of the change. It becomes the list id if the list has no rows yet.
     pub(super) fn new(mut list: List, revision: u64, read: &'r mut ReadRow<'r>) -> Self {
         list.rows.get_or_insert(RowRange {
             id: revision,
@@ -231,7 +222,6 @@ impl<'r> ListEditor<'r> {
         }
     }
 
-    /// Adds an element.
     pub(super) fn push(&mut self, end: ListEnd, element: &str) -> Result<(), StoreError> {
         let text = Bytes::from(serde_json::Value::from(element).to_string());
         self.list.count_element(element);
@@ -258,7 +248,7 @@ impl<'r> ListEditor<'r> {
         Ok(())
     }
 
-    /// Adds those of a JSON array, one after the other; false when it is no array of strings.
+    /// Pushes the elements of a JSON array in order. Returns `false` if it is not an array of strings.
     pub(super) fn push_all(&mut self, end: ListEnd, json: &[u8]) -> Result<bool, StoreError> {
         let mut pushed = Ok(());
         let parsed = for_each(json, |element| {
@@ -269,7 +259,7 @@ impl<'r> ListEditor<'r> {
         pushed.map(|()| parsed.is_ok())
     }
 
-    /// Takes an element off; none when there is none. It comes as a JSON string.
+    /// Removes an element and returns it as a JSON string, or `None` if the list is empty.
     pub(super) fn pop(&mut self, end: ListEnd) -> Result<Option<Bytes>, StoreError> {
         let RowRange { first, end: end_index, .. } = self.rows();
         let element = match end {
@@ -309,7 +299,7 @@ impl<'r> ListEditor<'r> {
         Ok(Some(element))
     }
 
-    /// A long element is not written again with each header.
+    /// Moves an oversized element to its own row, so that it is not rewritten with every header.
     fn set_tail(&mut self, tail: Bytes) {
         if tail.len() > CHUNK_BYTES {
             self.add_row(ListEnd::Tail, tail);
@@ -364,7 +354,7 @@ const NO_ROWS: RowRange = RowRange {
     sum: 0,
 };
 
-/// Writes a chunk behind the bracket or the chunk that stands there.
+/// Appends a chunk to a partial JSON array, with a comma if needed.
 fn append_chunk(json: &mut Vec<u8>, chunk: &[u8]) {
     if json.len() > 1 && !chunk.is_empty() {
         json.push(b',');
@@ -372,7 +362,6 @@ fn append_chunk(json: &mut Vec<u8>, chunk: &[u8]) {
     json.extend_from_slice(chunk);
 }
 
-/// Whether an element may stand in this chunk.
 fn fits(chunk: &Bytes, element: &Bytes) -> bool {
     chunk.is_empty() || chunk.len() + 1 + element.len() <= CHUNK_BYTES
 }
@@ -385,13 +374,13 @@ fn joined(one: &Bytes, other: &Bytes) -> Bytes {
     }
 }
 
-/// The first element of a chunk, and the others.
+/// Splits a chunk into its first element and the rest.
 fn split_first(chunk: &Bytes) -> (Bytes, Bytes) {
     let end = string_end(chunk, 0);
     (chunk.slice(..end), chunk.slice((end + 1).min(chunk.len())..))
 }
 
-/// The last element of a chunk behind the others.
+/// Splits a chunk into the rest and its last element.
 fn split_last(chunk: &Bytes) -> (Bytes, Bytes) {
     let mut begin = 0;
     loop {
@@ -403,7 +392,7 @@ fn split_last(chunk: &Bytes) -> (Bytes, Bytes) {
     }
 }
 
-/// Where the JSON string ends that begins there.
+/// Returns the offset just past the JSON string that starts at `begin`.
 fn string_end(chunk: &[u8], begin: usize) -> usize {
     let mut is_escaped = false;
     for (index, byte) in chunk.iter().enumerate().skip(begin + 1) {
@@ -417,7 +406,7 @@ fn string_end(chunk: &[u8], begin: usize) -> usize {
     chunk.len()
 }
 
-/// Rows that change places are other rows.
+/// Seeds the hash with the index, so that reordered rows are detected.
 fn hash(index: u64, text: &[u8]) -> u128 {
     xxh3_128_with_seed(text, index)
 }
@@ -426,7 +415,7 @@ fn hash(index: u64, text: &[u8]) -> u128 {
 mod tests {
     use super::*;
 
-    /// A list with its rows, beside a model of it.
+    /// A list with its rows, and a reference model.
     #[derive(Default)]
     struct TestList {
         list: List,
@@ -441,7 +430,7 @@ mod tests {
             self.revision += 1;
             let id = self.list.rows.map_or(0, |rows| rows.id);
             let rows = &self.rows;
-            let mut read = |index: u64| Ok(rows.get(&(id, index)).expect("a row that is there").clone());
+            let mut read = |index: u64| Ok(rows.get(&(id, index)).expect("the row exists").clone());
             let mut edit = ListEditor::new(self.list.clone(), self.revision, &mut read);
             let result = change(&mut edit);
             let ListEdit { list, id, rows } = edit.finish();
@@ -493,7 +482,7 @@ mod tests {
         let mut rng = fastrand::Rng::with_seed(seed);
         for _ in 0..5 {
             let mut fixture = TestList::default();
-            // It grows, and then it shrinks until nothing is left.
+            // Grow the list, then shrink it until it is empty.
             for (pushes, steps) in [(70, 300), (30, 400)] {
                 for step in 0..steps {
                     let end = if rng.bool() { ListEnd::Head } else { ListEnd::Tail };
@@ -534,7 +523,7 @@ mod tests {
         let last = swapped.len() - 1;
         let text = swapped.first().unwrap().1.clone();
         swapped.first_mut().unwrap().1 = std::mem::replace(&mut swapped.get_mut(last).unwrap().1, text);
-        assert!(!assemble(&swapped), "the order counts");
+        assert!(!assemble(&swapped), "row order is verified");
     }
 
     #[test]

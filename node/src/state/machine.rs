@@ -1,7 +1,8 @@
-//! Applies committed entries, a batch at a time.
+//! Applies committed entries in batches.
 //!
-//! Owned by one thread, apart from the log's and the heartbeats' (a write to the store may stall for 100 ms). The order in `apply` is
-//! what makes a crash harmless and a read consistent: first all rows and `applied` in one batch, then the view, then the answers.
+//! A dedicated thread owns the machine, separate from the log and heartbeat threads, because a store write may stall for 100 ms. Crash
+//! safety and read consistency depend on the order of apply: write all rows and `applied` in one batch, publish the view, then return the
+//! responses.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -21,17 +22,17 @@ use super::{
 };
 use crate::storage::{FORMAT, FsSpace, IoTracker, Keyspace, ReopeningReader, RowWrite, Store, StoreError, StoreManager, TrackedReader};
 
-/// The state machine over a store.
+/// The state machine on top of a store.
 pub struct Machine<S: Store> {
     store: S,
-    /// The state as it is published.
+    /// The most recently published view.
     view: View,
     publisher: Publisher,
     calls: Arc<IoTracker>,
     /// Bytes written since the last flush.
     unflushed_bytes: u64,
     failed: bool,
-    /// The answers of a batch whose write failed, and what it would have applied: the rows may be on disk all the same.
+    /// The last entry and the responses of a batch whose write failed. Its rows may have reached the disk anyway.
     unconfirmed: Option<(EntryId, Vec<Response>)>,
     sink: Option<Box<dyn ChangeSink>>,
 }
@@ -40,16 +41,16 @@ impl<S: Store> Machine<S> {
     /// Opens the state in `store` and builds the tables from its rows. Blocks.
     ///
     /// # Errors
-    /// [`StoreError::NewerFormat`] and [`StoreError::OlderFormat`] when another program wrote the rows, [`StoreError::Damaged`] when a row
-    /// makes no sense, and those of the store.
+    /// [`StoreError::NewerFormat`] or [`StoreError::OlderFormat`] if the rows have another format, [`StoreError::Damaged`] if a row is
+    /// corrupt, or any store error.
     pub fn open(store: S) -> Result<(Self, Views), StoreError> {
         Self::open_with_max_level(store, Level::NEWEST)
     }
 
-    /// The same for a program that knows feature levels up to `known`.
+    /// Like [`Machine::open`], but supports feature levels only up to `max_level`.
     ///
     /// # Errors
-    /// [`StoreError::NewerLevel`] when the state is of a level above it: nothing was written then. Those of [`Machine::open`].
+    /// Also fails with [`StoreError::NewerLevel`], without writing anything, if the state has a higher level.
     pub fn open_with_max_level(mut store: S, max_level: Level) -> Result<(Self, Views), StoreError> {
         if meta::check_format(store.reader().as_ref())? {
             let format = Bytes::copy_from_slice(&FORMAT.to_be_bytes());
@@ -77,31 +78,28 @@ impl<S: Store> Machine<S> {
         Ok((machine, views))
     }
 
-    /// From now on all changes of records are told to `keeper`, which must stand at the revision of the state.
+    /// Sends all further record changes to `sink`, which must be at the same revision as the state.
     pub fn set_change_sink(&mut self, sink: Box<dyn ChangeSink>) {
         self.sink = Some(sink);
     }
 
-    /// The last applied entry; none when there never was one.
+    /// Returns the last applied entry, if any.
     pub fn applied(&self) -> Option<EntryId> {
         self.view.applied
     }
 
-    /// The newest feature level that this program knows.
+    /// Returns the highest feature level that this process supports.
     pub fn max_level(&self) -> Level {
         self.view.tables.max_level
     }
 
-    /// The last applied membership, in raft's own encoding.
+    /// Returns the last applied membership, in the encoding of `raft`.
     pub fn membership(&self) -> Option<(EntryId, Bytes)> {
         self.view.membership()
     }
 
-    /// Applies all of these entries, in as many batches as [`Machine::apply_next_batch`] makes of them. For a caller that does not go on after
-    /// an error: the answers of the batches before are lost then.
-    ///
-    /// # Errors
-    /// As [`Machine::apply_next_batch`].
+    /// Applies all entries by calling [`Machine::apply_next_batch`] repeatedly. An error discards the responses of earlier batches, so use
+    /// this only if the caller stops after an error.
     pub fn apply(&mut self, entries: Vec<CommittedEntry>) -> Result<Vec<Response>, StoreError> {
         let mut entries = VecDeque::from(entries);
         let mut responses = Vec::with_capacity(entries.len());
@@ -111,13 +109,15 @@ impl<S: Store> Machine<S> {
         Ok(responses)
     }
 
-    /// Takes entries from the front and applies them in one atomic batch, at least one and as many as make a batch of bounded work, and
-    /// publishes the view of it before it returns the answers: one per entry taken, and of an entry of many writes one per write
-    /// ([`EntryBody::response_count`]). An entry that was applied before is skipped and answered [`Response::None`]. Blocks. The batch is in memory: 16
-    /// MiB of rows that were read or written, 4,096 of them, and what the last entry adds to that.
+    /// Applies entries from the front of the queue in one atomic batch, publishes the view and returns the responses: one per entry, or one
+    /// per write of a multi-write entry ([`EntryBody::response_count`]). An entry that was already applied is skipped and yields
+    /// [`Response::None`]. Blocks.
+    ///
+    /// The batch is held in memory. It takes at least one entry, and ends with the entry that brings it to 4,096 rows or 16 MiB read or
+    /// written.
     ///
     /// # Errors
-    /// Those of the store. Nothing of the batch is visible then, and the machine takes no more: the member must restart.
+    /// After a store error nothing of the batch is visible and the machine accepts no more entries, so the member must restart.
     pub fn apply_next_batch(&mut self, entries: &mut VecDeque<CommittedEntry>) -> Result<Vec<Response>, StoreError> {
         if self.failed {
             return Err(StoreError::Failed);
@@ -185,7 +185,7 @@ impl<S: Store> Machine<S> {
         self.unflushed_bytes += bytes.sum::<usize>() as u64;
         finished.tables.change_counts.add(&finished.changes);
         let (calls, store) = (&self.calls, &mut self.store);
-        // Before the rows: a crash in between leaves changes that are cut off, and never rows whose changes are lost.
+        // Prepare the changes before writing the rows. A crash in between leaves extra changes, which are truncated, but never loses any.
         if let Some(sink) = &mut self.sink {
             let changes = ChangeBatch {
                 before: self.view.revision(),
@@ -215,7 +215,7 @@ impl<S: Store> Machine<S> {
         self.publisher.publish(self.view.clone());
     }
 
-    /// After the view of it: who hears of a change finds it there, and finds whether it may see it.
+    /// Call after publishing the view, so that a notified subscriber finds the change there and can check its access to it.
     fn commit_changes(&mut self) {
         if let Some(sink) = &mut self.sink {
             let revision = self.view.revision();
@@ -223,27 +223,26 @@ impl<S: Store> Machine<S> {
         }
     }
 
-    /// Its calls into the store, as they are made.
+    /// Returns the tracker of the machine's store calls.
     pub fn calls(&self) -> Arc<IoTracker> {
         Arc::clone(&self.calls)
     }
 
-    /// Where readers find its views.
     pub fn views(&self) -> Views {
         self.publisher.views()
     }
 
-    /// Where a whole other state can be received; none when the store stands alone.
+    /// Returns the store set into which a snapshot can be received, or `None` for a standalone store.
     pub fn stores(&self) -> Option<Arc<dyn StoreManager<Store = S>>> {
         self.store.manager()
     }
 
-    /// Puts a received state in the place of this one, durably, and publishes its view. A crash leaves the one or the other. Views of the
-    /// old state stay readable; its files go with the last of them. Blocks.
+    /// Durably replaces the state with a received snapshot and publishes its view. A crash leaves either the old or the new state. Views of
+    /// the old state stay readable, and its files are removed when the last one is dropped. Blocks.
     ///
     /// # Errors
-    /// [`StoreError::BadSnapshot`] when the received rows are not the state after `expected`; this state is as before then. Those of the
-    /// store; the machine takes no more entries after them.
+    /// [`StoreError::BadSnapshot`] if the received rows are not the state after `expected`; the current state is then unchanged. If the
+    /// switch to the new store fails, the machine accepts no more entries.
     pub fn replace(&mut self, set: u64, expected: EntryId) -> Result<(), StoreError> {
         if self.failed {
             return Err(StoreError::Failed);
@@ -254,12 +253,12 @@ impl<S: Store> Machine<S> {
         let reader = store.reader();
         let invalid = |reason: String| StoreError::BadSnapshot { reason };
         if meta::check_format(reader.as_ref())? {
-            return Err(invalid("they have no format".to_owned()));
+            return Err(invalid("the format row is missing".to_owned()));
         }
         let mut view = View::load(reader, self.max_level())?;
         let applied = view.applied;
         if applied != Some(expected) {
-            return Err(invalid(format!("they are the state after {applied:?}, not after {expected:?}")));
+            return Err(invalid(format!("the last applied entry is {applied:?}, expected {expected:?}")));
         }
         if let Err(error) = stores.make_current(set) {
             self.failed = true;
@@ -275,20 +274,17 @@ impl<S: Store> Machine<S> {
         Ok(())
     }
 
-    /// Makes everything applied so far survive a power cut. The log may drop only entries up to what [`Machine::applied`] was before
-    /// the call. Blocks.
-    ///
-    /// # Errors
-    /// Those of the store; the machine takes no more entries after it.
+    /// Makes everything applied so far durable. The log may drop entries only up to the value of [`Machine::applied`] before the call.
+    /// After an error the machine accepts no more entries. Blocks.
     pub fn persist(&mut self) -> Result<(), StoreError> {
         if self.failed {
             return Err(StoreError::Failed);
         }
         let (calls, store, sink) = (&self.calls, &mut self.store, &mut self.sink);
-        // What is told has about the bytes of the rows.
+        // The change history is about as large as the rows.
         let copies = if sink.is_some() { 2 } else { 1 };
         let outcome = calls.track_flush(copies * std::mem::take(&mut self.unflushed_bytes), || {
-            // First: a power cut must not leave rows whose changes are lost.
+            // Flush the changes first: a power loss must not leave rows without their changes.
             if let Some(sink) = sink {
                 sink.flush();
             }
@@ -298,13 +294,12 @@ impl<S: Store> Machine<S> {
         outcome
     }
 
-    /// Opens the store again after a batch met a full disk, and goes on from what it has applied. Then the batch must be given once more:
-    /// it is applied, or, if its rows had reached the disk all the same, only answered. Readers that come meanwhile are refused with
-    /// [`StoreError::Reopening`]. Blocks.
+    /// Reopens the store after a batch failed on a full disk. The caller must then resubmit the batch. It is applied again or, if its rows
+    /// reached the disk anyway, only its responses are returned. Meanwhile reads fail with [`StoreError::Reopening`]. Blocks.
     ///
     /// # Errors
-    /// Those of the store: call again where [`StoreError::is_locked`] or [`StoreError::is_full`]. [`StoreError::Damaged`] when the rows
-    /// are of another moment than the batch or the one before it.
+    /// Retry if [`StoreError::is_locked`] or [`StoreError::is_full`] holds. [`StoreError::Damaged`] if the rows match neither the failed
+    /// batch nor the previous one.
     pub fn reopen(&mut self) -> Result<(), StoreError> {
         self.publish(self.view.with_reader(|_| Arc::new(ReopeningReader)));
         self.store.reopen()?;
@@ -312,7 +307,7 @@ impl<S: Store> Machine<S> {
         let (applied, before) = (view.applied, self.view.applied);
         let unconfirmed = self.unconfirmed.as_ref().map(|(last_id, _)| *last_id);
         if applied != before && (applied.is_none() || applied != unconfirmed) {
-            let reason = format!("applied is {applied:?} after the store was opened again, and was {before:?}");
+            let reason = format!("applied is {applied:?} after reopening the store, but was {before:?}");
             return Err(StoreError::damaged(Keyspace::Meta, reason));
         }
         view.tables.change_counts = self.view.tables.change_counts;
@@ -322,7 +317,6 @@ impl<S: Store> Machine<S> {
         Ok(())
     }
 
-    /// The file system that the store is on.
     pub fn space(&self) -> Option<FsSpace> {
         self.store.space()
     }
@@ -332,16 +326,13 @@ impl<S: Store> Machine<S> {
         &mut self.store
     }
 
-    /// Bytes of the store on disk.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Returns the size of the store on disk.
     pub fn disk_bytes(&self) -> Result<u64, StoreError> {
         self.store.disk_bytes()
     }
 }
 
-/// The `first` command of an entry counts what has expired, within the bound of an entry; the others only move the clock.
+/// Applies one command. Only the `first` of an entry counts expired records, up to the per-entry limit; the others just advance the clock.
 fn apply_one(batch: &mut Batch, proposal: Proposal, first: bool) -> Result<Response, StoreError> {
     let now_ms = if first {
         batch.advance(proposal.time_ms)?

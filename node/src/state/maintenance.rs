@@ -1,5 +1,5 @@
-//! What the leader proposes by itself: expired records, what range deletes hide and the rows of deleted tenants go, the feature level rises.
-//! All members wait while such an entry is applied, so each has a [`WorkLimit`]. When it is due: `raft`.
+//! Maintenance commands: removal of expired records, range-deleted records, tombstones and deleted tenants, and feature level upgrades.
+//! `raft` schedules them. Each removal has a [`WorkLimit`].
 
 pub(super) mod expiry;
 pub(super) mod level;
@@ -9,22 +9,22 @@ pub(super) mod tombstones;
 
 use super::codec::numbered::message;
 
-/// How much one entry may remove. All members wait while it is applied, and so does every write behind it.
+/// Limit on the work of one entry. All members and all later writes wait while the entry is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WorkLimit {
-    /// At most so many rows …
+    /// Maximum number of rows to remove.
     pub rows: u32,
-    /// … and no further one when rows of so many bytes have been read: the last one may exceed it.
+    /// Stops once this many bytes of rows have been read. The last row may exceed the limit.
     pub bytes: u64,
 }
 
 message!(WorkLimit { 1 = rows, 2 = bytes });
 
 impl WorkLimit {
-    /// Of the steps in which background work is done: some 10 ms of work, and at most 2 MiB and one record in memory.
+    /// One step of background work: about 10 ms, and at most 2 MiB plus one record in memory.
     pub const STEP: WorkLimit = WorkLimit { rows: 500, bytes: 2 << 20 };
 
-    /// So many rows, and the usual bytes.
+    /// Returns the default limit with a different row count.
     #[cfg(test)]
     pub(crate) const fn rows(rows: u32) -> WorkLimit {
         WorkLimit { rows, ..WorkLimit::STEP }

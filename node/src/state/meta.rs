@@ -1,5 +1,4 @@
-//! The rows of keyspace `meta`, of which there is one each: how far the log is applied, numbers, settings, join tokens. In: values. Out:
-//! their bytes, and values again. Absent: their keys (`keys`), and who keeps them in memory (`tables`).
+//! Encodes and loads the singleton rows of keyspace `meta`: the applied entry, counters, settings and join tokens.
 
 use std::collections::BTreeMap;
 
@@ -17,12 +16,10 @@ use super::{
 };
 use crate::storage::{self, Direction, KeyRange, Keyspace, Reader, StoreError};
 
-/// Where in the log something stands.
+/// The position of an entry in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryId {
-    /// The term of the entry's leader.
     pub term: u64,
-    /// The entry's index.
     pub index: u64,
 }
 
@@ -34,7 +31,7 @@ pub(super) fn load_level(reader: &dyn Reader, max_level: Level) -> Result<Level,
     max_level.ensure_supports(Level(level))
 }
 
-/// Refuses rows of another format; answers whether the store is new.
+/// Rejects rows of another format. Returns `true` if the store is new.
 pub(super) fn check_format(reader: &dyn Reader) -> Result<bool, StoreError> {
     if storage::check_format(reader.get(Keyspace::Meta, keys::FORMAT)?.as_deref())? {
         return Ok(false);
@@ -58,7 +55,7 @@ pub(super) fn decode_number(row: &Bytes) -> Result<u64, DecodeError> {
     fields::decode("a number", row).map(|(value,)| value)
 }
 
-/// One field per token: its number, and the pair of the member and the end.
+/// Encodes one field per token: its number, then its member and expiry.
 pub(crate) fn encode_tokens(tokens: &BTreeMap<u64, (u64, u64)>) -> Bytes {
     let list: Vec<_> = tokens.iter().map(|(token, holder)| (*token, *holder)).collect();
     fields::encode(&(list,))
@@ -76,7 +73,7 @@ pub(crate) fn encode_membership(id: EntryId, membership: &Bytes) -> Bytes {
     fields::encode(&(id, membership.clone()))
 }
 
-/// The row with this key, if there is one; an error names `what` it is.
+/// Loads and decodes the row at `key`, if it exists. `what` names the row in errors.
 pub(super) fn load<M: Message>(reader: &dyn Reader, key: &[u8], what: &'static str) -> Result<Option<M>, StoreError> {
     let row = reader.get(Keyspace::Meta, key)?;
     row.map(|row| fields::decode(what, &row))

@@ -1,30 +1,30 @@
-//! When an operation happens: by the shard's clock, and, where its client says so, by the client's. In: the timestamp of what is there. Out:
-//! whether the operation comes too late, and which timestamp it leaves. The last writer wins, whatever the order in which writes arrive.
+//! The time of an operation, by the shard's clock and optionally by the client's. Client timestamps make the last writer win, regardless of
+//! the order in which writes arrive.
 //!
-//! Of a record that never met a client's timestamp nothing is kept: the moment of its last write stands in for it. Absent: what is left of a
-//! record that is gone (`tombstone`).
+//! A record that never had a client timestamp stores none, and the time of its last write is used instead. `tombstone` covers removed
+//! records.
 
 use super::refusal::Refusal;
 
-/// How far a client's clock may be ahead of the shard's, milliseconds.
+/// Maximum lead of a client's clock over the shard's.
 const MAX_CLOCK_SKEW_MS: u64 = 5_000;
 
-/// A moment, Unix milliseconds.
+/// The time of an operation, in Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct OpTime {
-    /// By the shard's clock.
+    /// The shard's clock.
     pub(super) now_ms: u64,
-    /// What the client says.
+    /// The client's timestamp, if it sent one.
     pub(super) client_ms: Option<u64>,
 }
 
 impl OpTime {
-    /// Of an operation without a timestamp.
+    /// Returns the time of an operation without a client timestamp.
     pub(super) fn at(now_ms: u64) -> Self {
         OpTime { now_ms, client_ms: None }
     }
 
-    /// Of one with a timestamp. Every member judges it by the same clock: the stamp of the entry.
+    /// Refuses a client timestamp too far in the future. Every member checks it against the same clock, the entry's time.
     pub(super) fn with_timestamp(now_ms: u64, client_ms: u64) -> Result<Self, Refusal> {
         if client_ms > now_ms.saturating_add(MAX_CLOCK_SKEW_MS) {
             return Err(Refusal::TimestampInFuture { now_ms });
@@ -33,7 +33,7 @@ impl OpTime {
         Ok(OpTime { now_ms, client_ms })
     }
 
-    /// Whether the operation may follow what was written at `last_ms`. Of equal ones the order of the log decides.
+    /// Refuses an operation that is older than the write at `last_ms`. Log order breaks ties.
     pub(super) fn check(self, last_ms: Option<u64>) -> Result<(), Refusal> {
         match (self.client_ms, last_ms) {
             (Some(client_ms), Some(stored_ms)) if client_ms < stored_ms => Err(Refusal::StaleTimestamp { stored_ms }),
@@ -41,8 +41,8 @@ impl OpTime {
         }
     }
 
-    /// The timestamp that it leaves where there is this one: what the client says, or else one that is later, if a client may
-    /// say it now: however many writes come in a millisecond, they do not lead away from the clock. None = neither ever had one.
+    /// Returns the timestamp to store in place of `stored_ms`: the client's, or else one later than the stored one. The increment stops at
+    /// the maximum skew, so that many writes per millisecond cannot drift away from the clock. Returns `None` if neither has a timestamp.
     pub(super) fn next_timestamp(self, stored_ms: Option<u64>) -> Option<u64> {
         let later = |stored_ms: u64| {
             let next_ms = stored_ms.saturating_add(1).min(self.now_ms.saturating_add(MAX_CLOCK_SKEW_MS));
@@ -72,7 +72,7 @@ mod tests {
             (Some(10_000), Some(12_001))
         );
         let steps = (0..10_000).try_fold(9_999, |stored_ms, _| untimed.next_timestamp(Some(stored_ms)));
-        assert_eq!(steps, Some(15_000), "never further than a client may say");
-        assert_eq!(untimed.next_timestamp(Some(20_000)), Some(20_000), "never back");
+        assert_eq!(steps, Some(15_000), "capped at the maximum clock skew");
+        assert_eq!(untimed.next_timestamp(Some(20_000)), Some(20_000), "never decreases");
     }
 }

@@ -1,5 +1,5 @@
-//! What a write does to one record: a file per operation, with its fields, its bytes, its rules and its answer. Another one is added here,
-//! in a file of its own, and where `docs/contributing/add-an-operation.md` says.
+//! Operations on a single record. Each has a file with its fields, encoding, rules and result. To add one, see
+//! `docs/contributing/add-an-operation.md`.
 
 mod add;
 pub(crate) mod checks;
@@ -35,7 +35,7 @@ use super::{
     tenants::Tenant,
 };
 
-/// The most digits of a counter, with its sign.
+/// Maximum length of a counter in decimal, including the sign.
 const MAX_COUNTER_BYTES: u64 = 20;
 
 /// One operation of a write.
@@ -45,15 +45,15 @@ pub enum Operation {
     Put(Put),
     /// Deletes a record.
     Delete(Delete),
-    /// Changes a record that is there.
+    /// Updates an existing record.
     Update(Update),
     /// Adds to a counter.
     Add(Add),
     /// Adds elements to a list.
     Push(Push),
-    /// Takes elements off a list.
+    /// Removes elements from a list.
     Pop(Pop),
-    /// Any of these, with its client's timestamp.
+    /// Wraps another operation with a client timestamp.
     Timed(Box<Timed>),
 }
 
@@ -67,36 +67,35 @@ choice!("operation", Operation {
     7 = Timed(timed),
 });
 
-/// An operation that its client says the time of: the last writer wins (`state::op_time`).
+/// An operation with a client timestamp, for last-writer-wins ordering (see `state::op_time`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timed {
-    /// When it happened, says the client, Unix milliseconds.
+    /// Unix milliseconds.
     pub timestamp_ms: u64,
-    /// What happened.
     pub operation: Operation,
 }
 
 message!(Timed { 1 = timestamp_ms, 2 = operation });
 
-/// The answer to one operation.
+/// The result of a successful operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OpResponse {
     /// A record was written.
     Put(PutResult),
-    /// A record is absent now.
+    /// The record no longer exists.
     Delete(DeleteResult),
     /// A counter was written.
     Counter(CounterResult),
-    /// A list was changed (boxed: it has the whole header).
+    /// A list was changed. Boxed, because it contains the whole header.
     List(Box<ListResult>),
-    /// A record was written, and its request is remembered with the record as it was then (boxed: it has the value).
+    /// A record was written, and the idempotency record keeps a copy of it. Boxed, because it contains the value.
     PutRecord(Box<Header>),
 }
 
-choice!("answer to an operation", OpResponse { 1 = Put(written), 2 = Delete(deletion), 3 = Counter(counter), 4 = List(list), 5 = PutRecord(header) });
+choice!("operation response", OpResponse { 1 = Put(written), 2 = Delete(deletion), 3 = Counter(counter), 4 = List(list), 5 = PutRecord(header) });
 
 impl OpResponse {
-    /// As one answer of many: each brings only what its operation has come to.
+    /// Strips a list's metadata and content type, for a response with multiple results.
     pub(super) fn compact(mut self) -> Self {
         if let OpResponse::List(list) = &mut self {
             list.header.metadata = Vec::new();
@@ -105,7 +104,7 @@ impl OpResponse {
         self
     }
 
-    /// The revision that it took; none when it changed nothing.
+    /// Returns the revision of the change, or `None` if nothing changed.
     pub fn revision(&self) -> Option<u64> {
         match self {
             OpResponse::Put(written) => Some(written.revision),
@@ -116,7 +115,7 @@ impl OpResponse {
         }
     }
 
-    /// How a record was written, if one was.
+    /// Returns the result of a put or update.
     pub fn written(&self) -> Option<PutResult> {
         match self {
             OpResponse::Put(written) => Some(*written),
@@ -129,7 +128,7 @@ impl OpResponse {
         }
     }
 
-    /// The record as it was written, where that is remembered.
+    /// Returns the written record, if the response includes it.
     pub fn record(&self) -> Option<Record> {
         match self {
             OpResponse::PutRecord(header) => Some(Header::clone(header).into_record(None)),
@@ -139,7 +138,7 @@ impl OpResponse {
 }
 
 impl Operation {
-    /// The same at this moment, where the client names one.
+    /// Attaches the client's timestamp, if there is one.
     #[must_use]
     pub fn with_timestamp(self, timestamp_ms: Option<u64>) -> Self {
         match timestamp_ms {
@@ -151,12 +150,11 @@ impl Operation {
         }
     }
 
-    /// Whether its client names a moment.
     pub fn has_timestamp(&self) -> bool {
         matches!(self, Operation::Timed(_))
     }
 
-    /// The same without that moment.
+    /// Returns the operation without its timestamp wrapper.
     fn inner(&self) -> &Operation {
         match self {
             Operation::Timed(timed) => timed.operation.inner(),
@@ -164,7 +162,7 @@ impl Operation {
         }
     }
 
-    /// A put only where there is no record; others stay as they are.
+    /// Makes a put conditional on the key being absent. Other operations are unchanged.
     #[must_use]
     pub fn if_absent(self) -> Self {
         match self {
@@ -177,7 +175,6 @@ impl Operation {
         }
     }
 
-    /// Of which record it is.
     pub fn key(&self) -> &str {
         match self {
             Operation::Put(put) => &put.key,
@@ -190,7 +187,7 @@ impl Operation {
         }
     }
 
-    /// The feature level that it needs.
+    /// Returns the required feature level.
     pub(super) fn level(&self) -> Level {
         match self {
             Operation::Put(put) if matches!(put.kind, Kind::Counter | Kind::List) => Level::FULL_API,
@@ -199,7 +196,7 @@ impl Operation {
         }
     }
 
-    /// What it brings at most, bytes.
+    /// Returns an upper bound on the bytes that the operation adds.
     pub(crate) fn charge(&self) -> u64 {
         match self {
             Operation::Put(put) => put.charge(),
@@ -212,7 +209,7 @@ impl Operation {
         }
     }
 
-    /// The bytes of the value that it brings.
+    /// Returns the size of the value in the operation.
     pub(crate) fn value_bytes(&self) -> u64 {
         let length = match self.inner() {
             Operation::Put(put) => put.value.len(),
@@ -223,7 +220,7 @@ impl Operation {
         length as u64
     }
 
-    /// Whether all that it brings is within the tenant's limits.
+    /// Checks the key, value and metadata against the tenant's size limits.
     pub(super) fn check_sizes(&self, limits: &TenantLimits) -> Result<(), Refusal> {
         match self {
             Operation::Put(put) => {
@@ -246,7 +243,7 @@ impl Operation {
         }
     }
 
-    /// Whether it may add data: it is refused while the disks are full.
+    /// Whether the operation may add data. Such operations are refused while the disks are full.
     pub(crate) fn may_grow(&self) -> bool {
         match self {
             Operation::Put(_) | Operation::Update(_) | Operation::Add(_) | Operation::Push(_) => true,
@@ -255,7 +252,7 @@ impl Operation {
         }
     }
 
-    /// Whether it may read or answer with much more than it brings: no other write is in its entry then.
+    /// Whether the operation may read or return far more than its own size, in which case its write shares no log entry.
     pub(crate) fn needs_own_entry(&self) -> bool {
         match self.inner() {
             Operation::Pop(_) => true,
@@ -264,8 +261,7 @@ impl Operation {
         }
     }
 
-    /// Whether it makes all its decisions before its first change, so that there is nothing to take back when it is refused: going back
-    /// costs the notes of what was there before.
+    /// Whether the operation finishes all checks before its first change. It then needs no savepoint, which saves the cost of the undo log.
     pub(super) fn validates_first(&self) -> bool {
         match self {
             Operation::Put(_)
@@ -278,7 +274,7 @@ impl Operation {
         }
     }
 
-    /// Does it, at this moment. What it has changed before it is refused, the caller takes back.
+    /// Applies the operation at `now_ms`. If it is refused, the caller rolls back any partial changes.
     pub(super) fn apply(self, batch: &mut Batch, now_ms: u64, tenant: &Tenant) -> Result<OpResponse, ApplyError> {
         self.apply_at(batch, OpTime::at(now_ms), tenant)
     }

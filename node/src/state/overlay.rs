@@ -1,5 +1,5 @@
-//! The rows of a batch that is being made, laid over the rows before it: a later entry of the batch reads what an earlier one wrote,
-//! although nothing is in the store yet (a fjall batch cannot be read back).
+//! The pending rows of a batch, layered over the store. Later entries read the writes of earlier ones through it, because a fjall batch
+//! cannot be read back.
 
 use std::{
     collections::{BTreeMap, btree_map},
@@ -13,15 +13,15 @@ use crate::storage::{Direction, KeyRange, Keyspace, PerKeyspace, Reader, Row, Ro
 
 type PendingRows = BTreeMap<Vec<u8>, Option<Bytes>>;
 
-/// Pending rows over a reader.
+/// Pending rows on top of a reader.
 pub(super) struct Overlay {
     base: Arc<dyn Reader>,
     changes: PerKeyspace<PendingRows>,
-    /// What was replaced since the first open mark; none while there is no mark.
+    /// The undo log since the first open savepoint, or `None` if there is no savepoint.
     undo: Option<Vec<UndoEntry>>,
 }
 
-/// A key, and what was pending for it: nothing, a deletion, a row.
+/// A key and its previous pending state: none, a deletion or a value.
 #[allow(clippy::option_option)]
 struct UndoEntry {
     keyspace: Keyspace,
@@ -53,7 +53,7 @@ impl Overlay {
         self.change(keyspace, key, None);
     }
 
-    /// Puts a row, or deletes it where there is no value.
+    /// Puts a row, or deletes it if `value` is `None`.
     pub(super) fn change(&mut self, keyspace: Keyspace, key: Vec<u8>, value: Option<Bytes>) {
         if self.undo.is_none() {
             self.changes.get_mut(keyspace).insert(key, value);
@@ -63,12 +63,12 @@ impl Overlay {
         self.undo.get_or_insert_default().push(UndoEntry { keyspace, key, old });
     }
 
-    /// From now on what is replaced is noted; answers where the notes stand.
+    /// Enables the undo log and returns its current position.
     pub(super) fn savepoint(&mut self) -> usize {
         self.undo.get_or_insert_default().len()
     }
 
-    /// Puts back what was replaced since the notes stood there.
+    /// Undoes all changes after this position in the undo log.
     pub(super) fn roll_back(&mut self, savepoint: usize) {
         while let Some(entry) = self.undo.as_mut().filter(|undo| undo.len() > savepoint).and_then(Vec::pop) {
             let UndoEntry { keyspace, key, old } = entry;
@@ -79,18 +79,17 @@ impl Overlay {
         }
     }
 
-    /// How much is noted.
     #[cfg(test)]
     pub(super) fn undo_len(&self) -> usize {
         self.undo.as_ref().map_or(0, Vec::len)
     }
 
-    /// Nothing is noted any more.
+    /// Discards and disables the undo log.
     pub(super) fn clear_undo(&mut self) {
         self.undo = None;
     }
 
-    /// The rows of an interval, ascending.
+    /// Iterates over a key range in ascending order.
     pub(super) fn range(&self, keyspace: Keyspace, range: KeyRange) -> Merged<'_> {
         let pending = if range.is_empty() {
             BTreeMap::range(self.changes.get(keyspace), ..=vec![])
@@ -103,7 +102,7 @@ impl Overlay {
         }
     }
 
-    /// The batch, in the order of keyspaces and keys.
+    /// Returns the writes, sorted by keyspace and key.
     pub(super) fn into_batch(self) -> Vec<RowWrite> {
         self.changes
             .into_iter()
@@ -112,7 +111,7 @@ impl Overlay {
     }
 }
 
-/// Two ascending streams as one; where both have a key, the pending row wins.
+/// Merges two ascending iterators. For equal keys the pending row wins.
 pub(super) struct Merged<'a> {
     pending: Peekable<btree_map::Range<'a, Vec<u8>, Option<Bytes>>>,
     base: Peekable<Rows>,

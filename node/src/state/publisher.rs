@@ -1,5 +1,4 @@
-//! Where readers find the latest view, and wait for one to come. In: a view after each batch, from the apply thread. Out: the latest, and
-//! word of it. Absent: what is in a view.
+//! Publishes a view after each batch, and lets readers get the latest view or wait for an index or revision.
 
 mod waiters;
 
@@ -15,7 +14,7 @@ use crate::storage::{Direction, KeyRange, Keyspace, Reader, Rows, StoreError};
 pub use waiters::Stopped;
 use waiters::Waiters;
 
-/// Where readers find the latest view.
+/// A reader's handle to the published views.
 #[derive(Clone)]
 pub struct Views {
     latest: Arc<ArcSwap<View>>,
@@ -23,53 +22,45 @@ pub struct Views {
     waiters: Arc<ViewWaiters>,
 }
 
-/// Who waits for views to come.
 #[derive(Default)]
 struct ViewWaiters {
-    /// By the index that is to be applied.
+    /// Waiters for an applied index.
     index: Waiters,
-    /// By the revision that is to be in the view.
+    /// Waiters for a revision.
     revision: Waiters,
 }
 
 impl Views {
-    /// The latest view.
     pub fn latest(&self) -> Arc<View> {
         self.latest.load_full()
     }
 
-    /// The same, for a glance: it must not be held.
+    /// Borrows the latest view cheaply. The guard must not be held for long.
     pub fn peek(&self) -> impl Deref<Target = Arc<View>> {
         self.latest.load()
     }
 
-    /// The first view found that contains the entry with this index.
-    ///
-    /// # Errors
-    /// [`Stopped`] when the state machine is gone before it got there.
+    /// Waits until the entry at `index` is applied and returns the latest view. Fails with [`Stopped`] if the state machine stops first.
     pub async fn wait_applied(&self, index: u64) -> Result<Arc<View>, Stopped> {
         let reached = || self.latest.load().applied().is_some_and(|applied| applied.index >= index);
         self.waiters.index.wait(index, reached).await?;
         Ok(self.latest())
     }
 
-    /// Returns when the latest view contains this revision.
-    ///
-    /// # Errors
-    /// [`Stopped`] when the state machine is gone before it got there.
+    /// Waits until the latest view includes `revision`. Fails with [`Stopped`] if the state machine stops first.
     pub async fn wait_revision(&self, revision: u64) -> Result<(), Stopped> {
         let reached = || self.latest.load().revision() >= revision;
         self.waiters.revision.wait(revision, reached).await
     }
 
-    /// Tells of every new view (of the newest, when several came at once) by the index that it has applied. For what follows every one:
-    /// who waits for one of them uses [`Views::wait_applied`] or [`Views::wait_revision`], and is not woken for the others.
+    /// Watches the applied index of every new view; rapid updates are coalesced. To wait for one particular view, use
+    /// [`Views::wait_applied`] or [`Views::wait_revision`], which are not woken by the others.
     pub fn subscribe(&self) -> watch::Receiver<Option<u64>> {
         self.applied.clone()
     }
 }
 
-/// The apply thread's end of [`Views`].
+/// The apply thread's side of [`Views`].
 pub(super) struct Publisher {
     latest: Arc<ArcSwap<View>>,
     applied: watch::Sender<Option<u64>>,
@@ -95,7 +86,7 @@ impl Publisher {
         }
     }
 
-    /// The view first, then the news of it: a reader that is woken finds it.
+    /// Stores the view before notifying, so that a woken reader finds it.
     pub(super) fn publish(&self, view: View) {
         let (index, revision) = (view.applied().map(|applied| applied.index), view.revision());
         self.latest.store(Arc::new(view));
@@ -108,8 +99,8 @@ impl Publisher {
 }
 
 impl Drop for Publisher {
-    /// A view keeps the store's files open, and a holder of [`Views`] may outlive the machine (a member that drains still answers).
-    /// So the last view is replaced by one that has the tables and no rows: the files, and their lock, go with the last reader.
+    /// A view keeps the store's files open, and [`Views`] may outlive the machine, because a draining member still serves requests. Replace
+    /// the last view with one that has the tables but no rows, so that the files and their lock are released with the last reader.
     fn drop(&mut self) {
         let last = self.latest.load_full();
         self.latest.store(Arc::new(last.with_reader(|_| Arc::new(ClosedReader))));
@@ -118,7 +109,7 @@ impl Drop for Publisher {
     }
 }
 
-/// The rows of a machine that has stopped.
+/// The reader of a stopped machine. Every read fails.
 struct ClosedReader;
 
 impl Reader for ClosedReader {

@@ -1,8 +1,7 @@
-//! Range deletes that are not finished: which records they hide.
+//! Pending range deletes and the records that they hide. `maintenance::range` removes those records.
 //!
-//! A range delete is one entry that reads no record, however many there are: from then on a record is absent if its key begins with the
-//! prefix and its revision is below that of the range delete. Whatever is written later has a higher one, so it is neither hidden nor
-//! removed. In: range deletes, as their rows are. Out: whether a record is hidden. Absent: removing what is hidden (`maintenance::range`).
+//! A range delete is a single entry that reads no records, however many match. From then on, a record is absent if its key has the prefix
+//! and its revision is lower than that of the range delete. Later writes have higher revisions, so they are neither hidden nor removed.
 
 use std::collections::BTreeMap;
 
@@ -13,21 +12,20 @@ use super::{
     tenants::TenantId,
 };
 
-/// How many a tenant may have at a time: each read and write of it looks at all of them.
+/// Maximum pending range deletes per tenant. Every read and write of the tenant checks all of them.
 pub(super) const MAX_PENDING: usize = 16;
 
-/// A range delete whose records are not all removed.
+/// A range delete whose records have not all been removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RangeDelete {
-    /// The revision that it took. It hides what is older.
+    /// The revision of the range delete. Only older records are hidden.
     pub(super) revision: u64,
-    /// It hides keys that begin with this.
     pub(super) prefix: String,
-    /// When it was done, Unix milliseconds: what had expired by then has expired, and was not deleted.
+    /// The time of the deletion, in Unix milliseconds. Records that had expired by then count as expired, not deleted.
     pub(super) at_ms: u64,
-    /// No record that it hides lies before this key.
+    /// No hidden record precedes this key.
     pub(super) next: String,
-    /// How many records it has deleted that are removed.
+    /// Number of records removed so far.
     pub(super) deleted: u64,
 }
 
@@ -40,7 +38,6 @@ message!(RangeDelete {
 });
 
 impl RangeDelete {
-    /// Whether it hides the record with this key and this revision.
     pub(super) fn hides(&self, key: &str, revision: u64) -> bool {
         revision < self.revision && key.starts_with(&self.prefix)
     }
@@ -54,14 +51,14 @@ impl RangeDelete {
     }
 }
 
-/// How far a range delete has come.
+/// The progress of a range delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RangeProgress {
-    /// The revision that it took.
+    /// The revision of the range delete.
     pub revision: u64,
-    /// How many records it has deleted that are removed.
+    /// Number of records removed so far.
     pub deleted: u64,
-    /// Whether there may be others, which are hidden.
+    /// Whether hidden records may remain.
     pub more: bool,
 }
 
@@ -71,25 +68,25 @@ message!(RangeProgress {
     3 = more,
 });
 
-/// Those of all tenants. Nearly always there is none.
+/// The pending range deletes of all tenants. Almost always empty.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RangeDeletes {
-    /// The oldest first; no list is empty.
+    /// Oldest first. No list is empty.
     pending: BTreeMap<TenantId, Vec<RangeDelete>>,
 }
 
 impl RangeDeletes {
-    /// Those of a tenant, the oldest first.
+    /// Returns a tenant's range deletes, oldest first.
     pub(super) fn of(&self, tenant: TenantId) -> &[RangeDelete] {
         self.pending.get(&tenant).map_or(&[], Vec::as_slice)
     }
 
-    /// The first that hid a record; none when readers see it, unless it has expired.
+    /// Returns the oldest range delete that hides this record, if any.
     pub(super) fn hiding(&self, tenant: TenantId, key: &str, revision: u64) -> Option<&RangeDelete> {
         self.of(tenant).iter().find(|range| range.hides(key, revision))
     }
 
-    /// Adds one, or puts it in the place of itself.
+    /// Inserts or updates a range delete.
     pub(super) fn insert(&mut self, tenant: TenantId, range: RangeDelete) {
         let pending = self.pending.entry(tenant).or_default();
         match pending.binary_search_by_key(&range.revision, |existing| existing.revision) {
@@ -102,7 +99,6 @@ impl RangeDeletes {
         }
     }
 
-    /// Takes one away that hides nothing any more.
     pub(super) fn remove(&mut self, tenant: TenantId, revision: u64) {
         if let Some(pending) = self.pending.get_mut(&tenant) {
             pending.retain(|range| range.revision != revision);
@@ -112,12 +108,12 @@ impl RangeDeletes {
         }
     }
 
-    /// One of them; none when it is finished.
+    /// Returns the range delete with this revision, or `None` if it has finished.
     pub(super) fn get(&self, tenant: TenantId, revision: u64) -> Option<&RangeDelete> {
         self.of(tenant).iter().find(|range| range.revision == revision)
     }
 
-    /// The next tenant behind this one that has any of this moment or before, so that each has its turn.
+    /// Returns the next tenant after `last` with a range delete at or before `until_ms`, for round-robin reaping.
     pub(super) fn tenant_after(&self, last: Option<TenantId>, until_ms: u64) -> Option<TenantId> {
         let is_due = |pending: &Vec<RangeDelete>| pending.first().is_some_and(|range| range.at_ms <= until_ms);
         let mut tenants = self
@@ -150,7 +146,7 @@ mod tests {
         let hidden_by = |key, revision| ranges.hiding(tenant, key, revision).map(|range| range.revision);
         assert_eq!(hidden_by("a/x", 9), Some(10));
         assert_eq!(hidden_by("a/x", 10), None);
-        assert_eq!(hidden_by("a/b", 9), Some(10), "the first that hid it");
+        assert_eq!(hidden_by("a/b", 9), Some(10), "the oldest matching range delete");
         assert_eq!(hidden_by("a/b", 19), Some(20));
         assert_eq!(hidden_by("a", 1), None);
         assert!(ranges.hiding(TenantId(8), "a/x", 1).is_none());

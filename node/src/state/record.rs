@@ -1,7 +1,7 @@
-//! A record, and the rows that it is kept in: a header with a small value in it, or a header and, beside it, a large value.
+//! Records and their rows: a header with a small value inline, or a header and a separate row for a large value.
 //!
-//! Everything that decides about a record (conditions, quotas, expiry, lists of keys, the digest) needs the header alone. So background work
-//! and limits read small rows however large the values are: the header has the value's length and, of a value that lies apart, its hash.
+//! Conditions, quotas, expiry, key listings and the digest need only the header, which has the length of the value and the hash of a
+//! separate value. Background work and limit checks therefore read small rows, however large the values are.
 
 use std::ops::Deref;
 
@@ -18,16 +18,15 @@ use super::{
 };
 use crate::storage::{Keyspace, StoreError};
 
-/// Values up to this size are kept in their header. Below it a row of its own costs more than it saves: a second row to write, find and
-/// remove (and, on 256-byte records, a third of the write rate); above it a compaction of headers would copy the value again and again.
+/// Values up to this size are stored in the header. For smaller values a second row to write, find and remove costs more than it saves (a
+/// third of the write rate with 256-byte records). Larger values would be copied repeatedly by header compactions.
 pub const MAX_INLINE_BYTES: usize = 1 << 10;
 
-numbers!("kind of a value", Kind { 1 = String, 2 = Json, 3 = Bytes, 4 = Counter, 5 = List });
+numbers!("value kind", Kind { 1 = String, 2 = Json, 3 = Bytes, 4 = Counter, 5 = List });
 
-/// One record of a tenant: its header and its value, wherever that lies.
+/// A record: its header and its value, whether inline or separate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Everything else.
     pub header: Header,
     /// The value as it was sent.
     pub value: Bytes,
@@ -41,28 +40,25 @@ impl Deref for Record {
     }
 }
 
-/// Everything of a record but its value.
+/// The attributes of a record and the location of its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// Its kind.
     pub kind: Kind,
     /// `Content-Type` as it was sent.
     pub content_type: Option<String>,
-    /// `KV-Meta-*`, names lower case without the prefix, sorted.
+    /// `KV-Meta-*` headers, sorted, with lower-case names and without the prefix.
     pub metadata: Vec<(String, String)>,
-    /// The revision of its last change: its entity tag.
+    /// The revision of the last change, which is also the entity tag.
     pub revision: u64,
-    /// The revision at which it came into being.
     pub create_revision: u64,
-    /// When it came into being, Unix milliseconds.
+    /// Unix milliseconds.
     pub created_at_ms: u64,
-    /// When it was last changed, Unix milliseconds.
+    /// Unix milliseconds.
     pub updated_at_ms: u64,
-    /// From when on it is absent, Unix milliseconds; none = never.
+    /// The record is absent from this time on, in Unix milliseconds. `None` if it never expires.
     pub expires_at_ms: Option<u64>,
-    /// Where its value is.
     pub value: ValueLocation,
-    /// Its client's timestamp, Unix milliseconds: of the record from the first write on that brought one. None = none ever did.
+    /// The client timestamp in Unix milliseconds. `None` until the first write that has one.
     pub timestamp_ms: Option<u64>,
 }
 
@@ -79,26 +75,24 @@ message!(Header {
     10 = timestamp_ms,
 });
 
-/// Where a value is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ValueLocation {
     /// In the header's row.
     Inline(Bytes),
     /// In keyspace `values`, under the same key.
     Separate {
-        /// Its length.
         length: u64,
-        /// XXH3-128 of it.
+        /// XXH3-128 of the value.
         hash: u128,
     },
-    /// A list's: the last elements in the header's row, those before them in keyspace `elements`.
+    /// A list: the last chunk is in the header's row, and earlier chunks are in keyspace `elements`.
     List(List),
 }
 
-choice!("place of a value", ValueLocation { 1 = Inline(bytes), 2 = Separate { 1 = length, 2 = hash }, 3 = List(list) });
+choice!("value location", ValueLocation { 1 = Inline(bytes), 2 = Separate { 1 = length, 2 = hash }, 3 = List(list) });
 
 impl ValueLocation {
-    /// Where a value is kept.
+    /// Chooses the location by the size of the value.
     pub fn new(value: &Bytes) -> Self {
         if value.len() > MAX_INLINE_BYTES {
             ValueLocation::Separate {
@@ -112,12 +106,10 @@ impl ValueLocation {
 }
 
 impl Header {
-    /// Whether it is absent at this moment.
     pub fn is_expired(&self, now_ms: u64) -> bool {
         self.expires_at_ms.is_some_and(|expires| expires <= now_ms)
     }
 
-    /// How long its value is.
     pub fn value_length(&self) -> u64 {
         match &self.value {
             ValueLocation::Inline(value) => value.len() as u64,
@@ -126,12 +118,12 @@ impl Header {
         }
     }
 
-    /// Whether its value has a row of its own.
+    /// Whether the value has its own row.
     pub fn is_separate(&self) -> bool {
         matches!(self.value, ValueLocation::Separate { .. })
     }
 
-    /// What the record is charged: the key, the value, metadata names and values, in bytes.
+    /// Returns the quota charge: the bytes of the key, the value and the metadata names and values.
     pub fn charge(&self, key: &str) -> u64 {
         let value = match &self.value {
             ValueLocation::List(list) => list.bytes,
@@ -140,27 +132,29 @@ impl Header {
         charge(key, value, &self.metadata)
     }
 
-    /// Why this is not the value that was written with it; none when it is.
+    /// Verifies a separately stored value against the header. Returns a description of the mismatch, if any.
     pub(super) fn value_mismatch(&self, found: Option<&[u8]>) -> Option<String> {
         let (found, length, hash) = match (found, &self.value) {
             (None, ValueLocation::Inline(_)) => return None,
             (None, ValueLocation::Separate { .. }) => return Some("the value of a record is missing".to_owned()),
             (None, ValueLocation::List(_)) => return None,
-            (Some(_), ValueLocation::Inline(_) | ValueLocation::List(_)) => return Some("a value beside one in its header".to_owned()),
+            (Some(_), ValueLocation::Inline(_) | ValueLocation::List(_)) => {
+                return Some("a record with an inline value also has a value row".to_owned());
+            }
             (Some(found), ValueLocation::Separate { length, hash }) => (found, *length, *hash),
         };
         if found.len() as u64 != length {
-            return Some(format!("a value of {} bytes was written with {length}", found.len()));
+            return Some(format!("a value has {} bytes, expected {length}", found.len()));
         }
-        (xxh3_128(found) != hash).then(|| "a value is not the one that was written".to_owned())
+        (xxh3_128(found) != hash).then(|| "a value does not match its hash".to_owned())
     }
 
-    /// How many elements there are, of a list that has some in rows of their own: they are not part of a change.
+    /// Returns the length of a list that has element rows. Change events omit the elements of such a list.
     pub fn long_list_len(&self) -> Option<u64> {
         self.long_list().map(|list| list.count)
     }
 
-    /// The list whose elements lie in rows of their own.
+    /// Returns the list if it has element rows.
     pub(super) fn long_list(&self) -> Option<&List> {
         match &self.value {
             ValueLocation::List(list) if list.rows().is_some() => Some(list),
@@ -168,7 +162,7 @@ impl Header {
         }
     }
 
-    /// The record, with the value that lies apart if there is one.
+    /// Builds the record. `separate` is the value if it is stored outside the header.
     pub(super) fn into_record(self, separate: Option<Bytes>) -> Record {
         let value = match &self.value {
             ValueLocation::Inline(value) => value.clone(),
@@ -187,7 +181,7 @@ impl Header {
     }
 }
 
-/// A record's header, and the row that it was read from: the digest counts that row's own bytes.
+/// A decoded header with its encoded row, which the digest hashes.
 pub(crate) struct StoredHeader {
     pub(super) row: Bytes,
     header: Header,
@@ -199,7 +193,7 @@ impl StoredHeader {
         Ok(StoredHeader { row, header })
     }
 
-    /// How long its row is; a value that lies apart is not part of it.
+    /// Returns the size of the row, excluding a separate value.
     pub(crate) fn bytes(&self) -> u64 {
         self.row.len() as u64
     }
@@ -213,12 +207,12 @@ impl Deref for StoredHeader {
     }
 }
 
-/// The bytes of metadata names and values.
+/// Returns the total size of metadata names and values.
 pub(crate) fn metadata_bytes(metadata: &[(String, String)]) -> u64 {
     metadata.iter().map(|(name, value)| (name.len() + value.len()) as u64).sum()
 }
 
-/// What a record of these parts is charged.
+/// Returns the quota charge of a record with a value of `value` bytes.
 pub(crate) fn charge(key: &str, value: u64, metadata: &[(String, String)]) -> u64 {
     (key.len() as u64 + metadata_bytes(metadata)).saturating_add(value)
 }

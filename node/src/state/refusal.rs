@@ -1,60 +1,51 @@
-//! Why a command changes nothing. Every member decides the same; the proposer is told.
+//! The reasons for refusing a command. Every member reaches the same decision, and the proposer receives it.
 
 use super::{codec::numbered::choice, level::Level, record::Kind};
 use crate::storage::StoreError;
 
-/// Why a command changed nothing.
+/// The reason why a command was refused. A refused command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// No such tenant, or it is released or deleted.
+    /// The tenant does not exist, or was released or deleted.
     TenantUnknown,
-    /// The tenant is suspended.
     TenantSuspended,
-    /// The tenant is read-only.
     TenantReadOnly,
-    /// The key is longer than the tenant's limit (scalar values).
+    /// The key exceeds the tenant's limit, in Unicode scalar values.
     KeyTooLong {
-        /// The limit.
         limit: u32,
     },
-    /// The value is longer than the tenant's limit (bytes).
+    /// The value exceeds the tenant's limit, in bytes.
     ValueTooLarge {
-        /// The limit.
         limit: u64,
     },
-    /// The metadata is longer than the tenant's limit (bytes).
+    /// The metadata exceeds the tenant's limit, in bytes.
     MetadataTooLarge {
-        /// The limit.
         limit: u64,
     },
-    /// The write would grow the tenant above its storage quota.
+    /// The write would exceed the storage quota. All sizes are in bytes.
     StorageQuotaExceeded {
-        /// The quota, bytes.
         limit: u64,
-        /// In use before the write, bytes.
+        /// Usage before the write.
         used: u64,
-        /// What the use would be, bytes.
+        /// Usage if the write were applied.
         required: u64,
-        /// Records that are absent already wait to be removed, expired or hidden by a range delete: propose again after it.
+        /// Expired or range-deleted records still count against the quota. Retry once they have been removed.
         sweep_pending: bool,
     },
-    /// The write would give the tenant more keys than its quota. Expired records do not count once they have been counted as such.
+    /// The write would exceed the key quota. Records that have been counted as expired do not count.
     KeyCountExceeded {
-        /// The quota.
         limit: u64,
-        /// Some that are absent already may be counted still: propose again after they were removed.
+        /// Expired or range-deleted records may still be counted. Retry once they have been removed.
         sweep_pending: bool,
     },
-    /// The TTL is above the tenant's maximum, or "never" where there is a maximum.
+    /// The TTL exceeds the tenant's maximum, or is "never" although there is a maximum.
     TtlAboveMaximum {
-        /// The maximum, milliseconds.
         limit_ms: u64,
     },
-    /// The TTL is under a second, or the moment has passed.
+    /// The TTL is under one second, or the expiry time has passed.
     TtlTooShort,
-    /// A condition does not hold.
     PreconditionFailed {
-        /// The record's revision, 0 when absent.
+        /// The record's revision, or 0 if it is absent.
         current: u64,
     },
     /// The name belongs to another Tenant object.
@@ -62,90 +53,85 @@ pub enum Refusal {
         /// `<namespace>/<name>` of the holder.
         owner: String,
     },
-    /// A generation is below the stored one.
+    /// A generation is lower than the stored one.
     StaleGeneration {
-        /// Which: `generation`, `clusterGeneration` or `credentialGeneration`.
+        /// `generation`, `clusterGeneration` or `credentialGeneration`.
         field: String,
-        /// The stored one.
         stored: u64,
     },
-    /// The uid is not the stored one.
+    /// The uid differs from the stored one.
     UidMismatch,
-    /// There is no such record to change.
+    /// The record to change does not exist.
     KeyNotFound,
-    /// The record is of another kind than the operation is for.
+    /// The operation does not apply to the record's kind.
     KindMismatch {
-        /// Its kind.
         found: Kind,
     },
     /// The counter would leave its bounds.
     OutOfBounds {
-        /// What it has.
+        /// The current value.
         value: i64,
     },
-    /// The list would have more elements than the tenant's limit.
+    /// The list would exceed the tenant's length limit.
     ListTooLong {
-        /// The limit.
         limit: u64,
     },
-    /// The value is no array of strings.
+    /// The value is not an array of strings.
     NotAList,
-    /// The write takes too much off lists, or writes too much again.
+    /// The write pops, reads, rewrites or evicts more than one write may.
     WriteTooCostly {
-        /// The limit, bytes or elements.
+        /// In bytes, elements or records, depending on the limit that was exceeded.
         limit: u64,
     },
-    /// The write has more checks and operations than one may have.
+    /// The write has too many checks and operations.
     TooManyOperations {
-        /// The limit.
         limit: u64,
     },
-    /// Levels are raised one by one.
+    /// The feature level can only be raised by one.
     LevelSkipped {
-        /// The one in force.
+        /// The current level.
         level: Level,
     },
-    /// The tenant has so many range deletes that are not finished.
+    /// The tenant has too many pending range deletes.
     TooManyRangeDeletes {
-        /// The limit.
         limit: u64,
     },
-    /// Another request has the same key.
+    /// The idempotency key was already used for a different request.
     RequestIdReused,
-    /// So much is remembered of the tenant's requests that there is no room for this one.
+    /// The tenant's idempotency records have reached their size limit.
     TooManyRequestIds {
-        /// The limit, bytes.
+        /// In bytes.
         limit: u64,
     },
-    /// The answer is longer than what is remembered of a request.
+    /// The response is too large for an idempotency record.
     ResponseTooLarge {
-        /// The limit, bytes.
+        /// In bytes.
         limit: u64,
     },
-    /// What is there was written later, by its client's clock.
+    /// The stored record or tombstone has a later timestamp.
     StaleTimestamp {
-        /// When, Unix milliseconds.
+        /// Unix milliseconds.
         stored_ms: u64,
     },
-    /// The client's timestamp lies too far ahead.
+    /// The client's timestamp is too far in the future.
     TimestampInFuture {
-        /// The shard's time, Unix milliseconds.
+        /// Shard time, in Unix milliseconds.
         now_ms: u64,
     },
-    /// The tenant has so many bytes of tombstones that the oldest must go first.
+    /// The tenant's tombstones have reached their size limit, and the oldest must be reaped first.
     TooManyTombstones {
-        /// The limit.
+        /// In bytes.
         limit: u64,
     },
 }
 
 impl Refusal {
-    /// Whether the tenant's quota has no room: what a cache makes room for.
+    /// Whether a quota was exceeded, which eviction can resolve for a cache.
     pub(crate) fn is_quota(&self) -> bool {
         matches!(self, Refusal::StorageQuotaExceeded { .. } | Refusal::KeyCountExceeded { .. })
     }
 
-    /// Whether the same write may succeed when the tenant's records that are absent already have been removed.
+    /// Whether the write may succeed once the tenant's expired and range-deleted records have been removed.
     pub(crate) fn waits_for_sweep(&self) -> bool {
         matches!(
             self,
@@ -186,12 +172,12 @@ choice!("refusal", Refusal {
     29 = TooManyTombstones { 1 = limit },
 });
 
-/// What ends a command before it is done.
+/// An error that aborts a command.
 #[derive(Debug)]
 pub(super) enum ApplyError {
-    /// It is refused: it has changed nothing, and its proposer is told.
+    /// The command changed nothing, and the proposer receives the refusal.
     Refused(Refusal),
-    /// Rows could not be read: the member must restart.
+    /// Rows could not be read, so the member must restart.
     Store(StoreError),
 }
 

@@ -1,9 +1,8 @@
-//! Requests that may be sent again: a write with an `Idempotency-Key` is done once, however often it comes.
+//! Idempotent writes: a write with an `Idempotency-Key` is applied once, and retries return the original response.
 //!
-//! In: the id of a request, which stands in the log with its write, and the write. Out: the answer; of a request that was done before, the
-//! one that it got then. What remembers it is a row in the same batch as the write's own, so there is no moment at which one is on disk
-//! without the other, and a copy that stands further back in the log, or in the same entry, finds it. Only what was done is remembered: a
-//! refusal has changed nothing, so the request is judged again. Absent: the header (`http`), and when a row goes (`maintenance::reap`).
+//! The request id is logged with the write. The idempotency record is written in the same batch as the write's rows, so neither is ever on
+//! disk without the other, and a duplicate later in the log or in the same entry finds it. Refusals are not recorded: they change nothing,
+//! so a retry is evaluated again. `maintenance::reap` removes expired records.
 
 use bytes::Bytes;
 
@@ -17,19 +16,19 @@ use super::response::Response;
 use super::tenants::Tenant;
 use crate::storage::{Keyspace, StoreError};
 
-/// What is remembered of a tenant's requests may take as many bytes as its storage quota, and at least these.
+/// A tenant's idempotency records may use as many bytes as its storage quota, but at least this many.
 pub const MIN_BUDGET_BYTES: u64 = 16 << 20;
-/// The longest answer that is remembered: all that a list within the default limits can give back at once.
+/// The largest response that is cached. It fits the largest pop from a list within the default limits.
 pub const MAX_RESPONSE_BYTES: u64 = 2 << 20;
 
-/// By what a request is known when it is sent again. Both numbers are made of SHA-256: no second request can be found for one.
+/// Identifies a request across retries. Both hashes are derived from SHA-256, so collisions are infeasible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestId {
-    /// Of the key that the client has given it.
+    /// Hash of the client's idempotency key.
     pub key: u128,
-    /// Of what it asks for: another request under the same key is refused.
+    /// Hash of the request. A different request with the same key is refused.
     pub content: u128,
-    /// Whether the answer shows the record that was written.
+    /// Whether the response includes the written record.
     pub returns_record: bool,
 }
 
@@ -39,7 +38,7 @@ message!(RequestId {
     3 = returns_record,
 });
 
-/// What is kept of a request that was done.
+/// The payload of an idempotency record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct CachedResponse {
     content: u128,
@@ -48,18 +47,18 @@ pub(super) struct CachedResponse {
 
 message!(CachedResponse { 1 = content, 2 = response });
 
-/// What a row remembers, if its time is not over.
+/// Decodes an idempotency record, or returns `None` if it has expired.
 pub(super) fn decode_cached(row: &Bytes, now_ms: u64) -> Result<Option<CachedResponse>, StoreError> {
     unexpired_payload(row, now_ms)?.map(|row| CachedResponse::decode(&row)).transpose()
 }
 
 impl CachedResponse {
     fn decode(row: &Bytes) -> Result<Self, StoreError> {
-        let decoded: Result<_, DecodeError> = fields::decode("a remembered request", row);
+        let decoded: Result<_, DecodeError> = fields::decode("an idempotency record", row);
         decoded.map_err(|error| StoreError::damaged(Keyspace::Requests, error))
     }
 
-    /// The answer, if it is this request that was done.
+    /// Returns the cached response if `id` identifies the same request.
     pub(super) fn response_for(self, id: &RequestId) -> Result<Response, Refusal> {
         if self.content == id.content {
             Ok(self.response)
@@ -70,7 +69,7 @@ impl CachedResponse {
 }
 
 impl RequestId {
-    /// Has the write done, unless it was before. `key` is the first record that it names.
+    /// Runs `write`, or returns the cached response if the request was already applied. `key` is the first key of the write.
     pub(super) fn apply_once(
         self,
         batch: &mut Batch,
@@ -84,7 +83,7 @@ impl RequestId {
         {
             return Ok(cached.response_for(&self)?);
         }
-        // Before anything is done: what cannot be remembered must not be done, or it would be done again.
+        // Check first: a write that cannot be recorded must not be applied, or a retry would apply it again.
         let limit = tenant.config.limits.quota_storage.max(MIN_BUDGET_BYTES);
         if batch.usage(tenant.id).request_bytes >= limit {
             return Err(Refusal::TooManyRequestIds { limit }.into());
@@ -127,7 +126,7 @@ impl RequestId {
     }
 }
 
-/// Whether any of it was done, or there was nothing to do.
+/// Whether at least one operation succeeded, or there were none.
 fn took_effect(response: &Response) -> bool {
     match response {
         Response::Written { results } | Response::Otherwise { results, .. } => results.is_empty() || results.iter().any(Result::is_ok),
@@ -135,7 +134,7 @@ fn took_effect(response: &Response) -> bool {
     }
 }
 
-/// The answer with the record as it was written, if that is small: by the time of the second answer it may be another.
+/// Adds the written record to the response if its value is inline, because the record may change before a retry.
 fn with_record(batch: &mut Batch, tenant: &Tenant, key: &str, response: Response) -> Result<Response, StoreError> {
     if !matches!(response.single_result(), Some(OpResponse::Put(_))) {
         return Ok(response);

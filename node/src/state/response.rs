@@ -1,4 +1,4 @@
-//! What the state machine answers. Every member computes the same answer; only the proposer passes it on.
+//! Responses of the state machine. Every member computes the same response, but only the proposer returns it to the client.
 
 use bytes::Bytes;
 use kvfleet_api::{admin::SettingsStatus, tenant::TenantStatus};
@@ -11,60 +11,51 @@ use super::{
     refusal::Refusal,
 };
 
-/// The answer to a command.
+/// The response to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Response {
-    /// Of a blank or membership entry.
+    /// The response to a blank or membership entry.
     None,
-    /// Nothing was changed; why.
+    /// The command changed nothing.
     Refused(Refusal),
-    /// A write was taken up; what became of each operation, in their order.
+    /// A write was processed.
     Written {
-        /// One each.
+        /// One per operation, in order.
         results: Vec<OpOutcome>,
     },
-    /// Nothing of a write was done, because of this part of it.
-    NotWritten {
-        /// Which.
-        part: WritePart,
-        /// Why.
-        refusal: Refusal,
-    },
-    /// A check of a write did not hold, and what was to be done then was done.
+    /// The whole write was rolled back, because `part` was refused.
+    NotWritten { part: WritePart, refusal: Refusal },
+    /// A check failed, and the `otherwise` branch was applied.
     Otherwise {
-        /// Which check.
+        /// The failed check.
         part: WritePart,
-        /// One for each of the other operations.
+        /// One per operation of the `otherwise` branch.
         results: Vec<OpOutcome>,
     },
-    /// A sweep or reap was done.
+    /// A sweep or reap was applied.
     Swept {
-        /// How many rows went.
         removed: u32,
-        /// Whether more is due at once.
+        /// Whether more work is due immediately.
         more: bool,
     },
-    /// A tenant's configuration is in force (boxed: it is large and rare).
+    /// The status of a tenant. Boxed, because it is large and rare.
     Tenant(Box<TenantStatus>),
-    /// A tenant was deleted or was not there.
-    TenantDeleted {
-        /// Whether it was there.
-        existed: bool,
-    },
-    /// The settings are in force.
+    /// The tenant was deleted or did not exist.
+    TenantDeleted { existed: bool },
+    /// The settings in effect.
     Settings(Box<SettingsStatus>),
-    /// A join token is spent.
+    /// The join token has been used.
     TokenSpent {
-        /// On whom.
+        /// The member that it is bound to.
         member: u64,
     },
-    /// The feature level that is in force.
+    /// The feature level in effect.
     Level(Level),
-    /// Records that begin with a prefix are absent, and so far removed.
+    /// The records with the prefix are hidden, and their removal has progressed this far.
     RangeDeleted(RangeProgress),
 }
 
-choice!("answer", Response {
+choice!("response", Response {
     1 = None,
     2 = Refused(refusal),
     3 = Written { 1 = results },
@@ -79,39 +70,33 @@ choice!("answer", Response {
     12 = RangeDeleted(deleted),
 });
 
-/// A part of a write.
+/// A check or operation of a write, by zero-based index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WritePart {
-    /// A check, counted from 0.
     Check(u32),
-    /// An operation, counted from 0.
     Operation(u32),
-    /// One of those that are done when a check does not hold, counted from 0.
+    /// An operation of the `otherwise` branch.
     Otherwise(u32),
 }
 
-choice!("part of a write", WritePart { 1 = Check(number), 2 = Operation(number), 3 = Otherwise(number) });
+choice!("write part", WritePart { 1 = Check(number), 2 = Operation(number), 3 = Otherwise(number) });
 
-/// What became of an operation.
+/// The result of an operation, or its refusal.
 pub type OpOutcome = Result<OpResponse, Refusal>;
 
-choice!("answer to an operation", OpOutcome { 1 = Ok(done), 2 = Err(refusal) });
+choice!("operation outcome", OpOutcome { 1 = Ok(done), 2 = Err(refusal) });
 
 impl Response {
-    /// The bytes that go over the peer port.
+    /// Encodes the response for the peer port.
     pub fn encode(&self) -> Bytes {
         fields::encode(self)
     }
 
-    /// Reads them back.
-    ///
-    /// # Errors
-    /// When the bytes are damaged or of another format, or when the answer is one of a newer program.
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        fields::decode("an answer", bytes)
+        fields::decode("a response", bytes)
     }
 
-    /// What a write of one operation has done; none when it is refused, or when this is no answer to such a write.
+    /// Returns the result of a successful single-operation write, or `None` for any other response.
     pub fn single_result(&self) -> Option<OpResponse> {
         let Response::Written { results } = self else { return None };
         match results.as_slice() {
@@ -120,10 +105,10 @@ impl Response {
         }
     }
 
-    /// The same, to be told why not.
+    /// Returns the result of a single-operation write.
     ///
     /// # Errors
-    /// The refusal, of the write or of its operation; the answer itself when it is none of such a write.
+    /// Returns `Response::Refused` if the write or its operation was refused, and any other response unchanged.
     pub fn into_single(self) -> Result<OpResponse, Response> {
         match self {
             Response::Written { mut results } if results.len() == 1 => results.remove(0).map_err(Response::Refused),

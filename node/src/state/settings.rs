@@ -6,8 +6,8 @@ use kvfleet_api::admin::{Settings, SettingsStatus};
 
 use super::{batch::Batch, keys, level::Level, meta::encode_settings, refusal::Refusal, response::Response};
 
-/// What is in force of these settings below [`Level::FULL_API`]: members of an earlier version know no other fields and leave them out of their
-/// rows, and all must have the same.
+/// Resets the fields that need [`Level::FULL_API`]. Members of an earlier release omit them from their rows, and all members must store the
+/// same row.
 fn without_new_fields(settings: Settings) -> Settings {
     let defaults = Settings::default();
     Settings {
@@ -19,7 +19,7 @@ fn without_new_fields(settings: Settings) -> Settings {
     }
 }
 
-/// The generation may not go down; the settings in force again change nothing. The answer says what is in force.
+/// Stores the settings and returns those in effect. The generation must not decrease. Identical settings change nothing.
 pub(super) fn put(batch: &mut Batch, settings: Settings) -> Result<Response, Refusal> {
     let settings = match batch.tables.level < Level::FULL_API {
         true => without_new_fields(settings),

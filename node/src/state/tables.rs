@@ -1,7 +1,7 @@
-//! What the state machine holds in memory: the counters, the settings, the tenants and what they use.
+//! The in-memory part of the state: counters, settings, tenants and their usage.
 //!
-//! All of it follows from the rows, and a restart builds it again from them. Cloning is cheap: a batch works on a copy, which takes the
-//! place of the original when the rows are written, and a view keeps the copy of its own moment.
+//! It is derived from the rows and rebuilt from them on restart. Cloning is cheap: a batch works on a copy that replaces the original once
+//! its rows are written, and each view keeps its own copy.
 
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
@@ -21,58 +21,54 @@ use super::{
 };
 use crate::storage::{Direction, KeyRange, Keyspace, Reader, StoreError};
 
-/// For so long a request may be remembered beyond its end, at least: those that end one by one go together.
+/// Delay before expired idempotency records are reaped, so that one command removes many.
 const REQUEST_REAP_DELAY_MS: u64 = 1_000;
-/// So much longer than they must a tenant's tombstones are kept, milliseconds: one command removes those of a minute.
+/// Delay after the retention ends before tombstones are reaped, so that one command removes a minute's worth.
 const TOMBSTONE_REAP_DELAY_MS: u64 = 60_000;
 
-/// The state in memory.
 #[derive(Clone)]
 pub(super) struct Tables {
-    /// The last revision taken.
+    /// The last allocated revision.
     pub(super) revision: u64,
-    /// The last stamp.
+    /// The time of the last entry.
     pub(super) clock_ms: u64,
-    /// The id that the next tenant takes.
+    /// The next tenant id to allocate.
     pub(super) next_tenant: u32,
     /// The feature level of the group.
     pub(super) level: Level,
-    /// The newest level that this program knows: no part of the state, and never below `level`.
+    /// The highest level that this process supports. Not replicated, and never below `level`.
     pub(super) max_level: Level,
-    /// In force.
     pub(super) settings: Arc<SettingsStatus>,
-    /// All of them.
     pub(super) tenants: Arc<Tenants>,
-    /// Range deletes that hide records still.
+    /// Pending range deletes.
     pub(super) ranges: Arc<RangeDeletes>,
-    /// What they use.
     pub(super) usage: UsageTable,
-    /// No row of keyspace `ttl` lies before this key.
+    /// No row of keyspace `ttl` precedes this key.
     pub(super) ttl_cursor: Vec<u8>,
-    /// How many rows of tenants are expired, counted and not swept.
+    /// Number of rows of existing tenants that are counted as expired but not yet swept.
     pub(super) expired: u64,
-    /// All rows of keyspace `ttl` before this key are counted in `expired` and in their tenant's usage, no other one is. It follows the
-    /// clock, a bounded number of rows per entry.
+    /// Exactly the `ttl` rows before this key are counted in `expired` and in their tenant's usage. It follows the clock by a bounded
+    /// number of rows per entry.
     pub(super) ttl_counted: Vec<u8>,
-    /// No uncounted record expires before this moment. A bound, not an exact figure: a deletion does not move it. Members may have
-    /// different ones, but each has one up to the clock exactly while expired rows are left uncounted.
+    /// A lower bound on the expiry of uncounted records; deletions do not update it. It may differ between members, but on each it is at
+    /// most `clock_ms` exactly while uncounted expired rows remain.
     pub(super) next_expiry_ms: u64,
-    /// Elements of lists wait to be removed that went at this moment or later.
+    /// The earliest deletion time of a list whose elements await reaping.
     pub(super) deleted_lists_ms: Option<u64>,
-    /// No remembered request ends before this moment; none when none is remembered.
+    /// A lower bound on the expiry of idempotency records, or `None` if there are none.
     pub(super) request_expiry_ms: Option<u64>,
-    /// Of all records and tenants.
+    /// The digest of all covered rows.
     pub(super) digest: Digest,
-    /// Join tokens by number: whom each lets in, and when it ends, Unix milliseconds.
+    /// Join tokens by number, each with its member and its expiry in Unix milliseconds.
     pub(super) tokens: Arc<BTreeMap<u64, (u64, u64)>>,
-    /// How many changes of records this member has applied since it started.
+    /// Changes that this member has applied since it started.
     pub(super) change_counts: ChangeCounts,
-    /// Where members compare. Only in memory: after a restart there are none until the log reaches the next.
+    /// Not persisted: after a restart there are none until the log reaches the next checkpoint index.
     pub(super) checkpoints: Checkpoints,
 }
 
 impl Tables {
-    /// Builds the tables from the rows, unless they are of a newer level than `known`: no row but those that say so is read then.
+    /// Builds the tables from the rows. Fails before reading any other row if the stored level is above `max_level`.
     pub(super) fn load(reader: &dyn Reader, max_level: Level) -> Result<Self, StoreError> {
         let level = load_level(reader, max_level)?;
         let next_tenant = load_number(reader, keys::NEXT_TENANT)?.unwrap_or(1);
@@ -99,7 +95,7 @@ impl Tables {
             request_expiry_ms: first_request_expiry(reader)?,
             digest: match reader.get(Keyspace::Meta, keys::DIGEST)? {
                 Some(row) => Digest::decode(&row).map_err(|error| StoreError::damaged(Keyspace::Meta, error))?,
-                // Rows from before there was a digest: it follows from them.
+                // The rows predate the digest, so compute it.
                 None => Digest::from_rows(reader)?,
             },
             tokens: Arc::new(tokens.into_iter().collect()),
@@ -112,7 +108,7 @@ impl Tables {
         Ok(tables)
     }
 
-    /// A copy of everything but the tenants' counters, which are many.
+    /// Clones everything except the usage table, which is large.
     pub(super) fn without_usage(&mut self) -> Self {
         let usage = std::mem::take(&mut self.usage);
         let copy = self.clone();
@@ -120,13 +116,13 @@ impl Tables {
         copy
     }
 
-    /// Puts such a copy back.
+    /// Restores a copy made by `without_usage`.
     pub(super) fn restore(&mut self, copy: Self) {
         let usage = std::mem::take(&mut self.usage);
         *self = Tables { usage, ..copy };
     }
 
-    /// Notes what the state is after this entry, if members compare there.
+    /// Takes a checkpoint if `index` is a checkpoint index.
     pub(super) fn maybe_checkpoint(&mut self, index: u64) {
         if index.is_multiple_of(CHECKPOINT_INTERVAL) {
             let checkpoint = self.checkpoint(index);
@@ -134,7 +130,7 @@ impl Tables {
         }
     }
 
-    /// What the state is after the entry with this index.
+    /// Computes the checkpoint of the current state, which is the state after entry `index`.
     pub(super) fn checkpoint(&self, index: u64) -> Checkpoint {
         let parts = [
             self.digest.as_u128().to_be_bytes().as_slice(),
@@ -182,7 +178,7 @@ impl Tables {
         Ok(())
     }
 
-    /// Counts what the other members have counted, no more and no less: quotas are decided by it.
+    /// Counts exactly the expired rows that the other members have counted, because quota decisions depend on the count.
     fn load_expired(&mut self, reader: &dyn Reader) -> Result<(), StoreError> {
         match reader.get(Keyspace::Meta, keys::TTL_COUNTED)? {
             Some(counted) => (self.ttl_counted, self.next_expiry_ms) = (counted.to_vec(), self.clock_ms),
@@ -201,31 +197,31 @@ impl Tables {
 
     /// Counts a row of keyspace `ttl` as expired.
     pub(super) fn count_expired(&mut self, tenant: TenantId) {
-        // Rows of a deleted tenant were taken off its counters when it was deleted.
+        // Deleting the tenant already cleared its counters.
         if self.tenants.by_id(tenant).is_some() {
             self.usage.change(tenant, |usage| usage.expired += 1);
             self.expired += 1;
         }
     }
 
-    /// Every row is counted that is expired at the clock.
+    /// Records that all rows expired by `clock_ms` have been counted.
     pub(super) fn mark_all_counted(&mut self) {
         self.ttl_counted = keys::ttl_end(self.clock_ms);
         self.next_expiry_ms = self.next_expiry_ms.max(self.clock_ms + 1);
     }
 
-    /// Whether rows wait for `Reap`.
+    /// Whether deleted lists or tenants await `Reap`.
     pub(super) fn reap_due(&self) -> bool {
         self.deleted_lists_ms.is_some() || self.tenants.has_tombstones()
     }
 
-    /// Whether requests are remembered longer than they need be. Some time later than at once, so that many go together.
+    /// Whether idempotency records have been expired for long enough to be reaped.
     pub(super) fn reap_requests_due(&self, now_ms: u64) -> bool {
         let first = self.request_expiry_ms;
         first.is_some_and(|first| first.saturating_add(REQUEST_REAP_DELAY_MS) <= now_ms)
     }
 
-    /// Which tombstones of a tenant are to go: those kept since this moment or before, and more until so many bytes are gone.
+    /// Determines which of a tenant's tombstones to reap.
     pub(super) fn tombstone_cutoff(&self, tenant: TenantId) -> TombstoneCutoff {
         let Some(owner) = self.tenants.by_id(tenant) else {
             return TombstoneCutoff {
@@ -241,14 +237,14 @@ impl Tables {
         }
     }
 
-    /// Whether some of them wait to be removed. A while later than they could, so that many that come one by one go together.
+    /// Whether the tenant's tombstones exceed their budget, or have been past their retention for long enough to be reaped.
     pub(super) fn tombstones_due(&self, tenant: TenantId) -> bool {
         let usage = self.usage.get(tenant);
         let cutoff = self.tombstone_cutoff(tenant);
         usage.tombstones > 0 && (cutoff.bytes > 0 || usage.tombstones_from_ms.saturating_add(TOMBSTONE_REAP_DELAY_MS) <= cutoff.time_ms)
     }
 
-    /// What a tenant has, for its quotas.
+    /// Returns a tenant's usage for quota checks.
     pub(super) fn quota_usage(&self, tenant: TenantId) -> QuotaUsage {
         let usage = self.usage.get(tenant);
         QuotaUsage {
@@ -260,30 +256,30 @@ impl Tables {
         }
     }
 
-    /// Whether rows that are expired at the clock are left uncounted.
+    /// Whether expired rows remain uncounted.
     pub(super) fn has_uncounted(&self) -> bool {
         self.next_expiry_ms <= self.clock_ms
     }
 
-    /// The rows that are not counted, up to this moment.
+    /// Returns the range of uncounted `ttl` rows that expire at or before `time_ms`.
     pub(super) fn uncounted(&self, time_ms: u64) -> KeyRange {
         keys::ttl_until(self.ttl_counted.clone().max(self.ttl_cursor.clone()), time_ms)
     }
 }
 
-/// When the first of the remembered requests ends.
+/// Returns the earliest expiry of an idempotency record.
 fn first_request_expiry(reader: &dyn Reader) -> Result<Option<u64>, StoreError> {
     let mut rows = reader.range(Keyspace::Requests, keys::request_expiries(0), Direction::Ascending);
     rows.next().map(|row| Ok(keys::parse_request_expiry(&row?.0)?.0)).transpose()
 }
 
-/// How far the tombstones of a tenant are to go.
+/// Selects the tombstones to reap: those created at or before `time_ms`, and then more until `bytes` have been freed.
 pub(super) struct TombstoneCutoff {
     pub(super) time_ms: u64,
     pub(super) bytes: u64,
 }
 
-/// When the first list went whose elements are there still.
+/// Returns the earliest deletion time of a list that still has element rows.
 fn first_deleted_list(reader: &dyn Reader) -> Result<Option<u64>, StoreError> {
     let mut rows = reader.range(Keyspace::Elements, keys::deleted_lists(0), Direction::Ascending);
     rows.next().map(|row| Ok(keys::parse_deleted_list(&row?.0)?.0)).transpose()

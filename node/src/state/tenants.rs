@@ -1,4 +1,4 @@
-//! A tenant as the state machine knows it, and all of them together. What changes them: [`commands`].
+//! The tenants of a shard. [`commands`] modifies them.
 
 pub(super) mod commands;
 
@@ -17,11 +17,10 @@ use super::codec::{
     numbered::message,
 };
 
-/// A tenant's id: allocated by the state machine, never used again.
+/// A tenant id. The state machine allocates ids and never reuses them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TenantId(pub u32);
 
-/// As a field: its number.
 impl Field for TenantId {
     fn put(&self, number: u32, output: &mut Output) {
         self.0.put(number, output);
@@ -32,20 +31,17 @@ impl Field for TenantId {
     }
 }
 
-/// One tenant. Replaced whole when its configuration changes.
+/// A tenant. It is replaced as a whole when its configuration changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tenant {
-    /// Never used again after it.
     pub id: TenantId,
-    /// The name in URLs.
+    /// The name used in URLs.
     pub name: String,
-    /// Served or released.
     pub state: TenantState,
-    /// What is enforced.
     pub config: TenantConfig,
-    /// The revision that this configuration took.
+    /// The revision of this configuration.
     pub revision: u64,
-    /// Unix seconds of the stamp with which the current credential generation came.
+    /// The time of the entry that introduced the current credential generation, in Unix seconds.
     pub credential_issued_at: u64,
 }
 
@@ -75,19 +71,19 @@ impl Tenant {
         fields::encode(self)
     }
 
-    /// Its id is in the row's key.
+    /// `id` comes from the row's key.
     pub(super) fn decode(id: TenantId, row: &Bytes) -> Result<Self, DecodeError> {
         let tenant = fields::decode("a tenant", row)?;
         Ok(Tenant { id, ..tenant })
     }
 }
 
-/// All tenants of the shard, by name and by id, and a tombstone for each deleted one whose rows are not all gone.
+/// All tenants of the shard by name and by id, and a tombstone for each deleted tenant that still has rows.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tenants {
     names: BTreeMap<String, TenantId>,
     tenants: BTreeMap<TenantId, Arc<Tenant>>,
-    /// By deleted tenant, where the rows that are left of it begin.
+    /// The reap cursor of each deleted tenant.
     tombstones: BTreeMap<TenantId, Vec<u8>>,
 }
 
@@ -100,7 +96,7 @@ impl Tenants {
         self.tenants.get(&id)
     }
 
-    /// In the order of their names.
+    /// Iterates in name order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Tenant>> {
         self.names.values().filter_map(|id| self.tenants.get(id))
     }
@@ -116,7 +112,7 @@ impl Tenants {
         }
     }
 
-    /// The oldest deleted tenant with rows left, and where they begin.
+    /// Returns the deleted tenant with the lowest id that still has rows, and its reap cursor.
     pub(super) fn first_tombstone(&self) -> Option<(TenantId, Vec<u8>)> {
         self.tombstones.first_key_value().map(|(id, from)| (*id, from.clone()))
     }
@@ -125,12 +121,12 @@ impl Tenants {
         !self.tombstones.is_empty()
     }
 
-    /// Where the rows of a deleted tenant begin.
+    /// Returns the reap cursor of a deleted tenant.
     pub(super) fn tombstone(&self, id: TenantId) -> Option<&[u8]> {
         self.tombstones.get(&id).map(Vec::as_slice)
     }
 
-    /// Remembers that rows of a deleted tenant, from `first_row` on, are still there, or that there are none any more.
+    /// Sets the reap cursor of a deleted tenant. `None` means that no rows remain.
     pub(super) fn set_tombstone(&mut self, id: TenantId, first_row: Option<Vec<u8>>) {
         match first_row {
             Some(first_row) => self.tombstones.insert(id, first_row),

@@ -1,4 +1,4 @@
-//! The state machine over a real fjall store, driven as raft drives it.
+//! Tests of the state machine on a real fjall store, driven the way the Raft layer drives it.
 
 mod bounds;
 mod crash;
@@ -33,16 +33,16 @@ use tempfile::TempDir;
 use super::{batch::Batch, snapshot::Origin, *};
 use crate::storage::{self, Direction, FjallStore, KeyRange, Keyspace, Reader, Store, StoreError};
 
-/// A moment to start from: late enough that nothing underflows.
+/// Initial clock value in Unix milliseconds, large enough that no subtraction underflows.
 const START: u64 = 1_700_000_000_000;
 
-/// Where snapshots are from.
+/// The cluster and shard that test snapshots belong to.
 const ORIGIN: Origin = Origin {
     cluster: ClusterId::from_bytes([7; 16]),
     shard: 3,
 };
 
-/// A machine in a directory of its own, and the log that feeds it.
+/// A state machine in a temporary directory, with the log index and clock for its next entry.
 struct TestShard<S: Store = FjallStore> {
     directory: TempDir,
     machine: Machine<S>,
@@ -56,27 +56,26 @@ impl TestShard {
         TestShard::open(tempfile::tempdir().unwrap())
     }
 
-    /// A shard with the tenant `acme`, whose id is 1.
+    /// Creates a shard with the tenant `acme`, whose id is 1.
     fn with_tenant(limits: TenantLimits) -> Self {
         let mut shard = TestShard::new();
         assert!(matches!(shard.run(put_tenant("acme", limits)), Response::Tenant(_)));
         shard
     }
 
-    /// What is in the directory.
     fn open(directory: TempDir) -> Self {
         let store = FjallStore::open(directory.path()).unwrap();
         TestShard::from_store(store, directory)
     }
 
-    /// Closes the machine and opens it again from what is on disk.
+    /// Closes the state machine and reopens it from disk.
     fn reopen(self) -> Self {
         let now_ms = self.now_ms;
         let shard = TestShard::open(self.close());
         TestShard { now_ms, ..shard }
     }
 
-    /// The same after a row was changed, or removed, behind its back.
+    /// Reopens the state machine after overwriting or removing a row directly in the store.
     fn with_damaged_row(self, keyspace: Keyspace, key: Vec<u8>, value: Option<Vec<u8>>) -> Self {
         let directory = self.close();
         let mut store = FjallStore::open(directory.path()).unwrap();
@@ -86,7 +85,7 @@ impl TestShard {
         TestShard::open(directory)
     }
 
-    /// Closes the machine and lists every row.
+    /// Closes the state machine and returns every row.
     fn dump(self) -> Vec<(Keyspace, Vec<u8>, Vec<u8>)> {
         dump(self.close().path())
     }
@@ -104,18 +103,18 @@ impl<S: Store> TestShard<S> {
         }
     }
 
-    /// Closes the machine; its rows stay as long as the directory.
+    /// Closes the state machine. Its rows last as long as the returned directory.
     fn close(self) -> TempDir {
         self.directory
     }
 
-    /// The next entry.
+    /// Wraps `command` in the next log entry.
     fn entry(&mut self, command: Command) -> CommittedEntry {
         self.index += 1;
         entry(self.index, self.now_ms, command)
     }
 
-    /// Each an entry of its own, all of them given at once.
+    /// Applies the commands in one call, one entry per command.
     fn run_all(&mut self, commands: impl IntoIterator<Item = Command>) -> Vec<Response> {
         let entries = commands.into_iter().map(|command| self.entry(command)).collect();
         self.machine.apply(entries).unwrap().into_iter().map(flatten).collect()
@@ -147,7 +146,7 @@ impl<S: Store> TestShard<S> {
         self.views.latest()
     }
 
-    /// A batch that begins here.
+    /// Starts a batch on the latest view.
     fn new_batch(&self) -> Batch {
         let view = self.view();
         Batch::new(view.tables.clone(), Arc::clone(&view.reader))
@@ -158,7 +157,7 @@ impl<S: Store> TestShard<S> {
         record.map(|record| String::from_utf8(record.value.to_vec()).unwrap())
     }
 
-    /// When a sweep is due, if that is within the hour.
+    /// Returns the time of the next sweep, if it is due within an hour.
     fn sweep_due(&self) -> Option<u64> {
         self.view().sweep_due(0, self.now_ms + 3_600_000).unwrap()
     }
@@ -169,7 +168,7 @@ impl<S: Store> TestShard<S> {
     }
 }
 
-/// A future's outcome, and how often it was polled.
+/// Returns the output of `future` and the number of times it was polled.
 pub(super) async fn count_polls<T>(future: impl Future<Output = T>) -> (T, u32) {
     let mut future = std::pin::pin!(future);
     let mut polls = 0;
@@ -180,7 +179,7 @@ pub(super) async fn count_polls<T>(future: impl Future<Output = T>) -> (T, u32) 
     (output.await, polls)
 }
 
-/// A store that writes and reads in ways of its own.
+/// A store with hooks that intercept writes and wrap readers.
 struct HookedStore<W, R> {
     store: FjallStore,
     write: W,
@@ -213,7 +212,7 @@ const ACME: TenantId = TenantId(1);
 
 type Records = Vec<(String, Record)>;
 
-/// Takes whatever comes.
+/// A page sink that collects every record.
 #[derive(Default)]
 struct RecordSink(Records);
 
@@ -224,7 +223,7 @@ impl PageSink for RecordSink {
     }
 }
 
-/// Limits of a page that only its records reach.
+/// Returns scan limits in which only the item count can end a page.
 fn max_items(items: usize) -> ScanLimits {
     ScanLimits {
         items,
@@ -233,7 +232,7 @@ fn max_items(items: usize) -> ScanLimits {
     }
 }
 
-/// A page, and where the next one goes on.
+/// Scans one page. Returns its records and the key after which the next page starts.
 fn page(
     view: &View,
     tenant: TenantId,
@@ -272,7 +271,7 @@ fn entry(index: u64, time_ms: u64, command: Command) -> CommittedEntry {
     }
 }
 
-/// An entry of many writes, each with its stamp.
+/// Builds a multi-write entry from `(time_ms, command)` pairs.
 fn multi_write(index: u64, commands: impl IntoIterator<Item = (u64, Command)>) -> CommittedEntry {
     let writes = commands.into_iter().map(|(time_ms, command)| Proposal { time_ms, command });
     CommittedEntry {
@@ -281,7 +280,7 @@ fn multi_write(index: u64, commands: impl IntoIterator<Item = (u64, Command)>) -
     }
 }
 
-/// The default limits, but for what is changed.
+/// Returns the default limits with `change` applied.
 fn limits(change: impl FnOnce(&mut TenantLimits)) -> TenantLimits {
     let mut limits = TenantLimits::default();
     change(&mut limits);
@@ -319,7 +318,7 @@ fn delete_tenant(name: &str, uid: &str) -> Command {
     Command::DeleteTenant { name, uid }
 }
 
-/// A record without anything that need not be: for `Put { …, ..plain(key, value) }`.
+/// Builds a `Put` with all options at their defaults, for use in `Put { …, ..new_put(key, value) }`.
 fn new_put(key: &str, value: &str) -> Put {
     Put {
         key: key.to_owned(),
@@ -345,7 +344,7 @@ fn put_to(tenant: TenantId, put: Put) -> Command {
     Command::single(tenant, Operation::Put(put))
 }
 
-/// Records that expire five seconds after the start, all at once.
+/// Returns puts of `count` records that all expire five seconds after `START`.
 fn expiring(count: u64) -> impl Iterator<Item = Command> {
     (0..count).map(|n| put_with(&format!("k{n:03}"), "v", Ttl::Until(START + 5_000), Condition::None))
 }
@@ -386,7 +385,7 @@ fn deleted(revision: Option<u64>) -> Response {
     }
 }
 
-/// What a write of one record has done, which must not have been refused.
+/// Returns the result of a single put. Panics if the put was refused.
 fn accepted(response: &Response) -> PutResult {
     match response.single_result() {
         Some(OpResponse::Put(written)) => written,
@@ -394,7 +393,7 @@ fn accepted(response: &Response) -> PutResult {
     }
 }
 
-/// The refusal of a write of one operation reads as that of the whole.
+/// Reports the refusal of a write's only operation as a refusal of the whole write.
 fn flatten(response: Response) -> Response {
     match response.into_single() {
         Ok(result) => Response::Written { results: vec![Ok(result)] },
@@ -406,7 +405,7 @@ fn refused(refusal: Refusal) -> Response {
     Response::Refused(refusal)
 }
 
-/// A condition does not hold; the record has this revision.
+/// The response to a failed precondition on a record at revision `current`.
 fn unmet(current: u64) -> Response {
     refused(Refusal::PreconditionFailed { current })
 }

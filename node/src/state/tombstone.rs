@@ -1,40 +1,38 @@
-//! What is left of a record that had a client's timestamp: without it, an older write that arrives late would bring the record back.
+//! Tombstones of removed records that had a client timestamp. Without one, a delayed older write would resurrect the record.
 //!
-//! A key has a record or a tombstone, never both. Tombstones are kept for a time (a setting) and up to a size per tenant, outside its quota;
-//! the oldest go first. In: limits and bytes. Out: what one counts, and how many there may be. Absent: rows (`draft::tombstones`), and which go
-//! (`view::tombstones`).
+//! A key has a record or a tombstone, never both. Tombstones are kept for a configurable time and up to a per-tenant size budget that is
+//! separate from the quota; the oldest are removed first. `batch::tombstones` stores them, and `view::tombstones` selects those to remove.
 
 use kvfleet_api::tenant::TenantLimits;
 
 use super::codec::numbered::message;
 
-/// One tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Tombstone {
-    /// An older write is refused, Unix milliseconds.
+    /// Writes older than this are refused. Unix milliseconds.
     pub(super) timestamp_ms: u64,
-    /// Since when it is kept, by the shard's clock, Unix milliseconds.
+    /// Creation time by the shard's clock, in Unix milliseconds.
     pub(super) since_ms: u64,
 }
 
 message!(Tombstone { 1 = timestamp_ms, 2 = since_ms });
 
-/// What a tombstone has beside its key, which it has twice.
+/// The size of a tombstone in addition to the two copies of its key.
 const OVERHEAD_BYTES: u64 = 40;
-/// Every tenant may have as many, however small its quota is.
+/// The minimum tombstone budget, however small the tenant's quota.
 const MIN_BUDGET_BYTES: u64 = 16 << 20;
 
-/// What the tombstone of a key counts, bytes.
+/// Returns the bytes charged for the tombstone of `key`.
 pub(super) fn charge(key: &str) -> u64 {
     2 * key.len() as u64 + OVERHEAD_BYTES
 }
 
-/// How many bytes of tombstones a tenant keeps.
+/// Returns the bytes of tombstones that a tenant retains.
 pub(super) fn budget(limits: &TenantLimits) -> u64 {
     limits.quota_storage.max(MIN_BUDGET_BYTES)
 }
 
-/// How many it has at most until the oldest are removed. Beyond that, deletions that would leave another wait.
+/// Returns the size at which deletions that would add a tombstone are refused until the oldest have been reaped.
 pub(super) fn hard_limit(limits: &TenantLimits) -> u64 {
     budget(limits).saturating_add(budget(limits) / 4)
 }

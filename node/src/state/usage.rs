@@ -1,8 +1,8 @@
-//! What each tenant uses, in memory, so that a quota costs no read.
+//! Per-tenant usage counters, kept in memory so that a quota check needs no read.
 //!
-//! A view must keep the counters of its own moment while later batches change them, and a batch touches few tenants. So the table is
-//! cut into chunks that are shared until one is written to: copying the table copies pointers, and a batch copies the chunks it
-//! touches. Ids are small and dense (they are counted up), so a chunk is found by division.
+//! A view must keep its own counters while later batches change them, and a batch touches few tenants. The table is therefore split into
+//! copy-on-write chunks: a clone copies only pointers, and a batch copies the chunks that it modifies. Tenant ids are sequential, so the
+//! chunk is found by division.
 
 use std::sync::Arc;
 
@@ -19,22 +19,22 @@ const TENANTS_PER_CHUNK: usize = 64;
 /// The counters of one tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Usage {
-    /// Bytes charged, expired records included until they are swept.
+    /// Bytes charged, including expired records until they are swept.
     pub(super) bytes: u64,
-    /// Rows, expired ones included until they are swept.
+    /// Records, including expired ones until they are swept.
     pub(super) rows: u64,
-    /// Of these rows, how many are expired at the clock. Follows from the rows of keyspace `ttl`, so it is not stored.
+    /// Number of `rows` counted as expired. Derived from keyspace `ttl`, so it is not stored.
     pub(super) expired: u64,
-    /// Bytes of requests that are remembered; no part of the quota.
+    /// Bytes of idempotency records. Not part of the quota.
     pub(super) request_bytes: u64,
-    /// Bytes of tombstones. They are outside the quota.
+    /// Bytes of tombstones. Not part of the quota.
     pub(super) tombstones: u64,
-    /// None of its tombstones is kept since before this moment, Unix milliseconds.
+    /// A lower bound on the creation time of the tenant's tombstones, in Unix milliseconds.
     pub(super) tombstones_from_ms: u64,
 }
 
 impl Usage {
-    /// As others see it: records past their expiry are not counted as keys.
+    /// Returns the usage that the API reports, in which expired records do not count as keys.
     pub(super) fn used(self) -> Used {
         Used {
             storage: self.bytes,
@@ -63,7 +63,7 @@ impl Usage {
     }
 }
 
-/// The row of a tenant that has only records.
+/// Encodes the usage row of a tenant that has only records.
 pub(crate) fn encode_usage(bytes: u64, rows: u64) -> Bytes {
     let usage = Usage {
         bytes,
@@ -73,23 +73,23 @@ pub(crate) fn encode_usage(bytes: u64, rows: u64) -> Bytes {
     usage.encode()
 }
 
-/// What a tenant has, as far as it is counted.
+/// A tenant's usage for quota checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct QuotaUsage {
-    /// Bytes charged, expired records included until they are swept.
+    /// Bytes charged, including expired records until they are swept.
     pub(crate) bytes: u64,
-    /// Keys, those not counted that are known to have expired.
+    /// Keys, excluding those counted as expired.
     pub(crate) keys: u64,
-    /// How many rows are known to be of expired records.
+    /// Rows counted as expired.
     pub(crate) expired: u64,
-    /// Whether there may be more of these.
+    /// Whether more rows may have expired than are counted.
     pub(crate) has_uncounted: bool,
-    /// Whether a range delete hides records that are counted here until they are removed.
+    /// Whether the usage includes records that a range delete hides.
     pub(crate) has_hidden: bool,
 }
 
 impl QuotaUsage {
-    /// Whether that is more than its quotas allow: they were lowered.
+    /// Whether the usage exceeds a quota, which happens when the quota is lowered.
     pub(super) fn exceeds(self, limits: &TenantLimits) -> bool {
         self.keys > limits.quota_keys || self.bytes > limits.quota_storage
     }
@@ -111,7 +111,7 @@ impl UsageTable {
             .unwrap_or_default()
     }
 
-    /// Every tenant behind this one that has tombstones, deleted ones too, in the order of their ids.
+    /// Iterates in id order over the tenants after `last` that have tombstones, including deleted tenants.
     pub(super) fn with_tombstones(&self, last: Option<TenantId>) -> impl Iterator<Item = (TenantId, Usage)> {
         let all = self.chunks.iter().flat_map(|chunk| chunk.iter()).copied();
         let with_ids = (0..).map(TenantId).zip(all);

@@ -1,8 +1,8 @@
-//! What readers see: the state between two batches.
+//! An immutable view of the state between two batches, which serves all reads.
 //!
-//! A [`View`] never changes. It holds the tables of its moment and a reader that was opened by the apply thread after that batch and
-//! before the next: a picture opened at any other time may show parts of a batch. It also keeps old rows from being freed, so it is
-//! held for one request, not longer. Absent by design: waiting for a quorum (`raft`), and access rules (`app`).
+//! A [`View`] holds a copy of the tables and a store reader that the apply thread opened between two batches; a reader opened at any other
+//! time could see a partial batch. A view prevents old rows from being freed, so hold it for one request only. Quorum checks belong to
+//! `raft`, and authorisation to `app`.
 
 pub(super) mod eviction;
 pub(super) mod expired;
@@ -37,7 +37,7 @@ use super::{
 };
 use crate::storage::{Direction, KeyRange, Keyspace, Reader, Rows, StoreError};
 
-/// The state at one moment.
+/// The state after one batch.
 #[derive(Clone)]
 pub struct View {
     pub(super) applied: Option<EntryId>,
@@ -47,55 +47,55 @@ pub struct View {
 }
 
 impl View {
-    /// What the rows say, unless they are of a newer level than `known`.
+    /// Loads the state from the rows. Fails if its level is above `max_level`.
     pub(super) fn load(reader: Arc<dyn Reader>, max_level: Level) -> Result<Self, StoreError> {
         Ok(View {
             tables: Tables::load(reader.as_ref(), max_level)?,
-            applied: meta::load(reader.as_ref(), keys::APPLIED, "a place in the log")?,
+            applied: meta::load(reader.as_ref(), keys::APPLIED, "a log entry id")?,
             membership: meta::load(reader.as_ref(), keys::MEMBERSHIP, "a membership")?,
             reader,
         })
     }
 
-    /// The same view over other rows.
+    /// Returns a copy of the view with a different reader.
     pub(super) fn with_reader(&self, reader: impl FnOnce(Arc<dyn Reader>) -> Arc<dyn Reader>) -> Self {
         let mut view = self.clone();
         view.reader = reader(view.reader);
         view
     }
 
-    /// The last entry that it contains.
+    /// Returns the last applied entry.
     pub fn applied(&self) -> Option<EntryId> {
         self.applied
     }
 
-    /// The last membership that it contains, in raft's own encoding.
+    /// Returns the last applied membership, in the encoding of `raft`.
     pub fn membership(&self) -> Option<(EntryId, Bytes)> {
         self.membership.clone()
     }
 
-    /// The digest of its records and tenants, as it was kept while they were written.
+    /// Returns the incrementally maintained row digest.
     pub fn digest(&self) -> Digest {
         self.tables.digest
     }
 
-    /// What the state was at fixed places of the log, oldest first, and what it is now; to be compared with another member's.
+    /// Returns the recent checkpoints, oldest first, followed by one for the current state, for comparison with other members.
     pub fn checkpoints(&self) -> Vec<Checkpoint> {
         let mut checkpoints = self.tables.checkpoints.to_vec();
         checkpoints.extend(self.applied.map(|applied| self.tables.checkpoint(applied.index)));
         checkpoints
     }
 
-    /// How many changes of records this member has applied since it started.
+    /// Returns the number of changes that this member has applied since it started.
     pub fn change_counts(&self) -> ChangeCounts {
         self.tables.change_counts
     }
 
-    /// Reads every header and compares the digest of what is there with the digest that was kept. Large values are not read: they are
-    /// looked at when they are. Blocks, for long.
+    /// Recomputes the digest from the rows and compares it with the stored one. Large values are skipped, because every read verifies them.
+    /// Blocks for a long time.
     ///
     /// # Errors
-    /// [`StoreError::Digest`] when they differ, [`StoreError::Read`] when a row cannot be read.
+    /// [`StoreError::Digest`] on a mismatch, and [`StoreError::Read`] if a row cannot be read.
     pub fn scrub(&self) -> Result<(), StoreError> {
         let found = Digest::from_rows(self.reader.as_ref())?;
         self.verify_digest(found)
@@ -112,64 +112,62 @@ impl View {
         })
     }
 
-    /// Every row of a keyspace, in the order of the keys. Blocks at each step.
+    /// Iterates over a keyspace in key order. Each step blocks.
     pub fn rows(&self, keyspace: Keyspace) -> Rows {
         self.reader.range(keyspace, KeyRange::ALL, Direction::Ascending)
     }
 
-    /// The feature level of the group. What needs a higher one must not be proposed. From memory.
+    /// Returns the group's feature level. Commands that need a higher level must not be proposed. No I/O.
     pub fn level(&self) -> Level {
         self.tables.level
     }
 
-    /// The last revision that it contains.
     pub fn revision(&self) -> u64 {
         self.tables.revision
     }
 
-    /// The last stamp that it contains, Unix milliseconds.
+    /// Returns the time of the last applied entry, in Unix milliseconds.
     pub fn clock_ms(&self) -> u64 {
         self.tables.clock_ms
     }
 
-    /// The settings in force.
     pub fn settings(&self) -> &Settings {
         &self.tables.settings.settings
     }
 
-    /// The settings with their revision; 0 while they are the defaults.
+    /// Returns the settings with their revision, which is 0 for the defaults.
     pub fn settings_status(&self) -> SettingsStatus {
         SettingsStatus::clone(&self.tables.settings)
     }
 
-    /// The tenant of this name, released ones too. From memory.
+    /// Looks up a tenant by name, including released tenants. No I/O.
     pub fn tenant(&self, name: &str) -> Option<Arc<Tenant>> {
         self.tables.tenants.by_name(name).cloned()
     }
 
-    /// What is enforced for a tenant; none when there is no such tenant. From memory.
+    /// Returns a tenant's limits, or `None` if it does not exist. No I/O.
     pub fn limits(&self, tenant: TenantId) -> Option<&TenantLimits> {
         self.tables.tenants.by_id(tenant).map(|tenant| &tenant.config.limits)
     }
 
-    /// What a tenant may send; none when there is no such tenant, and below the level at which every member counts. From memory.
+    /// Returns a tenant's rate limit, or `None` if the tenant does not exist or the feature level predates rate limiting. No I/O.
     pub fn rate_limit(&self, tenant: TenantId) -> Option<&RateLimit> {
         let tenant = self.tables.tenants.by_id(tenant).filter(|_| self.level() >= Level::FULL_API)?;
         Some(&tenant.config.limits.rate_limit)
     }
 
-    /// All tenants by name, released ones too; their usage as of [`View::clock_ms`]. From memory.
+    /// Returns all tenants in name order, including released ones, with their usage as of [`View::clock_ms`]. No I/O.
     pub fn tenants(&self) -> Vec<TenantStatus> {
         self.tables.tenants.iter().map(|tenant| self.status(tenant)).collect()
     }
 
-    /// How many tenants are served, released ones not counted. From memory, without copying them.
+    /// Counts the tenants that are not released, without copying them. No I/O.
     pub fn active_tenants(&self) -> usize {
         let tenants = self.tables.tenants.iter();
         tenants.filter(|tenant| tenant.state == TenantState::Active).count()
     }
 
-    /// One tenant; its usage as of [`View::clock_ms`]. From memory.
+    /// Returns a tenant's status, with its usage as of [`View::clock_ms`]. No I/O.
     pub fn tenant_status(&self, name: &str) -> Option<TenantStatus> {
         self.tables.tenants.by_name(name).map(|tenant| self.status(tenant))
     }
@@ -178,10 +176,7 @@ impl View {
         tenant.status(self.tables.usage.get(tenant.id).used())
     }
 
-    /// One record; none when it is absent, expired or hidden by a range delete. Blocks on the store: keep it off the async threads.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Reads a record. Returns `None` if it is absent, expired or hidden by a range delete. Blocks, so keep it off the async threads.
     pub fn get(&self, tenant: TenantId, key: &str, now_ms: u64) -> Result<Option<Record>, StoreError> {
         if self.tables.tenants.by_id(tenant).is_none() {
             return Ok(None);
@@ -194,11 +189,8 @@ impl View {
         header.map(|header| self.load_record(&row_key, header)).transpose()
     }
 
-    /// As [`View::get`], from memory: none when the store must be asked. Never blocks.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`].
-    #[allow(clippy::option_option)] // Not known, known to be absent, known.
+    /// Like [`View::get`], but reads only from memory and never blocks. The outer `None` is a cache miss.
+    #[allow(clippy::option_option)] // Cache miss, absent or present.
     pub fn get_cached(&self, tenant: TenantId, key: &str, now_ms: u64) -> Result<Option<Option<Record>>, StoreError> {
         if self.tables.tenants.by_id(tenant).is_none() {
             return Ok(Some(None));
@@ -218,23 +210,20 @@ impl View {
         if !header.is_separate() {
             return Ok(Some(Some(header.into_record(None))));
         }
-        // A value that is not the one that was written is in memory too, once it was read: reading it again tells the damage.
+        // A corrupt value is cached too once it has been read. Treat it as a miss, so that the read from the store reports the corruption.
         let value = self.reader.get_cached(Keyspace::Values, &row_key).flatten();
         let value = value.filter(|value| header.value_mismatch(Some(value)).is_none());
         Ok(value.map(|value| Some(header.into_record(Some(value)))))
     }
 
-    /// The header of a record, expired, hidden or not: what a write of this key takes the place of. Blocks.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Reads the header that a write to `key` would replace, even if it is expired or hidden. Blocks.
     pub(super) fn raw_header(&self, tenant: TenantId, key: &str) -> Result<Option<Header>, StoreError> {
         let row = self.reader.get(Keyspace::Records, &keys::record(tenant, key))?;
         row.map(|row| Header::decode(&row).map_err(|error| StoreError::damaged(Keyspace::Records, error)))
             .transpose()
     }
 
-    /// The header in the row of this key, if a reader may see the record.
+    /// Decodes a header, or returns `None` if the record is expired or hidden.
     fn visible_header(&self, tenant: TenantId, key: &str, row: &Bytes, now_ms: u64) -> Result<Option<Header>, StoreError> {
         let header = Header::decode(row).map_err(|error| StoreError::damaged(Keyspace::Records, error))?;
         let visible = !header.is_expired(self.effective_time(now_ms)) && !self.is_hidden(tenant, key, &header);
@@ -246,7 +235,7 @@ impl View {
         self.tables.ranges.hiding(tenant, key, header.revision).is_some()
     }
 
-    /// The record with its value. A value that lies apart is read, and is the one that was written, or damage.
+    /// Builds the record, reading and verifying a separate value or the element rows of a list.
     fn load_record(&self, key: &[u8], header: Header) -> Result<Record, StoreError> {
         if let Some(list) = header.long_list() {
             let value = self.elements(keys::parse_record(key)?.0, list)?;
@@ -262,7 +251,7 @@ impl View {
         }
     }
 
-    /// All elements of a list that has rows of its own, as a JSON array.
+    /// Reads all elements of a list as a JSON array.
     fn elements(&self, tenant: TenantId, list: &List) -> Result<Bytes, StoreError> {
         let Some(rows) = list.rows() else { return Ok(list.inline_json()) };
         let range = keys::elements_between(tenant, rows.id, (rows.first, rows.end));
@@ -275,10 +264,7 @@ impl View {
             .map_err(|reason| StoreError::damaged(Keyspace::Elements, reason))
     }
 
-    /// What the tenant uses; records past their expiry are not counted as keys, their bytes are until they are swept.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Returns a tenant's usage. Expired records do not count as keys, but their bytes count until they are swept.
     pub fn used(&self, tenant: TenantId, now_ms: u64) -> Result<Used, StoreError> {
         let usage = self.quota_usage_at(tenant, now_ms)?;
         Ok(Used {
@@ -287,14 +273,12 @@ impl View {
         })
     }
 
-    /// What the state machine would say of the tenant's quotas to one more record of so many bytes, as far as this view and its memory
-    /// tell: what would be replaced is not known. Costs nothing.
+    /// Predicts the quota check for a new record of `charge` bytes, ignoring any record that it would replace. No I/O.
     pub(crate) fn check_quota(&self, tenant: &Tenant, charge: u64) -> Result<(), Refusal> {
         checks::quota(&tenant.config.limits, self.quota_usage(tenant.id), None, charge)
     }
 
-    /// Before this moment, Unix milliseconds, no sweep is due. One that has passed means that one may be due, and [`View::sweep_due`] looks.
-    /// From memory.
+    /// Returns the earliest time at which a sweep may be due, in Unix milliseconds. Once it has passed, check [`View::sweep_due`]. No I/O.
     pub fn next_expiry_ms(&self) -> u64 {
         if self.tables.expired > 0 {
             self.tables.clock_ms
@@ -303,17 +287,17 @@ impl View {
         }
     }
 
-    /// Whether rows of deleted tenants and lists wait for `Reap`.
+    /// Whether deleted lists or tenants await `Reap`.
     pub fn reap_due(&self) -> bool {
         self.tables.reap_due()
     }
 
-    /// Whether remembered requests wait for `Reap` at this moment.
+    /// Whether expired idempotency records await `Reap`.
     pub fn reap_requests_due(&self, now_ms: u64) -> bool {
         self.tables.reap_requests_due(self.effective_time(now_ms))
     }
 
-    /// What has expired in the log stays expired: a reader's clock behind the view's does not bring it back.
+    /// Clamps `now_ms` to the view's clock, so that a reader's lagging clock cannot resurrect an expired record.
     fn effective_time(&self, now_ms: u64) -> u64 {
         now_ms.max(self.tables.clock_ms)
     }

@@ -1,8 +1,6 @@
-//! A write: a list of operations on records of one tenant. A `PUT` is a write of one.
+//! A write: a list of operations on the records of one tenant. A `PUT` is a write with a single operation.
 //!
-//! In: a draft, and the moment. Out: an answer per operation. A refused operation leaves nothing in the draft, whatever it had changed before
-//! it was refused; a write that is to be done as a whole leaves nothing of the operations before it either. Absent: what an operation does
-//! (`operation`).
+//! A refused operation leaves no changes in the batch. In an all-or-nothing write, it also rolls back the operations before it.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -22,30 +20,28 @@ use super::{
     tenants::{Tenant, TenantId},
 };
 
-/// Operations on records of one tenant, in this order. Each takes a revision of its own.
+/// Operations on the records of one tenant, applied in order. Each gets its own revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// Whose.
     pub tenant: TenantId,
-    /// By what it is known when it is sent again; none = it is done each time. Boxed: most writes have none.
+    /// The idempotency id. Without one, every retry is applied. Boxed, because most writes have none.
     pub request: Option<Box<RequestId>>,
-    /// What must hold before anything is done; otherwise nothing is.
+    /// Preconditions. If one fails, none of `operations` is applied.
     pub checks: Vec<Check>,
-    /// What to do.
     pub operations: Vec<Operation>,
-    /// Whether a refused operation ends the write and takes back what was done before it; otherwise the others are done.
+    /// Whether a refused operation aborts and rolls back the write. If not, the other operations are still applied.
     pub all_or_nothing: bool,
-    /// What to do in place of `operations` when a check does not hold; as a whole, too.
+    /// Applied atomically instead of `operations` if a check fails.
     pub otherwise: Option<Otherwise>,
-    /// Records that may be removed to make room, where the tenant evicts: coldest first, and no more than it takes. A write of nothing else
-    /// brings a tenant nearer to a quota that was lowered.
+    /// Eviction candidates, coldest first, for a tenant with eviction enabled. Only as many as needed are evicted. A write with only
+    /// victims shrinks the tenant towards a lowered quota.
     pub victims: Vec<String>,
 }
 
-/// The other half of a transaction.
+/// The else branch of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Otherwise {
-    /// May be none.
+    /// May be empty.
     pub operations: Vec<Operation>,
 }
 
@@ -61,27 +57,25 @@ message!(Write {
     7 = victims,
 });
 
-/// What must hold of a record that the write need not touch.
+/// A precondition on a record, which the write need not modify.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Check {
-    /// Which.
     pub key: String,
-    /// What.
     pub condition: Condition,
 }
 
 message!(Check { 1 = key, 2 = condition });
 
 impl Write {
-    /// How many checks and operations are done at most in one write: every member, and every write behind it, waits while it is applied.
+    /// Maximum checks plus operations per write. Every member and all later writes wait while it is applied.
     pub const MAX_PARTS: usize = 10_000;
 
-    /// How many records it may remove at most to make room for what it writes …
+    /// Maximum eviction candidates per write.
     pub const MAX_VICTIMS: usize = Batch::MAX_VICTIMS;
-    /// … and how long their keys may be together: every member logs them.
+    /// Maximum total size of the candidates' keys, which every member logs.
     pub const MAX_VICTIM_BYTES: usize = 1 << 20;
 
-    /// Of one operation.
+    /// Builds a write with a single operation.
     pub fn single(tenant: TenantId, operation: Operation) -> Self {
         Write {
             tenant,
@@ -94,19 +88,19 @@ impl Write {
         }
     }
 
-    /// Every operation that it may do.
+    /// Iterates over the operations of both branches.
     pub(crate) fn all_operations(&self) -> impl Iterator<Item = &Operation> {
         let fallback = self.otherwise.iter().flat_map(|otherwise| &otherwise.operations);
         self.operations.iter().chain(fallback)
     }
 
-    /// Every record that it names. None of them makes room for it.
+    /// Iterates over all keys that the write refers to. These are never evicted for it.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &str> {
         let checked = self.checks.iter().map(|check| check.key.as_str());
         checked.chain(self.all_operations().map(Operation::key))
     }
 
-    /// Takes the records out that may be removed for it.
+    /// Takes the eviction candidates, excluding the write's own keys.
     fn take_victims(&mut self) -> Vec<String> {
         let mut victims = std::mem::take(&mut self.victims);
         victims.truncate(Write::MAX_VICTIMS);
@@ -117,8 +111,8 @@ impl Write {
         victims
     }
 
-    /// The first operation that has a part above the tenant's limits, whatever is stored. Of one that is not done as a whole only if there is
-    /// nothing else to do: its other operations are done.
+    /// Returns the first operation that exceeds the tenant's size limits, independent of stored state. Returns `None` for a non-atomic
+    /// write with several operations, because its other operations must still be applied.
     pub(crate) fn find_oversized(&self, limits: &TenantLimits) -> Option<(WritePart, Refusal)> {
         if !self.all_or_nothing && self.operations.len() > 1 {
             return None;
@@ -129,7 +123,7 @@ impl Write {
         numbered.find_map(|(index, refusal)| Some((WritePart::Operation(to_u32(index)), refusal?)))
     }
 
-    /// The feature level that it needs.
+    /// Returns the required feature level.
     pub(super) fn level(&self) -> Level {
         let required = self.operations.iter().map(Operation::level).max().unwrap_or(Level::FIRST);
         if self.request.is_some() || self.otherwise.is_some() || !self.victims.is_empty() {
@@ -207,12 +201,12 @@ impl Check {
     }
 }
 
-/// Every operation by itself.
+/// Applies each operation independently.
 fn apply_each(operations: Vec<Operation>, batch: &mut Batch, now_ms: u64, tenant: &Tenant) -> Result<Response, ApplyError> {
     let mut results = Vec::with_capacity(operations.len());
     let is_single = operations.len() == 1;
     for operation in operations {
-        // What was evicted for an operation comes back when it is refused all the same.
+        // An operation that may evict needs a savepoint, so that a refusal restores the evicted records.
         let result = if let Err(refusal) = batch.check_cost() {
             Err(refusal)
         } else if operation.validates_first() && !batch.may_evict() {
@@ -225,7 +219,7 @@ fn apply_each(operations: Vec<Operation>, batch: &mut Batch, now_ms: u64, tenant
     Ok(Response::Written { results })
 }
 
-/// All operations, or none.
+/// Applies all operations or none.
 fn apply_atomic(operations: Vec<Operation>, batch: &mut Batch, now_ms: u64, tenant: &Tenant) -> Result<Response, ApplyError> {
     let mut results = Vec::with_capacity(operations.len());
     let apply_all = |batch: &mut Batch| {
@@ -246,7 +240,7 @@ fn apply_atomic(operations: Vec<Operation>, batch: &mut Batch, now_ms: u64, tena
     })
 }
 
-/// What is refused half way is as if it had not begun.
+/// Runs `run` and rolls back its changes if it is refused.
 pub(super) fn with_savepoint<T>(
     batch: &mut Batch,
     run: impl FnOnce(&mut Batch) -> Result<T, ApplyError>,
@@ -260,7 +254,7 @@ pub(super) fn with_savepoint<T>(
     Ok(outcome)
 }
 
-/// A refusal apart from what ends the member.
+/// Separates a refusal (inner error) from a fatal store error (outer error).
 fn split_refusal<T>(outcome: Result<T, ApplyError>) -> Result<Result<T, Refusal>, ApplyError> {
     match outcome {
         Ok(response) => Ok(Ok(response)),

@@ -1,4 +1,4 @@
-//! Division of a volume among log, memtables, history and reserve. Each part is a fixed fraction, up to a maximum.
+//! Divides a volume among log, memtables, history and reserve. Each gets a fixed fraction, up to a maximum.
 
 use kvfleet_api::admin::MIN_FILE_SYSTEM_BYTES;
 
@@ -7,7 +7,7 @@ use super::keyspace::MEMTABLE_BYTES;
 const MIB: u64 = 1 << 20;
 const MAX_SEGMENT_BYTES: u64 = 64 * MIB;
 const MAX_HISTORY_BYTES: u64 = 1 << 30;
-/// Upper bound of the reserve, until 5% of the file system is more.
+/// Upper bound of the reserve, unless 5% of the file system is larger.
 const MAX_SCALED_RESERVE_BYTES: u64 = 256 * MIB;
 
 /// Default sizes, in bytes, for a file system of a given size.
@@ -17,14 +17,14 @@ pub struct VolumeBudget {
 }
 
 impl VolumeBudget {
-    /// The budget of a file system of `total` bytes. One of unknown size counts as large.
+    /// The budget of a file system of `total` bytes. An unknown size counts as large.
     pub fn new(total: Option<u64>) -> Self {
         VolumeBudget {
             total: total.filter(|total| *total > 0).unwrap_or(u64::MAX),
         }
     }
 
-    /// Whether the log is smaller than its maximum, which holds below 4 GiB.
+    /// Whether log segments are below their maximum size, which is the case on volumes under 4 GiB.
     pub fn is_small(self) -> bool {
         self.segment_bytes() < MAX_SEGMENT_BYTES
     }
@@ -44,8 +44,8 @@ impl VolumeBudget {
         (self.total / 10).min(MAX_HISTORY_BYTES)
     }
 
-    /// Free space below which writes that add data are refused. `headroom` returns the space that the storage engine will need for the
-    /// data that it already has; it is called only where it affects the result.
+    /// Free space below which writes that add data are rejected. `headroom` returns the space that the storage engine will need for its
+    /// existing data; it is called only if it affects the result.
     pub fn reserve_bytes(self, headroom: impl FnOnce() -> u64) -> u64 {
         match self.total / 8 {
             _ if self.total < MIN_FILE_SYSTEM_BYTES => self.total,

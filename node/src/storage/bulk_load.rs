@@ -1,9 +1,8 @@
-//! Fills a new database with rows that come sorted. In: rows, keyspace by keyspace. Out: a directory with all of them on disk, or none.
-//! Absent: where the rows come from, and whether they are whole.
+//! Bulk-loads sorted rows into a new database. An unfinished database is removed.
 //!
-//! The rows go straight into tables and past the journal. That is right for a new database and for no other one: fjall loses ingested
-//! rows at the next start when the keyspace was cleared before (docs/adr/0001). The database has a thread of its own, because it can
-//! only be filled from one place; the few batches that wait for it are what holds up the sender.
+//! Rows are ingested directly into tables, bypassing the journal. This is safe only for a new database: fjall loses ingested rows at the
+//! next start if the keyspace was cleared before (docs/adr/0001). A dedicated thread owns the database, because an ingestion must be driven
+//! from one place. Its short queue applies back-pressure to the sender.
 
 use std::{
     path::Path,
@@ -19,7 +18,7 @@ use super::{
     store::{BulkLoader, Row, Store},
 };
 
-/// Batches that may wait for the disk.
+/// Number of batches that can be queued for the loader thread.
 const QUEUE_BATCHES: usize = 2;
 
 enum Message {
@@ -27,11 +26,11 @@ enum Message {
     Finish,
 }
 
-/// A database that is being filled.
+/// Handle to the thread that fills a new database.
 pub(super) struct FjallLoader {
     generation: u64,
     sender: mpsc::SyncSender<Message>,
-    /// None once it has said how it ended.
+    /// `None` once the thread has been joined.
     thread: Option<JoinHandle<Result<(), StoreError>>>,
 }
 
@@ -42,7 +41,7 @@ impl FjallLoader {
         let thread = thread::Builder::new().name("load-store".to_owned()).spawn(move || {
             let filled = fill(&path, receiver);
             if !matches!(filled, Ok(true)) {
-                // Given up, or failed: the directory is of no more use.
+                // The load was cancelled or has failed.
                 drop(std::fs::remove_dir_all(&path));
             }
             filled.map(drop)
@@ -55,7 +54,7 @@ impl FjallLoader {
         })
     }
 
-    /// How the thread ends.
+    /// Waits for the thread and returns its result.
     fn join(&mut self) -> Result<(), StoreError> {
         let result = self.thread.take().and_then(|thread| thread.join().ok());
         result.unwrap_or(Err(StoreError::Failed))
@@ -64,18 +63,18 @@ impl FjallLoader {
 
 impl BulkLoader for FjallLoader {
     fn write(&mut self, keyspace: Keyspace, rows: Vec<Row>) -> Result<(), StoreError> {
-        // It ends before the last step only when it has failed.
+        // The thread exits early only on an error.
         self.sender.send(Message::Rows(keyspace, rows)).or_else(|_| self.join())
     }
 
     fn finish(mut self: Box<Self>) -> Result<u64, StoreError> {
-        // Gone already, it says why.
+        // If the thread has already exited, `join` returns its error.
         let _ = self.sender.send(Message::Finish);
         self.join().map(|()| self.generation)
     }
 }
 
-/// Whether all rows have come: then they are on disk.
+/// Returns true once all rows are durable, or false if the load was cancelled.
 fn fill(directory: &Path, receiver: mpsc::Receiver<Message>) -> Result<bool, StoreError> {
     let mut store = FjallStore::open(directory)?;
     let mut next = receiver.recv().ok();
@@ -91,7 +90,7 @@ fn fill(directory: &Path, receiver: mpsc::Receiver<Message>) -> Result<bool, Sto
     Ok(finished)
 }
 
-/// Takes the rows of one keyspace; answers the first step that is not of them.
+/// Ingests the rows of one keyspace, and returns the first message that does not belong to it.
 fn fill_keyspace(
     store: &FjallStore,
     keyspace: Keyspace,
@@ -108,7 +107,7 @@ fn fill_keyspace(
         match receiver.recv() {
             Ok(Message::Rows(same, more)) if same == keyspace => rows = more,
             Ok(other) => break Some(other),
-            // Given up: what was not finished is removed with its directory.
+            // Cancelled. The partial data is removed with the directory.
             Err(_) => return Ok(None),
         }
     };
@@ -116,7 +115,7 @@ fn fill_keyspace(
     Ok(next)
 }
 
-/// The database's own flushes cover its tables and its journal; this covers the rest, and the names.
+/// The engine flushes its tables and its journal. This flushes the remaining files and the directories.
 fn make_durable(directory: &Path) -> Result<(), StoreError> {
     flush_all(directory)?;
     flush_directory(directory.parent().unwrap_or(Path::new(".")))

@@ -1,4 +1,4 @@
-//! Directories whose files and names are there after a power cut.
+//! Flushes directories and their contents, so that they survive a power loss.
 
 use std::{fs::File, path::Path};
 
@@ -15,7 +15,7 @@ pub(super) fn flush_directory(directory: &Path) -> Result<(), StoreError> {
         .map_err(io_error("flush", directory))
 }
 
-/// Flushes every file and directory below, and this one.
+/// Recursively flushes a directory and everything in it.
 pub(super) fn flush_all(directory: &Path) -> Result<(), StoreError> {
     for entry in std::fs::read_dir(directory).map_err(io_error("list", directory))? {
         let path = entry.map_err(io_error("list", directory))?.path();

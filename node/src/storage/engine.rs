@@ -20,12 +20,13 @@ use super::{
 };
 use crate::runtime::descriptors::FdBudget;
 
-/// Beyond it a read goes to the files' pages. It is no bound on resident memory when values are large.
+/// Cache misses read from the page cache. With large values, this does not bound resident memory.
 const BLOCK_CACHE_BYTES: u64 = 16 << 20;
-/// However few processors there are: a single worker waits for room in the queue that it alone empties, for good. Of several the first only
-/// flushes, and spins while all others compact; so one flushes and two compact. What is left of the danger: [`super::flush_monitor`].
+/// Independent of the CPU count, because a single worker deadlocks when it waits for space in the queue that only it drains. With several
+/// workers, the first only flushes, and spins while all others compact; so one flushes and two compact. [`super::flush_monitor`] covers the
+/// remaining risk.
 pub(super) const WORKER_THREADS: usize = 3;
-const _: () = assert!(WORKER_THREADS >= 2, "a single worker can wait for itself");
+const _: () = assert!(WORKER_THREADS >= 2, "a single worker can deadlock");
 /// Size at which fjall starts a new journal file. It is not configurable, and a file is deleted only as a whole.
 const JOURNAL_FILE_BYTES: u64 = 64_000_000;
 /// A key that no keyspace uses. Deleting it advances the sequence number and changes no row.
@@ -84,7 +85,7 @@ impl Engine {
         Ok(Arc::clone(&latest))
     }
 
-    /// Puts a tombstone that hides nothing into the memtables of `keyspaces`, and moves the readers of the last batch past it.
+    /// Writes a no-op tombstone into the memtables of `keyspaces`, and advances the readers of the last batch past it.
     pub(super) fn touch(&self, keyspaces: &[Keyspace]) -> fjall::Result<()> {
         let mut batch = self.database.batch();
         for keyspace in keyspaces {
@@ -125,7 +126,7 @@ impl Engine {
 
     /// Queues the memtable of `keyspace` for a flush, unless it is empty.
     pub(super) fn flush(&self, keyspace: Keyspace) -> fjall::Result<()> {
-        // Fails once the database is poisoned. Its workers may be gone then, and the call below would block on their queue.
+        // Fails if the database is poisoned. Its workers may then have exited, and the call below would block on their queue.
         self.database.persist(PersistMode::Buffer)?;
         self.keyspaces.get(keyspace).rotate_memtable().map(drop)
     }
@@ -135,8 +136,8 @@ impl Engine {
         self.keyspaces.get(keyspace).sealed_memtable_count() > 0
     }
 
-    /// Disk space that the engine needs for the data that it has, bytes: to fill its journal file, to flush its memtables, and to
-    /// rewrite the tables of its largest keyspace.
+    /// Disk space that the engine needs for its existing data: to fill its journal file, flush its memtables, and rewrite the tables of its
+    /// largest keyspace.
     pub(super) fn headroom_bytes(&self) -> u64 {
         let journals = allocated_bytes(&self.directory);
         let trees = Keyspace::ALL.map(|keyspace| self.keyspaces.get(keyspace));
@@ -144,7 +145,7 @@ impl Engine {
             .map(|tree| (TreeUsage::of(tree).table_bytes, tree))
             .into_iter()
             .max_by_key(|(bytes, _)| *bytes);
-        // A running compaction, and tables that it has replaced, have taken their part of the headroom already.
+        // A running compaction, and the tables that it has replaced, already occupy part of the headroom.
         let rewrite = largest.map_or(0, |(bytes, tree)| {
             (2 * bytes).saturating_sub(allocated_bytes(&tree.path().join("tables")))
         });
@@ -152,7 +153,7 @@ impl Engine {
     }
 }
 
-/// Allocated bytes of the files directly in `directory`. Journals are sparse, so their length says nothing.
+/// Allocated bytes of the files directly in `directory`. Journals are sparse, so their length is misleading.
 fn allocated_bytes(directory: &Path) -> u64 {
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let files = entries

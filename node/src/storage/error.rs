@@ -1,5 +1,5 @@
-//! Why a store fails, and what of it passes: a full disk, a lock and a device that does not answer may be over after a restart; rows that
-//! are not what was written are damage, and the member must be replaced.
+//! Errors of the state store. A full disk, a held lock or an I/O error may clear after a restart. Rows that differ from what was written
+//! are damage, and the member must be replaced.
 
 use std::{
     io::{self, ErrorKind},
@@ -9,118 +9,66 @@ use std::{
 use super::keyspace::Keyspace;
 use crate::runtime::descriptors;
 
-/// Why the rows cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// Another process has it, the disk failed, or the files are damaged.
+    /// Another process holds the lock, the disk failed, or the files are damaged.
     #[error("cannot open the state store in {}{}", path.display(), lock_remedy(source))]
-    Open {
-        /// The directory.
-        path: PathBuf,
-        /// The engine's reason.
-        source: fjall::Error,
-    },
-    /// A read failed.
+    Open { path: PathBuf, source: fjall::Error },
     #[error("cannot read keyspace {keyspace}")]
-    Read {
-        /// Which.
-        keyspace: &'static str,
-        /// The engine's reason.
-        source: fjall::Error,
-    },
-    /// A batch could not be written.
+    Read { keyspace: &'static str, source: fjall::Error },
     #[error("cannot write a batch of {rows} rows to the state store")]
-    Write {
-        /// How many rows it had.
-        rows: usize,
-        /// The engine's reason.
-        source: fjall::Error,
-    },
+    Write { rows: usize, source: fjall::Error },
     /// An fsync failed.
     #[error("cannot make the state store durable")]
-    Persist {
-        /// The engine's reason.
-        source: fjall::Error,
-    },
-    /// A row is not what this program writes.
+    Persist { source: fjall::Error },
+    /// A row cannot be decoded or is inconsistent.
     #[error("keyspace {keyspace}: a row is damaged ({reason}); replace this member")]
-    Damaged {
-        /// Where.
-        keyspace: &'static str,
-        /// What is wrong with it.
-        reason: String,
-    },
-    /// The rows are not those that were written.
-    #[error("the rows have digest {found}, and {expected} was written with them: the disk has changed them; replace this member")]
-    DigestMismatch {
-        /// Of what is there.
-        found: String,
-        /// What was kept.
-        expected: String,
-    },
-    /// The rows have an older format, and the start-up did not migrate them.
+    Damaged { keyspace: &'static str, reason: String },
+    /// The digest of the rows differs from the stored digest.
+    #[error("the rows have digest {found}, but the stored digest is {expected}: the data on disk is corrupt; replace this member")]
+    DigestMismatch { found: String, expected: String },
+    /// The rows have an older format and were not migrated at start-up.
     #[error("the state store has format {found} and was not migrated: keep the directory, and start the kvnode that wrote it")]
-    OlderFormat {
-        /// What was found.
-        found: u64,
-    },
-    /// The rows were written by a newer program.
+    OlderFormat { found: u64 },
+    /// A newer release wrote the rows.
     #[error("the state store has format {found}, this program knows up to {supported}: start a newer kvnode")]
-    NewerFormat {
-        /// What was found.
-        found: u64,
-        /// The newest known.
-        supported: u64,
-    },
-    /// Its members use what this program does not know.
+    NewerFormat { found: u64, supported: u64 },
+    /// The data has a feature level that this release does not support.
     #[error(
         "this data is of feature level {found}, this program knows up to {supported}: run kvnode of a version that knows level {found}"
     )]
-    NewerLevel {
-        /// What was found.
-        found: u32,
-        /// The newest known.
-        supported: u32,
-    },
-    /// The file system refused.
+    NewerLevel { found: u32, supported: u32 },
     #[error("state store: cannot {action} {}", path.display())]
     Io {
-        /// What was tried.
         action: &'static str,
-        /// On what.
         path: PathBuf,
-        /// Why.
         source: io::Error,
     },
-    /// `CURRENT` names no directory.
-    #[error("state store: {} names `{found}`, which is no directory of ours; restore it from the directories beside it", path.display())]
+    /// `CURRENT` does not name an existing generation.
+    #[error("state store: {} names `{found}`, which is not a store directory; restore it from the directories next to it", path.display())]
     BadCurrentFile {
-        /// The pointer file.
         path: PathBuf,
-        /// Its content.
+        /// Contents of the file.
         found: String,
     },
-    /// Rows that another member sent are not what they were said to be.
-    #[error("the received rows are refused: {reason}")]
-    BadSnapshot {
-        /// What was found.
-        reason: String,
-    },
-    /// This store has no place for another one.
-    #[error("the state store stands alone: nothing can take its place")]
+    /// The rows that another member sent do not match the snapshot's metadata.
+    #[error("the received rows are rejected: {reason}")]
+    BadSnapshot { reason: String },
+    /// The store has no `StoreManager`, so it cannot install a snapshot.
+    #[error("this state store cannot be replaced by a snapshot")]
     NotReplaceable,
-    /// The state machine has stopped and let go of its files.
-    #[error("the state store is closed: this member is shutting down, ask another")]
+    /// The state machine has stopped and released its files.
+    #[error("the state store is closed: this member is shutting down, try another member")]
     Closed,
     /// An earlier batch failed.
     #[error("the state store failed earlier: restart the member to recover")]
     Failed,
-    /// There was no disk space, and now there is.
-    #[error("the state store is being opened again after the disk was full: try again in a moment")]
+    /// The store is being reopened after the disk was full.
+    #[error("the state store is being reopened after the disk was full: try again in a moment")]
     Reopening,
 }
 
-/// Whether an error, or a cause of it, says that the volume, or this user's share of it, is full, or that no file can be opened at the moment.
+/// Whether the error or one of its sources means that disk space, the disk quota or file descriptors are exhausted.
 pub fn is_full(error: &(dyn std::error::Error + 'static)) -> bool {
     let mut cause = Some(error);
     while let Some(error) = cause {
@@ -135,7 +83,6 @@ pub fn is_full(error: &(dyn std::error::Error + 'static)) -> bool {
 }
 
 impl StoreError {
-    /// A row of this keyspace is not what this program writes.
     pub fn damaged(keyspace: Keyspace, reason: impl ToString) -> Self {
         StoreError::Damaged {
             keyspace: keyspace.name(),
@@ -157,12 +104,12 @@ impl StoreError {
         }
     }
 
-    /// Whether the volume, or this user's share of it, is full, or no file can be opened, as far as the error itself says.
+    /// Whether the error reports exhausted disk space, quota or file descriptors. A poisoned engine hides the cause.
     pub fn is_full(&self) -> bool {
         is_full(self)
     }
 
-    /// Whether the engine refuses because something failed in the background, and does not say what.
+    /// Whether the engine rejects operations after a background failure, whose cause it does not report.
     pub fn is_poisoned(&self) -> bool {
         let (StoreError::Write { source, .. } | StoreError::Persist { source } | StoreError::Open { source, .. }) = self else {
             return false;
@@ -170,7 +117,7 @@ impl StoreError {
         matches!(source, fjall::Error::Poisoned)
     }
 
-    /// Whether another holder (a reader of our own, perhaps) still has the files.
+    /// Whether the database is still locked, possibly by a reader in this process.
     pub fn is_locked(&self) -> bool {
         matches!(
             self,
@@ -181,12 +128,12 @@ impl StoreError {
         )
     }
 
-    /// Whether the rows cannot be trusted any more.
+    /// Whether the stored rows are damaged.
     pub fn is_damage(&self) -> bool {
         match self {
             StoreError::Damaged { .. } | StoreError::DigestMismatch { .. } | StoreError::BadCurrentFile { .. } => true,
             StoreError::Open { source, .. } | StoreError::Read { source, .. } => is_engine_damage(source),
-            // A write or an fsync that failed says nothing about what was there.
+            // A failed write or fsync does not imply that existing data is damaged.
             _ => false,
         }
     }
@@ -217,7 +164,7 @@ fn is_engine_damage(error: &fjall::Error) -> bool {
     }
 }
 
-/// A file that is gone, too short, or holds nonsense.
+/// Whether the error means a missing, truncated or malformed file.
 fn is_file_damage(error: &io::Error) -> bool {
     matches!(
         error.kind(),

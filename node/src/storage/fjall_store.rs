@@ -1,7 +1,7 @@
-//! The rows in a fjall database: one directory, one journal, an LSM tree per keyspace.
+//! Store implementation on a fjall database: one directory, one journal, and one LSM tree per keyspace.
 //!
-//! What fjall does not do is done elsewhere: the Raft log and the vote are not kept here (fjall drops acknowledged records after some
-//! damage to its journal), and no reader asks the database for its newest rows (see [`super`]).
+//! The Raft log and the vote are not stored here, because fjall drops acknowledged records after some kinds of journal damage. Readers
+//! always use a snapshot (see [`super`]).
 
 use std::{
     path::{Path, PathBuf},
@@ -25,7 +25,7 @@ use super::{
 
 /// A fjall database with the state machine's keyspaces.
 pub struct FjallStore {
-    /// None while it is opened again, and after that has failed.
+    /// `None` during a reopen, and after a failed one.
     opened: Option<OpenDatabase>,
     directory: PathBuf,
     manager: Option<Arc<dyn StoreManager<Store = FjallStore>>>,
@@ -37,17 +37,16 @@ struct OpenDatabase {
     snapshot: BatchSnapshot,
     engine: Arc<Engine>,
     cache: Arc<RowCache>,
-    /// Counts batches, for the cache.
+    /// Number of the last batch, which versions the cached rows.
     batch: u64,
 }
 
 impl FjallStore {
-    /// Opens or creates the database in `directory` and makes durable what recovery found, so that nothing read from now on can be
-    /// lost by a power cut.
+    /// Opens or creates the database in `directory`, and flushes the recovered data, so that a power loss cannot undo anything that is read
+    /// from it.
     ///
     /// # Errors
-    /// [`StoreError::Open`] when another process holds the directory or its files are damaged, [`StoreError::Persist`] when the first
-    /// fsync fails.
+    /// [`StoreError::Open`] if another process holds the directory or its files are damaged, [`StoreError::Persist`] if the fsync fails.
     pub fn open(directory: &Path) -> Result<Self, StoreError> {
         let mut store = FjallStore {
             opened: Some(OpenDatabase::new(directory)?),
@@ -61,7 +60,7 @@ impl FjallStore {
         Ok(store)
     }
 
-    /// As one of several sets, which have one watch.
+    /// Makes the store one of `manager`'s generations, which share `monitor`.
     pub(super) fn with_manager(self, manager: Arc<dyn StoreManager<Store = FjallStore>>, monitor: FlushMonitor) -> Self {
         let store = FjallStore {
             monitor,
@@ -72,7 +71,7 @@ impl FjallStore {
         store
     }
 
-    /// The watch over its engine, and over that of each store that takes its place.
+    /// Returns the monitor of this store and of any store that replaces it.
     pub fn flush_monitor(&self) -> FlushMonitor {
         self.monitor.clone()
     }
@@ -83,7 +82,6 @@ impl FjallStore {
         }
     }
 
-    /// The directory that it lives in.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
@@ -114,7 +112,7 @@ impl OpenDatabase {
         let cached = options.cached.then(|| self.cache.get(keyspace, key, self.batch)).flatten();
         let value = match cached {
             Some(row) => row.map_or(0, |row| row.len() as u64),
-            // Reads the index only. An error is left to the next read of the row to report.
+            // Reads only the index. The next read of the row reports any error.
             None if options.has_large_rows() => self.engine.keyspaces.get(keyspace).size_of(key).ok().flatten().map_or(0, u64::from),
             None => 0,
         };
@@ -127,7 +125,7 @@ impl Store for FjallStore {
         let rows = batch.len();
         let opened = self.opened.as_mut().ok_or(StoreError::Reopening)?;
         let engine = &opened.engine;
-        // `Buffer` hands the batch to the operating system: a killed process loses nothing, and an fsync per batch is not paid.
+        // `Buffer` writes the batch to the operating system, so it survives a process crash without an fsync per batch.
         let mut pending = engine.database.batch().durability(Some(PersistMode::Buffer));
         let (mut written, mut deleted) = (0, Vec::new());
         for RowWrite { keyspace, key, value } in &batch {
@@ -141,8 +139,8 @@ impl Store for FjallStore {
                 }
             }
         }
-        // fjall makes a batch visible when it is in the journal. What `commit` does after that is to wait, if flushes or compactions are
-        // behind, which may take many seconds.
+        // fjall makes a batch visible once it is in the journal. After that, `commit` only waits for lagging flushes or compactions, which
+        // can take many seconds.
         let (before, visible) = (engine.database.visible_seqno(), engine.database.clone());
         let committed = self
             .tracker
@@ -182,7 +180,7 @@ impl Store for FjallStore {
     }
 
     fn reopen(&mut self) -> Result<(), StoreError> {
-        // fjall locks its directory, against this process too.
+        // Close first, because fjall's directory lock also excludes this process.
         self.opened = None;
         self.opened = Some(OpenDatabase::new(&self.directory)?);
         self.attach_monitor();
@@ -213,12 +211,12 @@ impl Store for FjallStore {
     }
 }
 
-/// The database as it was between two batches.
+/// Snapshot of the database between two batches.
 struct FjallReader {
     snapshot: BatchSnapshot,
     keyspaces: Arc<OpenKeyspaces>,
     cache: Arc<RowCache>,
-    /// The last batch that it sees.
+    /// Number of the last batch in the snapshot.
     batch: u64,
 }
 
@@ -248,7 +246,7 @@ impl Reader for FjallReader {
             return Box::new(std::iter::empty());
         }
         let rows = self.snapshot.load().range(self.keyspaces.get(keyspace), (range.start, range.end));
-        // The rows may outlive their reader, and the files must outlive the rows.
+        // The iterator may outlive its reader, so it must keep the files alive itself.
         let open = Arc::clone(&self.keyspaces);
         let row = move |guard| {
             let _open = &open;
@@ -272,7 +270,7 @@ mod tests {
     use super::*;
     use crate::storage::engine::WORKER_THREADS;
 
-    /// A single worker can wait for itself, and `taskset -c 0`, or a pod with less than two processors, must not make it one.
+    /// A single worker can deadlock, so `taskset -c 0` or a pod with fewer than two CPUs must not reduce the number of workers.
     #[test]
     fn engine_has_several_workers_on_any_cpu_count() {
         let directory = tempfile::tempdir().unwrap();
@@ -283,7 +281,7 @@ mod tests {
                 .filter_map(|task| std::fs::read_to_string(task.path().join("comm")).ok());
             names.filter(|name| name.trim_end() == "fjall:worker").count()
         };
-        // Other tests' engines come and go meanwhile, but none of them has less.
+        // Engines of concurrent tests only add to the count.
         let store = FjallStore::open(directory.path()).unwrap();
         assert!(worker_count() >= WORKER_THREADS);
         drop(store);

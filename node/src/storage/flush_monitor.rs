@@ -1,11 +1,10 @@
-//! Whether the engine still flushes. In: what the memtables and the journals of the store in use hold. Out: their size for a scrape, and why
-//! the member should get no more requests once they grow and nothing is flushed. Absent: a cure; a start of the process is one, since the
-//! memtables are written again from the journals.
+//! Detects that the storage engine has stopped flushing, so that the member stops receiving requests, and exports the sizes of memtables
+//! and journals as metrics. The remedy is a restart, which rebuilds the memtables from the journals.
 //!
-//! fjall's worker threads take their work from a queue that they also put work into, and wait when it is full. All of them waiting is a
-//! deadlock (fjall pull request 323): nothing is flushed any more, and memory and disk fill up without a word. With three threads
-//! ([`super::engine`]) that takes three keyspaces whose memtables are full at once while the queue of 1,000 is full; should it happen all
-//! the same, or flushing end for a reason that is not known yet, this says so while there is memory left.
+//! fjall's workers both consume from and produce into one bounded queue, and deadlock if all of them wait for space in it (fjall pull
+//! request 323). Flushing then stops, and memory and disk fill up silently. With three workers ([`super::engine`]), this requires three
+//! keyspaces with full memtables while the queue of 1,000 is full. The monitor reports this, or a stall with any other cause, before memory
+//! runs out.
 
 use std::{
     path::Path,
@@ -21,32 +20,32 @@ use super::{
     open_keyspaces::{JOURNAL_BYTES, Memtable},
 };
 
-/// How often the engine is looked at: five figures, and the sizes of at most a few files.
+/// A poll is cheap: it reads the size of each memtable and of a few files.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// For how long a memtable may be over its limit and written to. A worker takes it over within milliseconds, on a bad disk within seconds.
+/// Time for which a growing memtable, or the journals, may exceed their limit. A worker normally rotates a memtable within milliseconds, or
+/// within seconds on a slow disk.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// What the journals may hold. Above [`JOURNAL_BYTES`] the engine flushes whatever holds them back.
+/// Journal size that indicates a stall. Above [`JOURNAL_BYTES`], the engine flushes the memtables that prevent their deletion.
 const MAX_JOURNAL_BYTES: u64 = 2 * JOURNAL_BYTES;
 
-/// The engine at one moment.
+/// Memtable and journal sizes at one point in time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Sample {
     memtables: Vec<Memtable>,
     journal_bytes: u64,
 }
 
-/// What a scrape shows.
+/// Metrics of the monitor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FlushStats {
-    /// In the memtables that are written to.
+    /// Total size of the active memtables.
     pub memtable_bytes: u64,
-    /// In the journals.
     pub journal_bytes: u64,
     /// Whether flushing has stopped.
     pub stalled: bool,
 }
 
-/// A member's watch over its engine. A clone is the same watch.
+/// Monitors the flushes of a member's current storage engine. Clones share their state.
 #[derive(Clone, Default)]
 pub struct FlushMonitor {
     shared: Arc<Shared>,
@@ -60,7 +59,7 @@ struct Shared {
     journal_bytes: AtomicU64,
 }
 
-/// Looks at the engine until it is dropped.
+/// Stops the monitor's thread when dropped.
 pub struct FlushMonitorGuard(Arc<AtomicBool>);
 
 impl Drop for FlushMonitorGuard {
@@ -74,26 +73,23 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl FlushMonitor {
-    /// From now on this is the store in use. It is not kept open by the watch.
+    /// Switches the monitor to `engine`, without keeping the engine open.
     pub(super) fn attach(&self, engine: &Arc<Engine>) {
         *lock(&self.shared.engine) = Arc::downgrade(engine);
     }
 
-    /// The engine of the store in use; none while it is replaced or opened again.
+    /// The current engine, or `None` while the store is being replaced or reopened.
     pub(super) fn engine(&self) -> Option<Arc<Engine>> {
         lock(&self.shared.engine).upgrade()
     }
 
-    /// Starts the thread that looks. While `is_disk_stalled` returns true, missing flushes are the disk's fault and do not count.
-    ///
-    /// # Errors
-    /// When the system gives no thread.
+    /// Starts the polling thread. While `is_disk_stalled` returns true, missing flushes are the disk's fault and do not count.
     pub fn start(&self, is_disk_stalled: impl Fn() -> bool + Send + 'static) -> std::io::Result<FlushMonitorGuard> {
         let stop = Arc::new(AtomicBool::new(false));
         let (monitor, stopped) = (self.clone(), Arc::clone(&stop));
         std::thread::Builder::new().name("flush-watch".to_owned()).spawn(move || {
             let mut detector = StallDetector::default();
-            // Advances by rounds, so the time for which the process or its disk stood still is left out.
+            // Advances once per poll, which excludes time in which the process was paused or the disk was stalled.
             let mut now = Instant::now();
             while !stopped.load(Ordering::Relaxed) {
                 std::thread::sleep(POLL_INTERVAL);
@@ -108,7 +104,7 @@ impl FlushMonitor {
         Ok(FlushMonitorGuard(stop))
     }
 
-    /// What it saw last.
+    /// Returns the results of the last poll.
     pub fn stats(&self) -> FlushStats {
         FlushStats {
             memtable_bytes: self.shared.memtable_bytes.load(Ordering::Relaxed),
@@ -117,10 +113,7 @@ impl FlushMonitor {
         }
     }
 
-    /// Whether the engine flushes.
-    ///
-    /// # Errors
-    /// Why it seems not to, for a person.
+    /// Fails with a human-readable reason if flushing appears to have stopped.
     pub fn check(&self) -> Result<(), String> {
         lock(&self.shared.stall_reason).clone().map_or(Ok(()), Err)
     }
@@ -141,30 +134,30 @@ impl FlushMonitor {
         let mut current = lock(&self.shared.stall_reason);
         match (&stall, current.is_some()) {
             (Some(reason), false) => tracing::error!(reason, "the storage engine has stopped flushing"),
-            (None, true) => tracing::info!("the storage engine flushes again"),
+            (None, true) => tracing::info!("the storage engine has resumed flushing"),
             _ => {}
         }
         *current = stall;
     }
 }
 
-/// The files' names are the engine's: `0.jnl`, `1.jnl`, … It is not asked, because it answers behind the lock that writers hold.
+/// Sums the sizes of the engine's `*.jnl` files. Querying the engine instead would wait for the lock that writers hold.
 fn journal_bytes(directory: &Path) -> u64 {
     let files = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let journals = files.filter(|file| file.path().extension().is_some_and(|extension| extension == "jnl"));
     journals.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum()
 }
 
-/// Tells a queue from a standstill. At most one entry per keyspace.
+/// Distinguishes a backlog from a stall.
 #[derive(Default)]
 struct StallDetector {
-    /// Memtables that are over their limit: as they were first seen so, and when.
+    /// First sample and time at which each memtable exceeded its limit. At most one entry per keyspace.
     oversized: Vec<(Memtable, Instant)>,
     journals_since: Option<Instant>,
 }
 
 impl StallDetector {
-    /// Why flushing seems to have stopped, if it does.
+    /// Returns the reason if flushing appears to have stopped.
     fn detect(&mut self, sample: &Sample, now: Instant) -> Option<String> {
         let before = std::mem::take(&mut self.oversized);
         for memtable in sample.memtables.iter().filter(|memtable| memtable.bytes > memtable.limit) {
@@ -175,8 +168,8 @@ impl StallDetector {
         self.journals_since = if is_oversized { self.journals_since.or(Some(now)) } else { None };
 
         let timed_out = |since: Instant| now.saturating_duration_since(since) >= STALL_TIMEOUT;
-        let remedy = "restart this member before its memory or its volume is full, and look at the volume";
-        // Each write to a full memtable asks for a flush again. One that no write follows may wait, and grows no further.
+        let remedy = "restart this member before its memory or its volume is full, and check the volume";
+        // Each write to a full memtable requests a flush again. A memtable without further writes may stay unflushed, but does not grow.
         let stuck = sample.memtables.iter().find(|memtable| {
             let is_stuck = |(first, since): &(Memtable, Instant)| {
                 first.keyspace == memtable.keyspace && first.id == memtable.id && first.bytes < memtable.bytes && timed_out(*since)
@@ -188,15 +181,15 @@ impl StallDetector {
         }) = stuck
         {
             return Some(format!(
-                "the storage engine has not taken over the full memtable of {keyspace} for {} s: it holds {bytes} bytes, and may hold {limit}; \
-                 {remedy}",
+                "the storage engine has not flushed the full memtable of {keyspace} for {} s: it holds {bytes} bytes, and its limit is \
+                 {limit}; {remedy}",
                 STALL_TIMEOUT.as_secs()
             ));
         }
         self.journals_since.filter(|since| timed_out(*since)).map(|_| {
             format!(
-                "the journals of the storage engine hold {} bytes, and should hold {JOURNAL_BYTES} at most: what they wait for is not flushed; \
-                 {remedy}",
+                "the journals of the storage engine hold {} bytes, and their limit is {JOURNAL_BYTES}: their memtables are not being \
+                 flushed; {remedy}",
                 sample.journal_bytes
             )
         })
@@ -222,7 +215,7 @@ mod tests {
         }
     }
 
-    /// What the watch says after one look per second.
+    /// Polls once per simulated second, and returns whether each poll reported a stall.
     fn poll_30_seconds(sample_at: impl Fn(u64) -> Sample) -> (FlushMonitor, Vec<bool>) {
         let (monitor, mut detector, start) = (FlushMonitor::default(), StallDetector::default(), Instant::now());
         let stalled = (0..30).map(|second| {
@@ -259,9 +252,9 @@ mod tests {
     #[test]
     fn slow_flushes_and_idle_memtables_are_not_a_stall() {
         let (_, stalled) = poll_30_seconds(|second| sample(second / 9, 200 + second, MAX_JOURNAL_BYTES));
-        assert!(!stalled.contains(&true), "another memtable every nine seconds: {stalled:?}");
+        assert!(!stalled.contains(&true), "a new memtable every nine seconds: {stalled:?}");
         let (_, stalled) = poll_30_seconds(|_| sample(1, 101, 0));
-        assert!(!stalled.contains(&true), "no write has come: {stalled:?}");
+        assert!(!stalled.contains(&true), "no further writes: {stalled:?}");
     }
 
     #[test]
@@ -294,8 +287,8 @@ mod tests {
         assert!(after.journal_bytes > 0, "{after:?}");
         assert_eq!(after.memtables.len(), Keyspace::ALL.len());
         store.reopen().unwrap();
-        assert!(monitor.sample().is_some(), "it follows the store that was opened again");
+        assert!(monitor.sample().is_some(), "the monitor follows the reopened store");
         drop(store);
-        assert!(monitor.sample().is_none(), "and keeps none open");
+        assert!(monitor.sample().is_none(), "the monitor does not keep the store open");
     }
 }

@@ -1,14 +1,15 @@
-//! The format of all rows together. It is looked at before anything else is opened: rows of another format are not touched.
+//! Format version of the state store. It is checked before any other keyspace is opened, so that a store of another format is not modified.
 
 use super::{error::StoreError, keyspace::Keyspace};
 
-/// What this program writes and reads. A change of a layout that an older program cannot read raises it; a new field or keyspace does not.
+/// The format that this release reads and writes. Raise it for layout changes that older releases cannot read, but not for a new field or
+/// keyspace.
 pub const FORMAT: u64 = 2;
 
-/// The row of `meta` that names the format: its value is a `u64`, not preceded by a format byte.
+/// Key of the format number in `meta`. The value is a plain `u64` without a leading format byte.
 pub const FORMAT_KEY: &[u8] = b"format";
 
-/// Whether this program can read rows of the format that this row of `meta` names; false when there is none.
+/// Checks the value of the format row. Returns true if the format is supported, and false if the row is missing.
 ///
 /// # Errors
 /// [`StoreError::OlderFormat`], [`StoreError::NewerFormat`], [`StoreError::Damaged`].

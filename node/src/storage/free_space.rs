@@ -1,20 +1,17 @@
-//! The room that a file system has. In: a path. Out: bytes. Absent: what is done about it.
+//! Measures the size and free space of a file system.
 
 use std::{io, path::Path};
 
-/// A file system as a process without privileges sees it.
+/// Size and free space of a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FsSpace {
-    /// Its size, bytes.
+    /// Size in bytes.
     pub total: u64,
-    /// What can still be written, bytes.
+    /// Bytes available to an unprivileged process.
     pub free: u64,
 }
 
-/// The file system that `path` is on. May block as long as a disk that hangs.
-///
-/// # Errors
-/// When the path is gone, or the file system does not answer.
+/// Measures the file system that contains `path`. Blocks for as long as the disk is stalled.
 pub fn fs_space(path: &Path) -> io::Result<FsSpace> {
     let stats = rustix::fs::statvfs(path)?;
     Ok(FsSpace {

@@ -1,14 +1,13 @@
-//! The sets of rows of one member: `CURRENT` names the directory beside it that is in use.
+//! Manages the generations of a member's state store. Each generation is a numbered directory, and `CURRENT` names the one in use.
 //!
 //! ```text
-//! sm/CURRENT   the name of a directory
+//! sm/CURRENT   name of the current generation
 //!   /0/        a fjall database
-//!   /1/        another one: being received, or replaced and waiting for its last reader
+//!   /1/        another database: being received, or replaced and waiting for its last reader
 //! ```
 //!
-//! A received set takes the place of the one in use by a change of that file alone, so a crash leaves the one or the other. Whatever
-//! `CURRENT` does not name is removed at the next start, after the set that it does name was opened: nothing is thrown away before its
-//! replacement is known to be good. Absent: what rows mean, and the decision to replace a set.
+//! A received generation is installed by replacing only `CURRENT`, so a crash leaves either the old or the new one. The next start removes
+//! the other generations, but only after it has opened the current one: no data is deleted before its replacement is known to be good.
 
 use std::{
     fs::File,
@@ -29,12 +28,10 @@ use super::{
     store::{BulkLoader, StoreManager},
 };
 
-/// The file that names the set in use.
 const CURRENT_FILE: &str = "CURRENT";
-/// The pointer while it is being written.
 const CURRENT_TEMP_FILE: &str = "CURRENT.tmp";
 
-/// The folder with all sets. A cheap handle.
+/// Handle to the directory of all generations. Cheap to clone.
 #[derive(Clone)]
 pub struct FjallStoreManager {
     root: Arc<Root>,
@@ -42,34 +39,25 @@ pub struct FjallStoreManager {
 
 struct Root {
     path: PathBuf,
-    /// The name of the next set. Names are numbers that only rise.
+    /// Number of the next generation. Numbers only increase.
     next: AtomicU64,
     monitor: FlushMonitor,
 }
 
 impl FjallStoreManager {
-    /// Opens the set in use; the first call makes one. Then removes what a crash has left of others. Blocks.
-    ///
-    /// # Errors
-    /// [`StoreError::BadCurrentFile`], [`StoreError::Files`], and those of opening the store.
+    /// Opens or creates the current generation, then removes all others. Blocks.
     pub fn open(root: &Path) -> Result<FjallStore, StoreError> {
         let current = current_or_first(root)?;
         let store = FjallStore::open(&root.join(current.to_string()))?;
         Ok(Self::keep_only(root, current)?.adopt(store))
     }
 
-    /// Removes every set but the current one, without opening that. The caller has checked that it is intact. Blocks.
-    ///
-    /// # Errors
-    /// [`StoreError::BadCurrentFile`], [`StoreError::Files`].
+    /// Removes all generations except the current one, without opening it. The caller must have checked that it is intact. Blocks.
     pub fn without_opening(root: &Path) -> Result<Self, StoreError> {
         Self::keep_only(root, current_or_first(root)?)
     }
 
-    /// The directory of the current set, if there is a pointer. Writes nothing. Blocks.
-    ///
-    /// # Errors
-    /// [`StoreError::BadCurrentFile`], [`StoreError::Files`].
+    /// Returns the directory of the current generation, or `None` if `CURRENT` does not exist. Writes nothing. Blocks.
     pub fn current(root: &Path) -> Result<Option<PathBuf>, StoreError> {
         Ok(read_current(root)?.map(|generation| root.join(generation.to_string())))
     }
@@ -79,7 +67,7 @@ impl FjallStoreManager {
         for generation in list_generations(root)? {
             if generation != current {
                 let unused = root.join(generation.to_string());
-                tracing::info!(directory = %unused.display(), "removing a set of rows that is not in use");
+                tracing::info!(directory = %unused.display(), "removing an unused generation of the state store");
                 match std::fs::remove_dir_all(&unused) {
                     Err(error) if error.kind() != ErrorKind::NotFound => return Err(io_error("remove", &unused)(error)),
                     Ok(()) | Err(_) => {}
@@ -96,12 +84,10 @@ impl FjallStoreManager {
         })
     }
 
-    /// A store as one of these sets.
     fn adopt(&self, store: FjallStore) -> FjallStore {
         store.with_manager(Arc::new(self.clone()), self.root.monitor.clone())
     }
 
-    /// The directory of a set.
     pub fn directory(&self, generation: u64) -> PathBuf {
         self.root.path.join(generation.to_string())
     }
@@ -125,12 +111,12 @@ impl StoreManager for FjallStoreManager {
     }
 
     fn discard(&self, generation: u64) {
-        // What stays is removed at the next start.
+        // After an error, the next start removes the directory.
         let _ = std::fs::remove_dir_all(self.directory(generation));
     }
 }
 
-/// The number of the current set. A folder without a pointer gets one to set 0.
+/// Returns the number of the current generation. Creates `CURRENT` with generation 0 if it is missing.
 fn current_or_first(root: &Path) -> Result<u64, StoreError> {
     std::fs::create_dir_all(root).map_err(io_error("create", root))?;
     match read_current(root)? {
@@ -143,16 +129,16 @@ fn read_current(root: &Path) -> Result<Option<u64>, StoreError> {
     let pointer = root.join(CURRENT_FILE);
     match std::fs::read(&pointer) {
         Ok(found) => {
-            // What is no text is no name either.
+            // Invalid UTF-8 is rejected below, like any other invalid name.
             let found = String::from_utf8_lossy(&found).into_owned();
             let name = found.trim_end();
-            // One number, one name: `00` is another directory than `0`.
+            // Accept only the canonical spelling: `00` and `0` are different directories.
             let number = name.parse::<u64>().ok().filter(|number| number.to_string() == name);
             let valid = number.filter(|number| *number == 0 || root.join(name).is_dir());
             valid.map(Some).ok_or(StoreError::BadCurrentFile { path: pointer, found })
         }
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            // A set without a pointer was never in use, unless the file was removed by hand.
+            // `CURRENT` is written before the first generation is created, so it must have been deleted if a generation exists.
             if let Some(found) = list_generations(root)?.first() {
                 let found = format!("nothing (and there is a directory {found})");
                 return Err(StoreError::BadCurrentFile { path: pointer, found });
@@ -163,7 +149,7 @@ fn read_current(root: &Path) -> Result<Option<u64>, StoreError> {
     }
 }
 
-/// The numbers of the directories in the folder, ascending.
+/// Returns the numbers of all generations in ascending order.
 fn list_generations(root: &Path) -> Result<Vec<u64>, StoreError> {
     let entries = std::fs::read_dir(root).map_err(io_error("list", root))?;
     let mut found = Vec::new();
@@ -176,7 +162,7 @@ fn list_generations(root: &Path) -> Result<Vec<u64>, StoreError> {
     Ok(found)
 }
 
-/// Makes `CURRENT` name a set: the content is flushed before the name, the name before we go on.
+/// Atomically and durably sets `CURRENT` to `generation`.
 fn write_current(root: &Path, generation: u64) -> Result<(), StoreError> {
     let (pointer, next) = (root.join(CURRENT_FILE), root.join(CURRENT_TEMP_FILE));
     let mut file = File::create(&next).map_err(io_error("create", &next))?;

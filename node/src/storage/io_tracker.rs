@@ -1,6 +1,5 @@
-//! Which call into a store is under way, for those who watch for disks that hang. In: the word of the thread that makes the calls. Out: one
-//! number per call, without a clock. Absent: how long a call may take (`raft`), and the work between two calls: a thread that is busy is no
-//! disk that hangs.
+//! Tracks the store operation in progress, so that `raft` can detect a stalled disk. Time between operations is not tracked, because a busy
+//! thread is not a stalled disk.
 
 use std::{
     sync::{
@@ -10,34 +9,34 @@ use std::{
     time::Duration,
 };
 
-/// What the slowest disk that is worth having flushes, bytes per second: a flush of much data may take longer than another call.
+/// Flush throughput of the slowest supported disk. It determines the extra time that a large flush may take.
 const MIN_FLUSH_BYTES_PER_SECOND: u64 = 16 << 20;
 
-/// Whether the rows of the write under way are on disk.
+/// Returns whether the rows of the current write are on disk.
 type IsWritten = Box<dyn Fn() -> bool + Send>;
 
-/// The calls of one thread. It costs two stores to memory per call: no clock is read, the watcher has its own.
+/// Tracks the store operations of one thread, at the cost of two atomic stores each. It reads no clock: the observer measures time.
 #[derive(Default)]
 pub struct IoTracker {
-    /// Odd during a call.
+    /// Odd while an operation is in progress.
     count: AtomicU64,
     extra_ms: AtomicU64,
     is_written: Mutex<Option<IsWritten>>,
 }
 
-/// A call that is under way.
+/// A store operation in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PendingIo {
-    /// Another one for each call.
+    /// Unique for each operation.
     pub id: u64,
-    /// How much longer than another call it may take.
+    /// Time that the operation may take beyond the normal limit.
     pub extra_time: Duration,
 }
 
 impl IoTracker {
-    /// Makes a call.
+    /// Runs `operation` and tracks it.
     pub fn track<T>(&self, operation: impl FnOnce() -> T) -> T {
-        // One thread alone writes here.
+        // Only one thread writes the counter.
         let count = self.count.load(Ordering::Relaxed);
         self.count.store(count + 1, Ordering::Relaxed);
         let outcome = operation();
@@ -45,7 +44,7 @@ impl IoTracker {
         outcome
     }
 
-    /// Makes a call that flushes so many bytes.
+    /// Tracks an operation that flushes `bytes` bytes.
     pub fn track_flush<T>(&self, bytes: u64, operation: impl FnOnce() -> T) -> T {
         self.extra_ms.store(bytes * 1_000 / MIN_FLUSH_BYTES_PER_SECOND, Ordering::Relaxed);
         let outcome = self.track(operation);
@@ -53,8 +52,8 @@ impl IoTracker {
         outcome
     }
 
-    /// Within a call that writes: from when `written` says so its rows are on disk, and it only waits for the engine's own threads to catch
-    /// up. That is back-pressure, and no call any more. `written` is asked by other threads and must not block.
+    /// Runs `write` inside a tracked operation, which stops counting as pending once `is_written` returns true. The rows are then on disk,
+    /// and any further wait is back-pressure from the engine's background threads. Other threads call `is_written`, so it must not block.
     pub(super) fn track_until<T>(&self, is_written: impl Fn() -> bool + Send + 'static, write: impl FnOnce() -> T) -> T {
         *self.lock() = Some(Box::new(is_written));
         let outcome = write();
@@ -62,7 +61,7 @@ impl IoTracker {
         outcome
     }
 
-    /// The call that waits for the disk at the moment.
+    /// Returns the operation that is currently waiting for the disk, if any.
     pub fn pending(&self) -> Option<PendingIo> {
         let id = self.count.load(Ordering::Relaxed);
         if id.is_multiple_of(2) || self.lock().as_ref().is_some_and(|is_written| is_written()) {
@@ -79,7 +78,7 @@ impl IoTracker {
 
 impl std::fmt::Debug for IoTracker {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_tuple("Calls").field(&self.pending()).finish()
+        formatter.debug_tuple("IoTracker").field(&self.pending()).finish()
     }
 }
 
@@ -114,7 +113,7 @@ mod tests {
                 on_disk.store(true, Ordering::Relaxed);
                 assert_eq!(tracker.pending(), None);
             });
-            assert!(tracker.pending().is_some(), "what comes after it is one again");
+            assert!(tracker.pending().is_some(), "the operation is pending again after the write");
         });
     }
 

@@ -1,16 +1,14 @@
-//! The keyspaces, in one list: name, code and engine options of each.
+//! The list of keyspaces, with the name, code and engine options of each.
 //!
-//! Everything that goes through all of them (opening, a batch, a dump, the sections of a snapshot) goes by this list, so a further keyspace is
-//! one line here and no new format. In: nothing. Out: the list, and a value per keyspace. Absent: what the rows mean (`state` has their keys).
+//! Opening, batches, dumps and snapshots all iterate over this list, so a new keyspace needs one line here and no new format.
 
-/// What the engine is told about a keyspace.
 #[derive(Clone, Copy)]
 pub(super) struct KeyspaceOptions {
-    /// When its memtable is flushed.
+    /// Size at which the memtable is flushed.
     pub(super) memtable_bytes: u64,
-    /// Values from this size live outside the tree, so that a compaction does not copy them; none: all rows are in the tree.
+    /// Size in bytes from which values are stored in blob files, so that compactions do not copy them. `None` keeps all values in the tree.
     pub(super) blob_threshold: Option<u32>,
-    /// Whether rows that were read or written lately are kept in memory of our own.
+    /// Whether recently read or written rows are kept in the row cache.
     pub(super) cached: bool,
 }
 
@@ -21,7 +19,7 @@ impl KeyspaceOptions {
     }
 }
 
-/// As most of them are. Larger memtables hold more memory, smaller ones stall more often. A small volume lowers the limits.
+/// Larger memtables use more memory, and smaller ones stall writes more often. A small volume lowers the limits.
 const DEFAULTS: KeyspaceOptions = KeyspaceOptions {
     memtable_bytes: 8 << 20,
     blob_threshold: None,
@@ -37,7 +35,7 @@ macro_rules! keyspaces {
         }
 
         impl Keyspace {
-            /// Every keyspace, in the order in which a dump or a snapshot names them.
+            /// All keyspaces, in the order used by dumps and snapshots.
             pub const ALL: [Keyspace; [$($code),*].len()] = [$(Keyspace::$keyspace),*];
 
             /// The name on disk.
@@ -47,76 +45,70 @@ macro_rules! keyspaces {
                 }
             }
 
-            /// What names it in snapshots and digests. A code is never given to another keyspace, and a later one has a larger code.
+            /// Identifier in snapshots and digests. Codes are never reused, and a new keyspace gets a higher code.
             pub const fn code(self) -> u8 {
                 match self {
                     $(Keyspace::$keyspace => $code,)*
                 }
             }
 
-            pub(super) const fn options(self) -> Options {
+            pub(super) const fn options(self) -> KeyspaceOptions {
                 match self {
                     $(Keyspace::$keyspace => $options,)*
                 }
             }
         }
 
-        /// What all memtables together may hold before they are flushed.
+        /// Sum of the memtable limits of all keyspaces.
         pub(super) const MEMTABLE_BYTES: u64 = 0 $(+ $options.memtable_bytes)*;
     };
 }
 
 keyspaces! {
-    /// What there is one of: applied, revision, clock, …; written in every batch.
+    /// Singleton rows such as the applied log id, the revision and the clock. Written in every batch.
     Meta, 0, "meta", DEFAULTS;
-    /// Tenants' configurations, and what is left of deleted ones. Rarely written.
+    /// Tenant configurations, and tombstones of deleted tenants. Rarely written.
     Tenants, 1, "tenants", KeyspaceOptions { memtable_bytes: 4 << 20, ..DEFAULTS };
     /// Counters per tenant.
     Usage, 2, "usage", KeyspaceOptions { memtable_bytes: 6 << 20, ..DEFAULTS };
-    /// The records: all of them but large values. Every batch writes much to it.
+    /// Records, except for their large values. Receives most of the writes.
     Records, 3, "records", KeyspaceOptions { memtable_bytes: 16 << 20, cached: true, ..DEFAULTS };
-    /// Records that expire, by the moment of expiry.
+    /// Index of expiring records, ordered by expiry time.
     Ttl, 4, "ttl", DEFAULTS;
-    /// Large values, by the keys of their records. The border to them is far above this size.
+    /// Large values, keyed like their records. All are stored as blobs.
     Values, 5, "values", KeyspaceOptions { blob_threshold: Some(1), cached: true, ..DEFAULTS };
-    /// Elements of long lists, about a kilobyte to a row; and lists that are gone, until their elements are.
+    /// Elements of long lists, about 1 KiB per row, and markers of deleted lists whose elements still exist.
     Elements, 6, "elements", KeyspaceOptions { blob_threshold: Some(2 << 10), ..DEFAULTS };
-    /// Requests that may be sent again, with their answers, and until when each is remembered.
+    /// Idempotent requests with their responses and expiry times.
     Requests, 7, "requests", KeyspaceOptions { memtable_bytes: 4 << 20, blob_threshold: Some(4 << 10), ..DEFAULTS };
-    /// What is left of records that had a client's timestamp. Most stores have none.
+    /// Tombstones of records that had a client timestamp. Empty in most stores.
     Tombstones, 8, "tombstones", KeyspaceOptions { memtable_bytes: 2 << 20, ..DEFAULTS };
 }
 
 impl Keyspace {
-    /// The keyspace that has this code; none when a newer program has made it.
+    /// Returns `None` for a code that a newer release has added.
     pub fn from_code(code: u8) -> Option<Self> {
         Keyspace::ALL.into_iter().find(|keyspace| keyspace.code() == code)
     }
 }
 
-/// One of something for each keyspace.
+/// One value for each keyspace.
 pub struct PerKeyspace<T>(Vec<T>);
 
 impl<T> PerKeyspace<T> {
-    /// Makes each of them.
     pub fn new(make: impl FnMut(Keyspace) -> T) -> Self {
         PerKeyspace(Keyspace::ALL.into_iter().map(make).collect())
     }
 
-    /// Makes each of them, in order, until one fails.
-    ///
-    /// # Errors
-    /// The first.
+    /// Creates the values in keyspace order, and stops at the first error.
     pub fn try_new<E>(make: impl FnMut(Keyspace) -> Result<T, E>) -> Result<Self, E> {
         Keyspace::ALL.into_iter().map(make).collect::<Result<_, _>>().map(PerKeyspace)
     }
 
-    /// That of one keyspace.
     pub fn get(&self, keyspace: Keyspace) -> &T {
         self.0.get(keyspace as usize).expect("there is one for each keyspace")
     }
 
-    /// That of one keyspace, to be changed.
     pub fn get_mut(&mut self, keyspace: Keyspace) -> &mut T {
         self.0.get_mut(keyspace as usize).expect("there is one for each keyspace")
     }
@@ -135,7 +127,7 @@ impl<T> IntoIterator for PerKeyspace<T> {
 mod tests {
     use super::*;
 
-    /// Golden: the names are on disk, the codes in snapshots and digests.
+    /// The names are stored on disk, and the codes in snapshots and digests.
     #[test]
     fn names_and_codes_are_stable_and_ascending() {
         let list: Vec<_> = Keyspace::ALL.map(|keyspace| (keyspace.code(), keyspace.name())).into();

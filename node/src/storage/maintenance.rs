@@ -25,10 +25,10 @@ const SMALL_VOLUME_INTERVAL: Duration = Duration::from_millis(100);
 const ERROR_BACKOFF: Duration = Duration::from_secs(10);
 /// Table bytes that may be rewritten for each freed byte. A leveled compaction writes about ten per level.
 const AMPLIFICATION: u64 = 8;
-/// The same on a volume that is nearly full.
+/// Replaces `AMPLIFICATION` on a volume that is nearly full.
 const AMPLIFICATION_WHEN_FULL: u64 = 64;
 
-/// Maintenance of the store in use. Clones share their state.
+/// Maintenance of the current store. Clones share their state.
 #[derive(Clone)]
 pub struct Maintenance {
     monitor: FlushMonitor,
@@ -45,7 +45,7 @@ impl Drop for MaintenanceGuard {
 }
 
 impl Maintenance {
-    /// Maintains the store that `stores` follows.
+    /// Maintains the store that `monitor` is attached to.
     pub fn new(monitor: FlushMonitor) -> Self {
         Maintenance {
             monitor,
@@ -58,15 +58,12 @@ impl Maintenance {
         self.available_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// Disk space that the engine still needs for the data that it has, bytes. May block while the disk hangs.
+    /// Disk space that the engine still needs for its existing data. May block while the disk is stalled.
     pub fn headroom_bytes(&self) -> u64 {
         self.monitor.engine().map_or(0, |engine| engine.headroom_bytes())
     }
 
-    /// Starts the threads.
-    ///
-    /// # Errors
-    /// When a thread cannot be spawned.
+    /// Starts the maintenance threads.
     pub fn start(&self) -> std::io::Result<MaintenanceGuard> {
         let guard = MaintenanceGuard(Arc::default());
         let mut flusher = Flusher::new(Instant::now());
@@ -84,7 +81,7 @@ impl Maintenance {
         Ok(guard)
     }
 
-    /// Calls `run` repeatedly, after the pause that it returns. The thread keeps no database open between two calls.
+    /// Spawns a thread that calls `run` in a loop and sleeps for the returned duration. It keeps no database open while it sleeps.
     fn spawn(
         &self,
         name: &'static str,
@@ -104,12 +101,12 @@ impl Maintenance {
         thread.map(drop)
     }
 
-    /// The limits for compacting `engine`; none once another store has replaced it.
+    /// Returns the limits for compacting `engine`, or `None` once another store has replaced it.
     fn limits(&self, engine: &Engine) -> Option<CompactionLimits> {
         self.monitor.engine().filter(|current| std::ptr::eq(&**current, engine))?;
         let space = fs_space(&engine.directory).ok()?;
         let available = self.available_bytes.load(Ordering::Relaxed).min(space.free);
-        // Only a volume that is nearly full lends its reserve: using it makes the member refuse writes.
+        // Use the reserve only on a nearly full volume, because doing so makes the member reject writes.
         Some(if available < space.total / 20 {
             CompactionLimits {
                 spare_bytes: space.free,

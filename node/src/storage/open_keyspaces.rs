@@ -1,5 +1,5 @@
-//! The keyspaces of an open fjall database, as handles that its store, its readers and the watch over its flushes share. The files are kept
-//! as long as one of them has the handles. Absent: batches and snapshots (`fjall_store`).
+//! Keyspace handles of an open fjall database, shared by the store, its readers and the flush monitor. The database's files are kept as
+//! long as any of them holds the handles.
 
 use std::{
     path::{Path, PathBuf},
@@ -14,23 +14,22 @@ use super::{
     keyspace::{Keyspace, PerKeyspace},
 };
 
-/// All journals together; a memtable that holds one back is flushed. Bounds recovery after a crash to about a second.
+/// Limit of all journals together. Above it, the memtables that keep a journal alive are flushed. This bounds crash recovery to about a
+/// second.
 pub(super) const JOURNAL_BYTES: u64 = 128 << 20;
 
-/// The memtable that a keyspace is written to.
+/// Statistics of a keyspace's active memtable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Memtable {
-    /// Whose.
     pub(super) keyspace: &'static str,
-    /// Which: another one once it was handed to a flush.
+    /// Changes when the memtable is rotated for a flush.
     pub(super) id: u64,
-    /// What it holds.
     pub(super) bytes: u64,
-    /// What it may hold.
+    /// Size in bytes at which it should be flushed.
     pub(super) limit: u64,
 }
 
-/// The directory of a database. Retired, it is removed when nothing reads from it any more.
+/// Removes the directory of a retired database when dropped.
 struct DatabaseDir {
     directory: PathBuf,
     retired: AtomicBool,
@@ -42,21 +41,20 @@ impl Drop for DatabaseDir {
             return;
         }
         let directory = std::mem::take(&mut self.directory);
-        // The last reader may be on an async thread, and this takes a while. Left undone, the next start does it.
+        // Removal is slow, and the last reader may be on an async thread. If it fails, the next start removes the directory.
         let removal = std::thread::Builder::new().name("remove-store".to_owned());
         let _ = removal.spawn(move || drop(std::fs::remove_dir_all(directory)));
     }
 }
 
-/// The engine's handles.
 pub(super) struct OpenKeyspaces {
     handles: PerKeyspace<fjall::Keyspace>,
-    // Last, so that it goes when the files are closed.
+    // Declared last, so that it is dropped after the files are closed.
     dir: DatabaseDir,
 }
 
 impl OpenKeyspaces {
-    /// `meta` first: when its rows are of another format, nothing else is made beside them.
+    /// Opens `meta` first and checks the format, so that no keyspace is created in a store of another format.
     pub(super) fn open(database: &Database, directory: &Path) -> Result<Self, StoreError> {
         let handles = PerKeyspace::try_new(|keyspace| {
             let open = database.keyspace(keyspace.name(), || options(keyspace));
@@ -76,12 +74,12 @@ impl OpenKeyspaces {
         })
     }
 
-    /// Another database has taken its place: its files go when nothing reads from them any more.
+    /// Marks the database as replaced. Its files are removed once the last reader is dropped.
     pub(super) fn retire(&self) {
         self.dir.retired.store(true, Ordering::Release);
     }
 
-    /// The memtables that are written to.
+    /// Returns the statistics of all active memtables.
     pub(super) fn memtables(&self) -> Vec<Memtable> {
         let memtable = |keyspace: Keyspace| {
             let active = self.get(keyspace).tree.active_memtable();
@@ -100,10 +98,10 @@ impl OpenKeyspaces {
     }
 }
 
-/// How a keyspace is made. fjall stores this with it: a change here reaches only directories made later.
+/// Creation options of a keyspace. fjall persists them, so a change here affects only new databases.
 fn options(keyspace: Keyspace) -> KeyspaceCreateOptions {
     let options = keyspace.options();
-    // Reads mostly find their key, so the last level goes without a filter.
+    // Most reads find their key, so the last level needs no filter.
     let base = KeyspaceCreateOptions::default()
         .max_memtable_size(options.memtable_bytes)
         .expect_point_read_hits(true);

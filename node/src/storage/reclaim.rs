@@ -14,20 +14,19 @@ use super::{
 };
 
 const MIB: u64 = 1 << 20;
-/// Less than this is never worth a compaction.
+/// Smaller gains never justify a compaction.
 const MIN_GAIN_BYTES: u64 = MIB;
-/// Most live table bytes that one full compaction rewrites. It blocks the keyspace's other compactions while it runs.
+/// Maximum live table bytes that one full compaction rewrites. It blocks the keyspace's other compactions while it runs.
 const MAX_FULL_COMPACTION_BYTES: u64 = 512 * MIB;
-/// Bound of the full compactions in one pass. Each rewrites a quarter of the stale blob files.
+/// Maximum number of full compactions in one pass. Each rewrites a quarter of the stale blob files.
 const MAX_BLOB_ROUNDS: usize = 32;
 /// lsm-tree's leveled strategy merges at most 50 times its table size in one step. The rest is a margin for the upper level.
 const TABLES_PER_STEP: u64 = 64;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Bounds of the next compaction.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CompactionLimits {
-    /// Disk space that it may take before it frees any.
+    /// Disk space that a compaction may use before it frees any.
     pub(super) spare_bytes: u64,
     /// Table bytes that may be rewritten for each byte that is freed.
     pub(super) amplification: u64,
@@ -45,11 +44,11 @@ impl CompactionLimits {
     }
 }
 
-/// Compactions of one keyspace. Every method blocks.
+/// Compacts one keyspace. Every method blocks.
 pub(super) struct Compactor<'a> {
     pub(super) engine: &'a Engine,
     pub(super) keyspace: Keyspace,
-    /// Returns the current limits, or none when the work must stop.
+    /// Returns the current limits, or `None` when the work must stop.
     pub(super) limits: &'a dyn Fn() -> Option<CompactionLimits>,
 }
 
@@ -156,7 +155,7 @@ impl Compactor<'_> {
         Ok(())
     }
 
-    /// Moves the upper levels down to the last one, a few tables at a time. Returns whether any step did something.
+    /// Merges the upper levels into the last one, a few tables at a time. Returns whether any step changed the keyspace.
     fn merge_in_steps(&self, tables: usize) -> fjall::Result<bool> {
         let mut merged = false;
         // A table passes at most six levels. Concurrent writes add tables, and must not prolong the loop.
@@ -177,7 +176,7 @@ impl Compactor<'_> {
         Ok(merged)
     }
 
-    /// Runs one compaction and deletes the files that it replaced. Then it leaves the disk to others for as long as that took. Returns
+    /// Runs one compaction and deletes the files that it replaced, then sleeps equally long to leave disk bandwidth for other work. Returns
     /// whether the keyspace changed.
     fn step(&self, compact: impl FnOnce() -> fjall::Result<()>) -> fjall::Result<bool> {
         let version = || self.tree().tree.current_version().id();

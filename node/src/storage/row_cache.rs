@@ -1,10 +1,8 @@
-//! Rows that were read or written lately, in memory, so that reading a hot record touches neither the engine nor another thread.
+//! Cache of recently read or written rows, so that reading a hot record needs neither the engine nor another thread.
 //!
-//! In: every batch that the store writes, and what readers found. Out: rows as of a reader's own moment. A cached row says from which batch
-//! on it is right; a reader of an older moment does not get it. What a reader found is taken only while nothing newer was written near
-//! it, so a slow reader never puts an old row over a newer one. A row is copied into memory of its own: what a reader found is a view of
-//! the engine's block, and what was written one of its batch's buffer, and keeping the view would keep all of that. Absent: rows of large
-//! values, and any row whose truth is not certain.
+//! Each cached row carries the batch from which it is valid, and readers of an older snapshot do not get it. A row that a reader has loaded
+//! is cached only if its cache shard has had no newer write, so a slow reader never replaces a row with a stale one. Rows are copied,
+//! because they are slices of an engine block or a batch buffer that would otherwise stay in memory. Large rows are not cached.
 
 use std::{
     hash::{BuildHasher, RandomState},
@@ -16,27 +14,25 @@ use quick_cache::{Equivalent, Weighter, unsync::Cache};
 
 use super::keyspace::Keyspace;
 
-/// All rows together, their keys and what it costs to hold them included.
+/// Total capacity, including keys and per-row overhead.
 const CAPACITY_BYTES: u64 = 48 << 20;
-/// A larger row is not kept: it would push out many small ones, and reading it costs more than the way to it.
+/// Larger rows are not cached: they would evict many small ones, and reading them costs more than the thread switch that a hit saves.
 const MAX_ROW_BYTES: usize = 32 << 10;
-/// What a row costs beside its bytes: two allocations, and its place in the table.
+/// Memory per row beyond its data: two allocations and a slot in the table.
 const ROW_OVERHEAD_BYTES: u64 = 144;
-/// Readers on as many threads rarely meet.
+/// Enough shards to make lock contention between readers rare.
 const SHARDS: usize = 16;
-/// A guess, for the first allocation only.
+/// Estimate that is used only for the initial allocation.
 const TYPICAL_ROW_BYTES: u64 = 512;
 
-/// What is known of one row.
 #[derive(Clone)]
 struct CachedRow {
-    /// None: there is no such row.
+    /// `None` means that the row does not exist.
     row: Option<Bytes>,
-    /// From which batch on.
+    /// First batch for which the row is valid.
     since: u64,
 }
 
-/// Which row.
 #[derive(PartialEq, Eq, Hash)]
 struct CacheKey {
     keyspace: Keyspace,
@@ -44,7 +40,7 @@ struct CacheKey {
     key: Bytes,
 }
 
-/// The same, not yet owned. Its fields are hashed as those of [`CacheKey`] are.
+/// Borrowed form of [`CacheKey`]. Both must hash identically.
 #[derive(Clone, Copy, Hash)]
 struct KeyRef<'a> {
     keyspace: Keyspace,
@@ -68,11 +64,11 @@ impl Weighter<CacheKey, CachedRow> for RowWeighter {
 
 struct Shard {
     rows: Cache<CacheKey, CachedRow, RowWeighter>,
-    /// The last batch that changed anything here.
+    /// The last batch that wrote a key of this shard.
     last_write: u64,
 }
 
-/// The cache of the keyspaces that have one.
+/// Row cache shared by all keyspaces that enable caching.
 pub(super) struct RowCache {
     shards: Vec<Mutex<Shard>>,
     hasher: RandomState,
@@ -91,8 +87,8 @@ impl RowCache {
         }
     }
 
-    /// The row as of batch `at`; none when the cache does not know.
-    #[allow(clippy::option_option)] // Not known, known to be absent, known.
+    /// Returns the row as of `batch`, or `None` on a cache miss.
+    #[allow(clippy::option_option)] // Cache miss, absent row, or row.
     pub(super) fn get(&self, keyspace: Keyspace, key: &[u8], batch: u64) -> Option<Option<Bytes>> {
         let lookup = KeyRef { keyspace, key };
         let shard = self.shard(lookup);
@@ -103,7 +99,7 @@ impl RowCache {
             .map(|cached| cached.row.clone())
     }
 
-    /// Takes what a reader of batch `at` found.
+    /// Caches a row that was read from the snapshot after `batch`.
     pub(super) fn on_read(&self, keyspace: Keyspace, key: &[u8], row: Option<&Bytes>, batch: u64) {
         let lookup = KeyRef { keyspace, key };
         let mut shard = self.shard(lookup);
@@ -112,7 +108,7 @@ impl RowCache {
         }
     }
 
-    /// Takes a row that batch `batch` wrote. Called when the batch is in the store, and before any reader reads as of it.
+    /// Caches a row that `batch` wrote. Must be called after the batch is committed, and before any reader sees it.
     pub(super) fn on_write(&self, keyspace: Keyspace, key: &[u8], row: Option<&Bytes>, batch: u64) {
         let lookup = KeyRef { keyspace, key };
         let mut shard = self.shard(lookup);
@@ -141,7 +137,7 @@ fn update(shard: &mut Shard, lookup: KeyRef<'_>, row: Option<&Bytes>, since: u64
             };
             shard.rows.insert(cache_key, cached);
         }
-        // A row that is gone, or too large: what was known of it is no longer true. That many keys are absent is not worth the memory.
+        // The row is absent or too large, so any cached copy is stale. Absent keys are not worth caching.
         _ => {
             shard.rows.remove(&lookup);
         }
@@ -169,7 +165,7 @@ mod tests {
         assert_eq!(cache.get(ROWS, KEY, 5), Some(Some(row("new"))));
         assert_eq!(cache.get(ROWS, KEY, 9), Some(Some(row("new"))));
         cache.on_write(ROWS, KEY, None, 6);
-        assert_eq!(cache.get(ROWS, KEY, 6), None, "deleted: the store is asked");
+        assert_eq!(cache.get(ROWS, KEY, 6), None, "a deleted row is a cache miss");
         cache.on_write(Keyspace::Values, KEY, Some(&row("value")), 7);
         assert_eq!(cache.get(ROWS, KEY, 7), None, "a row of another keyspace with the same key");
         assert_eq!(cache.get(Keyspace::Values, KEY, 7), Some(Some(row("value"))));
@@ -188,7 +184,7 @@ mod tests {
         assert_eq!(
             cache.get(ROWS, KEY, 6),
             Some(Some(row("other"))),
-            "as of the last change it is the truth"
+            "a read as of the last write is cached"
         );
     }
 
@@ -222,7 +218,7 @@ mod tests {
             }
             drop(row);
             drop(block);
-            assert_eq!(std::sync::Arc::strong_count(&alive), 1, "the block is gone");
+            assert_eq!(std::sync::Arc::strong_count(&alive), 1, "the block is freed");
             assert_eq!(cache.get(ROWS, &key, 1), Some(Some(Bytes::from(vec![7; 100]))));
         }
     }
@@ -232,7 +228,7 @@ mod tests {
         let cache = RowCache::new();
         cache.on_write(ROWS, KEY, Some(&row("small")), 1);
         cache.on_write(ROWS, KEY, Some(&Bytes::from(vec![0; MAX_ROW_BYTES])), 2);
-        assert_eq!(cache.get(ROWS, KEY, 2), None, "and the small one is not true any more");
+        assert_eq!(cache.get(ROWS, KEY, 2), None, "the earlier small row is invalidated");
         let value = Bytes::from(vec![0; 1 << 10]);
         for number in 0..(2 * CAPACITY_BYTES / 1024) {
             cache.on_write(ROWS, &number.to_be_bytes(), Some(&value), 3);

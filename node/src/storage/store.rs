@@ -1,7 +1,4 @@
-//! What a store of rows can do: the contract between the state machine and the engine.
-//!
-//! In: batches. Out: rows as of a moment between two batches. Absent: how it is done (`fjall_store`), and which calls are under way
-//! (`calls`).
+//! Traits that define the contract between the state machine and a storage engine.
 
 use std::{ops::Bound, sync::Arc};
 
@@ -9,29 +6,25 @@ use bytes::Bytes;
 
 use super::{error::StoreError, free_space::FsSpace, io_tracker::IoTracker, keyspace::Keyspace};
 
-/// A row as it is read.
+/// A key and its value.
 pub type Row = (Bytes, Bytes);
 
-/// Rows in key order, ascending or descending as asked.
+/// Iterator over rows in ascending or descending key order.
 pub type Rows = Box<dyn Iterator<Item = Result<Row, StoreError>> + Send>;
 
-/// An interval of keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRange {
-    /// Where it starts.
     pub start: Bound<Vec<u8>>,
-    /// Where it ends.
     pub end: Bound<Vec<u8>>,
 }
 
 impl KeyRange {
-    /// Everything.
     pub const ALL: KeyRange = KeyRange {
         start: Bound::Unbounded,
         end: Bound::Unbounded,
     };
 
-    /// Whether no key can lie in it (an engine may panic on such an interval).
+    /// Whether the range cannot contain any key. An engine may panic on such a range.
     pub fn is_empty(&self) -> bool {
         match (&self.start, &self.end) {
             (Bound::Unbounded, _) | (_, Bound::Unbounded) => false,
@@ -43,7 +36,7 @@ impl KeyRange {
     }
 }
 
-/// Which end of a range comes first.
+/// Iteration order of a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
     /// Smallest key first.
@@ -52,36 +45,30 @@ pub enum Direction {
     Descending,
 }
 
-/// One row of a batch.
+/// A put or delete of one row in a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowWrite {
-    /// Where.
     pub keyspace: Keyspace,
-    /// Which row.
     pub key: Vec<u8>,
-    /// Its new value; none deletes it.
+    /// The new value, or `None` to delete the row.
     pub value: Option<Bytes>,
 }
 
-/// A consistent picture of all keyspaces, as of the moment it was opened. Its calls block: keep them off the async threads.
+/// A consistent snapshot of all keyspaces. Its methods block, so call them off the async threads.
 pub trait Reader: Send + Sync + 'static {
-    /// One row.
-    ///
-    /// # Errors
-    /// [`StoreError::Read`] when the engine cannot read.
+    /// Reads one row.
     fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
-    /// One row, if it is in memory: never blocks. None when it is not known without asking the engine.
-    #[allow(clippy::option_option)] // Not known, known to be absent, known.
+    /// Reads one row from the cache, without blocking. Returns `None` on a cache miss.
+    #[allow(clippy::option_option)] // Cache miss, absent row, or row.
     fn get_cached(&self, _keyspace: Keyspace, _key: &[u8]) -> Option<Option<Bytes>> {
         None
     }
 
-    /// The rows of an interval.
     fn range(&self, keyspace: Keyspace, range: KeyRange, direction: Direction) -> Rows;
 }
 
-/// Stands for the rows while their store is opened again.
+/// Placeholder that fails every read while the store is being reopened.
 pub struct ReopeningReader;
 
 impl Reader for ReopeningReader {
@@ -94,49 +81,46 @@ impl Reader for ReopeningReader {
     }
 }
 
-/// The rows of one state machine. Owned by the apply thread; every call blocks.
+/// Storage of one state machine. Owned by the apply thread; every method blocks.
 pub trait Store: Send + 'static {
-    /// Writes all rows or none; survives the death of the process, not a power cut (see [`Store::persist`]).
+    /// Writes a batch atomically. It survives a process crash, but not a power loss (see [`Store::persist`]).
     ///
     /// # Errors
-    /// [`StoreError::RowWrite`]; the store takes no more batches after it and must be opened again.
+    /// After [`StoreError::RowWrite`], the store accepts no more batches and must be reopened.
     fn write(&mut self, batch: Vec<RowWrite>) -> Result<(), StoreError>;
 
-    /// The rows as they are now. Called between batches by the thread that writes them, and only there.
+    /// Returns a snapshot of the current rows. Only the writing thread may call this, between batches.
     fn reader(&self) -> Arc<dyn Reader>;
 
-    /// Makes everything written so far survive a power cut.
+    /// Makes all earlier writes durable.
     ///
     /// # Errors
-    /// [`StoreError::Persist`]: what is on disk is unknown; stop serving and recover.
+    /// After [`StoreError::Persist`], the state on disk is unknown: stop serving and recover.
     fn persist(&mut self) -> Result<(), StoreError>;
 
-    /// Its owner counts its calls here. A store whose writes may wait for its own threads, with their rows on disk, says so with
-    /// `IoTracker::until`.
+    /// Passes in the owner's tracker. A store whose writes can wait for background threads after the rows are on disk reports this with
+    /// `IoTracker::track_until`.
     fn set_io_tracker(&mut self, _tracker: &Arc<IoTracker>) {}
 
-    /// Lets go of the files and opens them again: after a full disk an engine may take nothing more until then. Readers that were handed
-    /// out go on working, and hold the files until they are dropped.
+    /// Closes and reopens the files, which an engine may require after a full disk. Existing readers keep working, and hold the files until
+    /// they are dropped.
     ///
     /// # Errors
-    /// As for opening; the store takes nothing until another call succeeds. [`StoreError::is_locked`] while a reader still holds the
-    /// files, [`StoreError::is_full`] while there is no space. A store that cannot do it answers [`StoreError::Failed`].
+    /// After an error, the store is unusable until a later reopen succeeds. The error is [`StoreError::is_locked`] while a reader holds the
+    /// files, [`StoreError::is_full`] while the disk is full, and [`StoreError::Failed`] if the store cannot be reopened at all.
     fn reopen(&mut self) -> Result<(), StoreError> {
         Err(StoreError::Failed)
     }
 
-    /// The file system that the rows are on; none when it does not answer, or there is none.
+    /// Measures the store's file system. Returns `None` if that fails, or if the store has no file system.
     fn space(&self) -> Option<FsSpace> {
         None
     }
 
-    /// Bytes on disk.
-    ///
-    /// # Errors
-    /// [`StoreError::Read`] when the engine cannot tell.
+    /// Size of the store on disk.
     fn disk_bytes(&self) -> Result<u64, StoreError>;
 
-    /// Where a whole other set of rows is made that takes the place of this one; none when this store stands alone.
+    /// Returns the manager that creates replacements for this store, or `None` if it cannot be replaced.
     fn manager(&self) -> Option<Arc<dyn StoreManager<Store = Self>>>
     where
         Self: Sized,
@@ -144,7 +128,7 @@ pub trait Store: Send + 'static {
         None
     }
 
-    /// Another store has taken its place: its files go when the last reader does.
+    /// Marks the store as replaced. Its files are removed once the last reader is dropped.
     fn retire(self)
     where
         Self: Sized,
@@ -152,45 +136,32 @@ pub trait Store: Send + 'static {
     }
 }
 
-/// The sets of rows that a member has: the one in use, and one that is being received. Every call blocks.
+/// Creates and switches the generations of a store: the current one, and one that is being received. Every method blocks.
 pub trait StoreManager: Send + Sync + 'static {
-    /// One set.
     type Store: Store;
 
-    /// Begins an empty set beside the one in use.
-    ///
-    /// # Errors
-    /// [`StoreError::Files`].
+    /// Starts a new, empty generation next to the current one.
     fn create_next(&self) -> Result<Box<dyn BulkLoader>, StoreError>;
 
-    /// Opens a set that [`BulkLoader::finish`] has made.
-    ///
-    /// # Errors
-    /// Those of opening a store.
+    /// Opens a generation that [`BulkLoader::finish`] has completed.
     fn open(&self, generation: u64) -> Result<Self::Store, StoreError>;
 
-    /// From now on, also after a power cut, a start finds this set. Before it returns a start finds the old one or this one, whole.
+    /// Atomically and durably makes `generation` the one that the next start opens.
     ///
     /// # Errors
-    /// [`StoreError::Files`]: which of the two a start would find is unknown; stop and recover.
+    /// After [`StoreError::Io`], it is unknown which generation is current: stop and recover.
     fn make_current(&self, generation: u64) -> Result<(), StoreError>;
 
-    /// Removes a set that was never made current.
+    /// Removes a generation that was never made current.
     fn discard(&self, generation: u64);
 }
 
-/// A set of rows that is being made. Dropped before it is finished, it leaves nothing behind.
+/// Loads rows into a new generation. Dropping it before `finish` removes the partial data.
 pub trait BulkLoader: Send {
-    /// Adds rows. Keyspaces come in the order of [`Keyspace::ALL`], rows in ascending order of their keys. Blocks while earlier rows are
+    /// Adds rows. Keyspaces must come in the order of [`Keyspace::ALL`], and rows in ascending key order. Blocks while earlier rows are
     /// being written.
-    ///
-    /// # Errors
-    /// Why the set cannot be made.
     fn write(&mut self, keyspace: Keyspace, rows: Vec<Row>) -> Result<(), StoreError>;
 
-    /// Makes all of it durable, and answers the name that [`StoreManager::open`] takes. Blocks.
-    ///
-    /// # Errors
-    /// Why the set cannot be made.
+    /// Makes all rows durable, and returns the generation to pass to [`StoreManager::open`]. Blocks.
     fn finish(self: Box<Self>) -> Result<u64, StoreError>;
 }

@@ -1,4 +1,4 @@
-//! Reads that are counted as calls into the store. In: a reader. Out: the same rows. Absent: what the count is for (`calls`).
+//! Reader adapter that reports each read to an `IoTracker`.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::{
     store::{Direction, KeyRange, Reader, Rows},
 };
 
-/// A reader each of whose reads is a call. For the thread that makes the calls alone.
+/// Tracks every read that can block. Only the tracker's own thread may use it.
 pub(crate) struct TrackedReader {
     pub(crate) reader: Arc<dyn Reader>,
     pub(crate) tracker: Arc<IoTracker>,

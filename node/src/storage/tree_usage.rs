@@ -54,9 +54,9 @@ pub(super) struct StaleBlobFile {
 pub(super) struct BlobUsage {
     /// Bytes that the next full compaction frees.
     pub(super) freed_bytes: u64,
-    /// Bytes of live values that it copies to new files.
+    /// Bytes of live values that the next full compaction copies to new files.
     pub(super) copied_bytes: u64,
-    /// The stale files that it leaves, oldest first.
+    /// Stale files that remain after the next full compaction, oldest first.
     pub(super) remaining: Vec<StaleBlobFile>,
 }
 
@@ -67,7 +67,7 @@ impl BlobUsage {
             return Ok(usage);
         };
         let version = keyspace.tree.current_version();
-        // By file: the number and the bytes of the values that tables refer to.
+        // Number and bytes of the live values in each blob file.
         let mut live = BTreeMap::<u64, (u64, u64)>::new();
         for table in version.iter_tables() {
             for link in table.list_blob_file_references()?.unwrap_or_default() {
@@ -103,8 +103,8 @@ impl BlobUsage {
     }
 }
 
-/// The id of the blob file that the value of a table row points to. lsm-tree stores four varints, of which the id is the
-/// second, and does not export the decoder. A short inline value may pass for a pointer, so this is only a hint.
+/// Returns the id of the blob file that a table row points to. lsm-tree stores four varints, of which the id is the second, and does not
+/// export the decoder. A short inline value can be mistaken for a pointer, so the result is only a hint.
 pub(super) fn blob_file_of(pointer: &[u8]) -> Option<u64> {
     const MAX_POINTER_BYTES: usize = 30;
     let varint = pointer.split_inclusive(|byte| byte & 0x80 == 0).nth(1);

@@ -1,8 +1,8 @@
-//! The health port: may this process live, may it be sent requests.
+//! The health port: `/livez`, `/readyz` and `/startupz`. Each responds with 200 `ok` or a problem document, according to the [`Health`]
+//! that the lifecycle sets.
 //!
-//! In: a [`Health`] that the lifecycle sets. Out: `/livez`, `/readyz`, `/startupz`, 200 `ok` or a problem with the reason. Liveness never
-//! depends on peers, on the disk's contents or on Kubernetes: a process that can answer here is alive, and one that has met a storage
-//! failure ends by itself. Absent by design: every other path.
+//! Liveness never depends on peers, the data on disk or Kubernetes. A process that responds is alive, and one that hits a storage failure
+//! exits by itself.
 
 use std::sync::{
     Arc,
@@ -21,7 +21,7 @@ use kvfleet_api::{Code, admin::MemberState};
 
 use crate::protocol::problem::{self, Failure};
 
-/// What the health port answers. A clone shows the same.
+/// The member's health state. Clones share it.
 #[derive(Clone)]
 pub struct Health {
     phase: Arc<ArcSwap<Phase>>,
@@ -29,13 +29,13 @@ pub struct Health {
 
 enum Phase {
     Starting,
-    /// Ready as the group says at that moment, or not, with its reason.
+    /// Started. `ready` returns the group's current readiness, or the reason that it is not ready.
     Running {
         ready: Box<dyn Fn() -> Result<(), String> + Send + Sync>,
         /// See [`Health::provisioned`].
         provisioned: AtomicBool,
     },
-    /// Started and not ready, with the reason's code.
+    /// Started but not ready, with the error code and the reason.
     Unavailable(Code, String),
 }
 
@@ -49,7 +49,7 @@ impl Default for Health {
 }
 
 impl Health {
-    /// The data directory is open and every port listens; `ready` is asked at every `/readyz`.
+    /// Reports that the data directory is open and every port is listening. `ready` is called for each `/readyz`.
     pub fn set_started(&self, ready: impl Fn() -> Result<(), String> + Send + Sync + 'static) {
         self.phase.store(Arc::new(Phase::Running {
             ready: Box::new(ready),
@@ -57,32 +57,32 @@ impl Health {
         }));
     }
 
-    /// The feature level has settled and the configured tenants are in force. A started member is not ready before this.
+    /// Reports that the feature level has settled and the configured tenants are applied. The member is not ready before this.
     pub fn set_provisioned(&self) {
         if let Phase::Running { provisioned, .. } = &**self.phase.load() {
             provisioned.store(true, Ordering::Release);
         }
     }
 
-    /// The data directory is being migrated. The member counts as started, so that no startup probe ends a long migration.
+    /// Reports a migration of the data directory. The member counts as started, so that a startup probe does not kill a long migration.
     pub fn set_migrating(&self) {
         let reason = "the member is migrating its data directory".to_owned();
         self.phase.store(Arc::new(Phase::Unavailable(Code::NoLeader, reason)));
     }
 
-    /// The member goes away: it stays alive and started, and is not ready any more.
+    /// Reports that the member is shutting down. It stays alive and started, but is no longer ready.
     pub fn set_draining(&self) {
         let reason = "the member is shutting down".to_owned();
         self.phase.store(Arc::new(Phase::Unavailable(Code::Draining, reason)));
     }
 
-    /// The member cannot vouch for its data: it is alive and started, and not ready until it has been replaced.
+    /// Reports that the member cannot trust its data. It is alive and started, but not ready until it has been replaced.
     pub fn set_quarantined(&self, reason: &str) {
         let reason = format!("the member is quarantined: {reason}");
         self.phase.store(Arc::new(Phase::Unavailable(Code::Quarantined, reason)));
     }
 
-    /// What a member whose group says `formed` tells of itself.
+    /// Returns the state to report: `Draining` during shutdown, otherwise `group_state`.
     pub fn member_state(&self, group_state: MemberState) -> MemberState {
         match &**self.phase.load() {
             Phase::Unavailable(Code::Draining, _) => MemberState::Draining,
@@ -90,7 +90,7 @@ impl Health {
         }
     }
 
-    /// What `/readyz` answers at this moment.
+    /// Whether `/readyz` would succeed now.
     pub fn is_ready(&self) -> bool {
         self.readiness().is_ok()
     }
@@ -100,7 +100,12 @@ impl Health {
             Phase::Starting => Err(starting()),
             Phase::Running { ready, provisioned } => {
                 ready().map_err(|reason| Failure::new(Code::NoLeader, reason))?;
-                let waiting = || Failure::new(Code::NoLeader, "the member waits for the group's feature level and for its tenants");
+                let waiting = || {
+                    Failure::new(
+                        Code::NoLeader,
+                        "the member is waiting for the group's feature level and for its tenants",
+                    )
+                };
                 provisioned.load(Ordering::Acquire).then_some(()).ok_or_else(waiting)
             }
             Phase::Unavailable(code, reason) => Err(Failure::new(*code, reason)),
@@ -108,7 +113,6 @@ impl Health {
     }
 }
 
-/// `/livez`, `/readyz`, `/startupz` and nothing else.
 pub fn router(health: Health) -> Router {
     Router::new()
         .route("/livez", get(async || ok()))

@@ -1,10 +1,11 @@
-//! What a member counts, and the port that shows it.
+//! The member's metrics, and the port that serves them in the OpenMetrics or Prometheus text format.
 //!
-//! In: [`RequestMetrics`], into which the data port reports every answered request, and the [`MetricSample`]s of the member's parts (`parts`), read at each
-//! scrape. Out: `GET /metrics` in the OpenMetrics or the Prometheus text format. Absent by design: a label per tenant, key or client (a label's values must be few,
-//! and known when the program is built, and none may change its value from scrape to scrape: each value is a time series for as long as the reader
-//! keeps them); state of its own: apart from the request counters every figure is read when it is asked for; and any work that a scrape could wait
-//! for: any caller that reaches the port may ask as often as it likes.
+//! The data port records each request in [`RequestMetrics`]. Every other metric is read from its component as a [`MetricSample`] at scrape
+//! time (`components`).
+//!
+//! - Labels have few values, known at build time and stable between scrapes, because each value is a time series that Prometheus retains.
+//!   There is no label for a tenant, key or client.
+//! - A scrape never waits for any work, because anyone who can reach the port may scrape at any rate.
 
 pub(crate) mod components;
 mod member;

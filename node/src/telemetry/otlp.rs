@@ -1,7 +1,7 @@
 //! Exports spans and metrics to an OpenTelemetry collector, as OTLP over HTTP with JSON.
 //!
-//! One task for each signal drives the OpenTelemetry exporter, which encodes and retries. No request waits for the collector. Nothing of this
-//! module is started without `--otlp-endpoint`.
+//! One task for each signal drives the OpenTelemetry exporter, which encodes and retries. No request waits for the collector. Nothing in
+//! this module runs without `--otlp-endpoint`.
 
 mod instruments;
 mod spans;
@@ -31,7 +31,7 @@ const RETRY_DEADLINE: Duration = Duration::from_secs(15);
 /// Starts the export tasks on `runtime`, connects `requests` to them, and returns the queue for spans.
 ///
 /// # Errors
-/// When an `OTEL_EXPORTER_OTLP_*` variable asks for something that this build lacks, such as compression.
+/// Fails if an `OTEL_EXPORTER_OTLP_*` variable requests a feature that this build lacks, such as compression.
 pub fn start(
     runtime: &Handle,
     config: &OtlpConfig,

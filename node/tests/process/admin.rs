@@ -1,4 +1,4 @@
-//! The admin port over mTLS: who may do what, and what it answers.
+//! Tests authorization and responses of the admin port, over mTLS.
 
 use std::{io, net::SocketAddr, sync::Arc};
 
@@ -10,7 +10,7 @@ use crate::{
     member::{Member, eventually, generate_certs},
 };
 
-/// A member alone with its admin port, and certificates for both roles.
+/// A single member with its admin port, and client certificates for both roles.
 pub struct Admin {
     member: Member,
     pub address: SocketAddr,
@@ -18,7 +18,7 @@ pub struct Admin {
     pub demo: Tenant,
     pub as_operator: Arc<ClientConfig>,
     as_member: Arc<ClientConfig>,
-    // Dropped last: the process writes into it until it is gone.
+    // Dropped last, because the process writes to it until it exits.
     _logs: tempfile::TempDir,
 }
 
@@ -54,7 +54,7 @@ impl Admin {
     }
 
     pub fn operator(&self, method: &str, path: &str, body: Option<Value>) -> Response {
-        self.request(&self.as_operator, method, path, body).expect("an answer")
+        self.request(&self.as_operator, method, path, body).expect("a response")
     }
 }
 
@@ -93,7 +93,7 @@ fn members_stats_and_metrics_are_served() {
 #[test]
 fn only_the_operator_may_write() {
     let admin = start();
-    let as_member = |method, path, body| admin.request(&admin.as_member, method, path, body).expect("an answer");
+    let as_member = |method, path, body| admin.request(&admin.as_member, method, path, body).expect("a response");
     assert_eq!(as_member("GET", "/admin/tenants", None).status, 200);
     let refused = as_member("PUT", "/admin/tenants/acme", Some(tenant(1, 4096)));
     assert_eq!(refused.status, 403, "{refused:?}");
@@ -106,14 +106,14 @@ fn only_the_operator_may_write() {
 fn unauthenticated_clients_are_rejected() {
     let admin = start();
     let plain = request(admin.address, "GET", "/admin/members", &[], b"");
-    assert!(plain.is_err(), "plain HTTP was answered: {plain:?}");
+    assert!(plain.is_err(), "a plain HTTP request was served: {plain:?}");
 
     let other_certs = tempfile::tempdir().expect("a directory");
     let cluster = generate_certs(other_certs.path());
     let foreign = tls(other_certs.path(), "tls", &cluster);
     let response = admin.request(&foreign, "GET", "/admin/members", None);
-    assert!(response.is_err(), "another cluster's certificate was answered: {response:?}");
-    eventually("a line about the refusal", || {
+    assert!(response.is_err(), "another cluster's certificate was accepted: {response:?}");
+    eventually("a log line about the rejection", || {
         let log = admin.member.stderr();
         log.contains("a connection to the admin port was refused").then_some(())
     });
@@ -164,13 +164,13 @@ fn settings_apply_without_restart() {
     settings["scanItems"] = json!(7);
     let put = admin.operator("PUT", "/admin/settings", Some(settings.clone()));
     assert_eq!(put.status, 200, "{put:?}");
-    // Consensus tells of every entry at that level.
+    // Raft logs every entry at this level.
     eventually("the new log level", || admin.member.stderr().contains(" DEBUG ").then_some(()));
     for key in 0..9 {
         let put = admin.demo.request(admin.data, "PUT", &format!("keys/k{key}"), &[], b"x");
-        assert_eq!(put.expect("an answer").status, 201);
+        assert_eq!(put.expect("a response").status, 201);
     }
-    let page = admin.demo.request(admin.data, "GET", "keys", &[], b"").expect("an answer");
+    let page = admin.demo.request(admin.data, "GET", "keys", &[], b"").expect("a response");
     assert_eq!(page.json()["items"].as_array().map(Vec::len), Some(7), "{page:?}");
 
     settings["scanItems"] = json!(0);
@@ -188,7 +188,7 @@ fn group_is_formed_only_once() {
             .operator("POST", "/admin/membership/initialize", Some(formation.clone()))
             .status
     };
-    assert_eq!(form(&again), 204, "the same formation is done already");
+    assert_eq!(form(&again), 204, "repeating the same formation succeeds");
     let mut other = again.clone();
     let members = other["members"].as_array_mut().expect("a list");
     members.push(json!({"id": "17", "name": "b", "peer": "b:1", "voter": true}));

@@ -1,4 +1,4 @@
-//! `kvnode certs`.
+//! Tests `kvnode certs`.
 
 use std::{os::unix::fs::PermissionsExt, path::Path, process::Output};
 
@@ -34,10 +34,7 @@ fn certs_are_generated_once_with_private_key_files() {
     let before = std::fs::read(out.join("ca.crt")).expect("made");
     let repeated = certs(&out, &["--cluster-id", id]);
     assert_eq!(repeated.status.code(), Some(1));
-    assert!(
-        String::from_utf8_lossy(&repeated.stderr).contains("is there already"),
-        "{repeated:?}"
-    );
+    assert!(String::from_utf8_lossy(&repeated.stderr).contains("already exists"), "{repeated:?}");
     assert_eq!(std::fs::read(out.join("ca.crt")).expect("kept"), before);
 }
 
@@ -53,5 +50,5 @@ fn invalid_argument_is_named_in_error() {
         assert_eq!(bad.status.code(), Some(status));
         assert!(String::from_utf8_lossy(&bad.stderr).contains(expected), "{bad:?}");
     }
-    assert!(!out.exists(), "nothing is half done");
+    assert!(!out.exists(), "no partial output is left");
 }

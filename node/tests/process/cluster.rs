@@ -1,4 +1,4 @@
-//! Three bare processes, started by the script of `examples/standalone`.
+//! Tests a cluster of three processes, started by the script in `examples/standalone`.
 
 use std::{
     net::SocketAddr,
@@ -22,9 +22,9 @@ pub struct Cluster {
     variables: Vec<(&'static str, &'static str)>,
     pub members: Vec<Option<Member>>,
     pub acme: Tenant,
-    /// How many keys [`Cluster::write`] has written.
+    /// Number of keys that [`Cluster::write`] has written.
     written: usize,
-    // Dropped last: the processes write into it until they are gone.
+    // Dropped last, because the processes write to it until they exit.
     directory: tempfile::TempDir,
 }
 
@@ -33,7 +33,7 @@ impl Cluster {
         Cluster::with_env(&[])
     }
 
-    /// With these variables for every member.
+    /// Starts the cluster with these environment variables on every member.
     pub fn with_env(variables: &[(&'static str, &'static str)]) -> Cluster {
         let directory = tempfile::tempdir().expect("a directory");
         let mut cluster = Cluster {
@@ -58,7 +58,7 @@ impl Cluster {
         self.start_member_with(index, &[]);
     }
 
-    /// With these variables beside those of every member.
+    /// Starts a member with additional environment variables.
     pub fn start_member_with(&mut self, index: usize, extra_env: &[(&str, &str)]) {
         let name = NAMES[index];
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/standalone/member");
@@ -68,7 +68,7 @@ impl Cluster {
             .env("KVNODE", env!("CARGO_BIN_EXE_kvnode"))
             .env("KVFLEET_DIR", self.home())
             .env("KVFLEET_PORT", self.base_port.to_string())
-            // The tests want no more than a few MB, however full the machine is.
+            // The tests need only a few MB, and must pass on a nearly full disk.
             .env("KVNODE_DISK_RESERVE", "1Mi")
             .envs(self.variables.iter().copied())
             .envs(extra_env.iter().copied());
@@ -89,9 +89,9 @@ impl Cluster {
         self.acme.request(self.port(index, 0), method, &path, &[], body.as_bytes())
     }
 
-    /// What a member reads.
+    /// Reads a key through a member.
     pub fn value(&self, index: usize, key: &str) -> String {
-        self.request(index, "GET", key, "").expect("an answer").text()
+        self.request(index, "GET", key, "").expect("a response").text()
     }
 
     pub fn metrics(&self, index: usize) -> Response {
@@ -102,7 +102,7 @@ impl Cluster {
         std::fs::read_to_string(self.home().join(format!("{}.err", NAMES[index]))).expect("its log")
     }
 
-    /// Certificates, keys, and a directory for each member.
+    /// The directory with the certificates, the keys and each member's data directory.
     pub fn home(&self) -> &Path {
         self.directory.path()
     }
@@ -116,25 +116,25 @@ impl Cluster {
         id.expect("the cluster's id").trim().to_owned()
     }
 
-    /// Ends a member as a power cut does.
+    /// Kills a member with SIGKILL.
     pub fn kill(&mut self, index: usize) {
         self.members[index].take().expect("it runs").kill();
     }
 
-    /// Ends a member in good order.
+    /// Stops a member with SIGTERM.
     pub fn terminate(&mut self, index: usize) -> (ExitStatus, Duration) {
         self.members[index].take().expect("it runs").terminate()
     }
 
-    /// A call of a member's admin port with the operator's certificate.
+    /// Sends a request to a member's admin port with the operator's certificate.
     pub fn admin(&self, index: usize, method: &str, path: &str) -> Response {
         let tls = tls(&self.home().join("certs"), "operator", &self.cluster_id());
-        eventually("an answer of the admin port", || {
+        eventually("a response from the admin port", || {
             admin_request(self.port(index, 3), &tls, method, path, None).ok()
         })
     }
 
-    /// The number of the member whose metrics say that it leads.
+    /// Returns the index of the leader, according to the metrics.
     pub fn leader(&self) -> usize {
         eventually("a leader", || {
             (0..3).find(|index| {
@@ -144,7 +144,7 @@ impl Cluster {
         })
     }
 
-    /// Writes so many more keys, each through one of these members.
+    /// Writes `count` new keys, each through one of the members in `via`.
     pub fn write(&mut self, via: &[usize], count: usize) {
         for index in self.written..self.written + count {
             self.write_until_acknowledged(via, &format!("k{index}"));
@@ -152,14 +152,14 @@ impl Cluster {
         self.written += count;
     }
 
-    /// Every one of them is there, read through this member.
+    /// Asserts that every written key is readable through this member.
     pub fn assert_written(&self, index: usize) {
         for key in (0..self.written).map(|key| format!("k{key}")) {
             assert_eq!(self.value(index, &key), key, "through {}", NAMES[index]);
         }
     }
 
-    /// Writes through the members that `through` names, one after the other, until one has acknowledged; every key so written is kept.
+    /// Tries the members in `via` in order until one acknowledges the write. The value equals the key.
     pub fn write_until_acknowledged(&self, via: &[usize], key: &str) {
         let put = |index: &usize| self.request(*index, "PUT", key, key).is_ok_and(|response| response.status < 300);
         eventually("an acknowledged write", || via.iter().any(put).then_some(()));
@@ -171,7 +171,7 @@ impl Cluster {
 fn cluster_survives_loss_of_leader() {
     let mut cluster = Cluster::start();
     for (index, name) in NAMES.iter().enumerate() {
-        let put = cluster.request(index, "PUT", &format!("through-{index}"), "v").expect("an answer");
+        let put = cluster.request(index, "PUT", &format!("through-{index}"), "v").expect("a response");
         assert_eq!(put.status, 201, "through {name}: {put:?}");
     }
     for index in 0..3 {
@@ -191,7 +191,7 @@ fn cluster_survives_loss_of_leader() {
     assert_eq!(cluster.value(leader, "through-0"), "v");
 }
 
-/// What one writer saw: when each write was acknowledged, and what was not.
+/// One writer's acknowledged writes, with their times, and its failures.
 #[derive(Default)]
 struct WriterLog {
     acknowledged: Vec<Instant>,
@@ -202,7 +202,7 @@ struct WriterLog {
 /// covers row 55
 #[test]
 fn leader_sigterm_under_load_fails_no_request() {
-    // The leader gives up a transfer after 2 s, before any election timer fires. So a transfer that it logs was no election.
+    // The leader abandons a transfer after 2 s, before any election timer fires, so a logged transfer cannot be an election.
     let mut cluster = Cluster::with_env(&[("KVNODE_DRAIN_DELAY", "2s"), ("KVNODE_ELECTION_TIMEOUT", "3s")]);
     let leader = cluster.leader();
     let term = cluster.metrics(leader).metric("kvfleet_raft_term");
@@ -213,7 +213,7 @@ fn leader_sigterm_under_load_fails_no_request() {
     let logs: Vec<WriterLog> = std::thread::scope(|scope| {
         let write = |writer: usize| {
             let mut logs = WriterLog::default();
-            // As a load balancer does: the member that leaves is used until it says that it is not ready.
+            // Like a load balancer, use the terminating member until it reports not ready.
             let mut via = writer % 3;
             for count in 0.. {
                 if stop.load(Ordering::Relaxed) {
@@ -259,7 +259,7 @@ fn leader_sigterm_under_load_fails_no_request() {
     assert_eq!(cluster.metrics(other).metric("kvfleet_raft_term"), term + 1, "one change of leader");
     for key in logs.iter().flat_map(|logs| &logs.keys).step_by(17) {
         assert_eq!(
-            cluster.request(other, "GET", key, "").expect("an answer").status,
+            cluster.request(other, "GET", key, "").expect("a response").status,
             200,
             "{key} is gone"
         );
@@ -268,7 +268,7 @@ fn leader_sigterm_under_load_fails_no_request() {
     assert!(log.contains("leadership handed over"), "{log}");
 }
 
-/// What a member has sent to the others, and what that was before compression.
+/// Returns the bytes that a member has sent to its peers, after and before compression.
 fn sent_bytes(cluster: &Cluster, index: usize) -> (u64, u64) {
     let metrics = cluster.metrics(index);
     let names = ["kvfleet_peer_sent_bytes_total", "kvfleet_peer_sent_uncompressed_bytes_total"];
@@ -286,7 +286,7 @@ fn replication_is_compressed_only_above_enabled_threshold() {
         for index in 0..5 {
             let text = "a text that repeats itself; ".repeat(VALUE_BYTES / 28);
             let put = cluster.request(leader, "PUT", &format!("text-{index}"), &text);
-            assert_eq!(put.expect("an answer").status, 201);
+            assert_eq!(put.expect("a response").status, 201);
         }
         for index in 0..3 {
             assert_eq!(cluster.value(index, "text-4").len(), VALUE_BYTES / 28 * 28, "through {index}");
@@ -294,7 +294,7 @@ fn replication_is_compressed_only_above_enabled_threshold() {
         let after = sent_bytes(&cluster, leader);
         let (wire, plain) = (after.0 - before.0, after.1 - before.1);
         println!("compressAbove {threshold}: {wire} bytes sent for {plain}");
-        // A quorum has them for certain: one other member.
+        // Only one follower, which completes the quorum, is certain to have received the values.
         assert!(plain > 5 * VALUE_BYTES as u64 * 9 / 10, "{threshold}: {plain}");
         if compressed {
             assert!(wire < plain / 5, "{threshold}: {wire} bytes sent for {plain}");

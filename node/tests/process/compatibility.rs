@@ -1,4 +1,5 @@
-//! Real responses for programs of other releases: the form that 0.1.0 reads, and today's types on responses that a later release extends.
+//! Tests response compatibility across releases: the reduced form for 0.1.0 clients, and current types parsing responses that a later
+//! release has extended.
 
 use std::fmt::Debug;
 
@@ -19,9 +20,9 @@ use crate::{
 
 type Headers = &'static [(&'static str, &'static str)];
 
-/// The Rust client of 0.1.0, and the data client of 0.2.0.
+/// Headers sent by the Rust client of 0.1.0 and the data client of 0.2.0.
 const REQWEST: Headers = &[("accept", "*/*")];
-/// The admin client of 0.2.0, curl, and today's data client.
+/// Headers sent by the admin client of 0.2.0, curl, and the current data client.
 const OTHERS: [Headers; 3] = [
     &[],
     &[("accept", "*/*"), ("user-agent", "curl/8.5.0")],

@@ -1,4 +1,4 @@
-//! `kvnode dump-log` on the log of a member that was killed.
+//! Tests `kvnode dump-log` on the log of a killed member.
 
 use crate::member::{Member, kvnode};
 
@@ -12,7 +12,7 @@ fn dump_shows_writes_and_reports_damage_location() {
     let (address, demo) = member.demo();
     let put = demo
         .request(address, "PUT", "keys/found", &[], "again\u{2028}".as_bytes())
-        .expect("an answer");
+        .expect("a response");
     assert_eq!(put.status, 201);
 
     let running = dump();

@@ -1,4 +1,4 @@
-//! The change feed of a member that has lost contact with its group.
+//! Tests the change feed of a member that has lost contact with its group.
 
 use crate::{cluster::Cluster, member::eventually};
 

@@ -1,4 +1,4 @@
-//! An HTTP client of a few lines: what these tests need, and nothing that could hide what the server sent.
+//! A minimal HTTP client that exposes exactly what the server sent.
 
 use std::{
     io::{self, Read, Write},
@@ -14,7 +14,6 @@ use serde_json::Value;
 
 use crate::member::eventually;
 
-/// What came back.
 #[derive(Clone, Debug)]
 pub struct Response {
     pub status: u16,
@@ -36,13 +35,13 @@ impl Response {
         lines.find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value)
     }
 
-    /// It is a refusal with this status and this code.
+    /// Asserts that this is an error response with the given status and code.
     #[track_caller]
     pub fn assert_refused(&self, status: u16, code: &str) {
         assert_eq!((self.status, self.json()["code"].as_str()), (status, Some(code)), "{}", self.text());
     }
 
-    /// A figure of a page of metrics.
+    /// Parses the value of a metric from a metrics response.
     #[track_caller]
     pub fn metric(&self, name: &str) -> u64 {
         let text = self.text();
@@ -52,10 +51,10 @@ impl Response {
     }
 }
 
-/// A GET that is answered.
+/// Sends a GET, and panics if there is no response.
 #[track_caller]
 pub fn get(address: SocketAddr, path: &str) -> Response {
-    request(address, "GET", path, &[], b"").expect("an answer")
+    request(address, "GET", path, &[], b"").expect("a response")
 }
 
 /// Whether the member with this health port is ready.
@@ -63,7 +62,7 @@ pub fn is_ready(health: SocketAddr) -> bool {
     request(health, "GET", "/readyz", &[], b"").is_ok_and(|response| response.status == 200)
 }
 
-/// A tenant, as its clients know it.
+/// A tenant's name and token.
 #[derive(Clone, Debug, Default)]
 pub struct Tenant {
     pub name: String,
@@ -71,7 +70,7 @@ pub struct Tenant {
 }
 
 impl Tenant {
-    /// As soon as its token is among the files of a cluster.
+    /// Waits for the tenant's token file below `home`, and reads it.
     pub fn load(home: &Path, name: &str) -> Tenant {
         let path = home.join("tokens").join(format!("{name}.token"));
         let token = eventually("a token", || std::fs::read_to_string(&path).ok());
@@ -81,7 +80,7 @@ impl Tenant {
         }
     }
 
-    /// One request to a member, below the tenant's path.
+    /// Sends a request to `path`, relative to the tenant's base path.
     pub fn request(&self, address: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> io::Result<Response> {
         let authorization = format!("Bearer {}", self.token);
         let headers = [&[("authorization", authorization.as_str())], headers].concat();
@@ -89,7 +88,7 @@ impl Tenant {
     }
 }
 
-/// What the party shows and believes whose certificate is `<party>.crt` among those that `kvnode certs` has made.
+/// Builds a TLS client configuration from `<role>.crt` and the other files that `kvnode certs` generated.
 pub fn tls(certificates: &Path, role: &str, cluster: &str) -> Arc<ClientConfig> {
     let read = |name: String| std::fs::read(certificates.join(name)).expect("a file of `kvnode certs`");
     let [authority, certificate, key] = ["ca.crt".to_owned(), format!("{role}.crt"), format!("{role}.key")].map(read);
@@ -97,12 +96,10 @@ pub fn tls(certificates: &Path, role: &str, cluster: &str) -> Arc<ClientConfig> 
     Arc::new(material.client(cluster).expect("a configuration"))
 }
 
-/// One request to an admin port.
 pub fn admin_request(address: SocketAddr, tls: &Arc<ClientConfig>, method: &str, path: &str, body: Option<&Value>) -> io::Result<Response> {
     admin_request_with(address, tls, method, path, &[], body)
 }
 
-/// One request to an admin port, with headers.
 pub fn admin_request_with(
     address: SocketAddr,
     tls: &Arc<ClientConfig>,
@@ -123,14 +120,14 @@ pub fn admin_request_with(
     )
 }
 
-/// One request on a connection of its own.
+/// Sends one request on a new connection.
 pub fn request(address: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> io::Result<Response> {
     let stream = TcpStream::connect_timeout(&address, Duration::from_secs(2))?;
     stream.set_read_timeout(Some(Duration::from_secs(15)))?;
     exchange(stream, method, path, headers, body)
 }
 
-/// One request on this stream, which the server closes after its answer.
+/// Sends one request on `stream`, which the server closes after the response.
 pub fn exchange(mut stream: impl Read + Write, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> io::Result<Response> {
     let length = body.len();
     let mut head = format!("{method} {path} HTTP/1.1\r\nhost: test\r\nconnection: close\r\ncontent-length: {length}\r\n");
@@ -163,7 +160,7 @@ pub fn exchange(mut stream: impl Read + Write, method: &str, path: &str, headers
     Ok(response)
 }
 
-/// The status at the beginning of an answer.
+/// Parses the status code from the start of a response.
 pub fn status(response: &[u8]) -> Option<u16> {
     let status = response.split(|byte| *byte == b' ').nth(1)?;
     std::str::from_utf8(status).ok()?.parse().ok()

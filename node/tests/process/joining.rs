@@ -1,4 +1,4 @@
-//! A new process joins a group with a token that works once.
+//! Tests joining a group with a single-use token.
 
 use std::net::SocketAddr;
 
@@ -10,7 +10,7 @@ use crate::{
     member::{Member, eventually, free_ports, generate_certs, kvnode},
 };
 
-/// A fourth member beside the three of `examples/standalone`, on the ports behind theirs.
+/// A fourth member, in addition to the three of `examples/standalone`.
 struct FourthMember<'c> {
     cluster: &'c Cluster,
     base_port: u16,
@@ -21,7 +21,7 @@ impl FourthMember<'_> {
         ([127, 0, 0, 1], self.base_port + offset).into()
     }
 
-    /// Starts it in a directory of this name with this token.
+    /// Starts the member with this data directory, name and join token.
     fn start(&self, directory: &str, name: &str, token: &str) -> Member {
         let extra_args = [
             format!("--peer-advertise={}", self.port(4)),
@@ -44,7 +44,7 @@ impl FourthMember<'_> {
         });
     }
 
-    /// The member is not let in, and its log says why. Ends it.
+    /// Asserts that the member logs a rejection with `reason`, then stops it.
     fn assert_refused(&self, member: Member, reason: &str) {
         let refusal = eventually("a refusal", || {
             let log = member.stderr();
@@ -83,7 +83,7 @@ fn join_token_admits_exactly_one_process() {
     fourth.assert_refused(expired, "the join token has expired");
     generate_certs(&cluster.home().join("foreign"));
     let foreign = fourth.start("foreign-data", "d", &join_token(&cluster, "foreign/jwt.pem", "1h"));
-    fourth.assert_refused(foreign, "the join token is foreign");
+    fourth.assert_refused(foreign, "the join token is invalid");
 
     let token = join_token(&cluster, "certs/jwt.pem", "1h");
     let mut joined = fourth.start("d", "d", &token);
@@ -91,13 +91,13 @@ fn join_token_admits_exactly_one_process() {
     let response = cluster
         .acme
         .request(fourth.port(0), "GET", "keys/before", &[], b"")
-        .expect("an answer");
+        .expect("a response");
     assert_eq!(response.text(), "before");
     let members = self::members(&cluster);
     assert_eq!(members.iter().filter(|member| member["voter"] == true).count(), 4, "{members:?}");
 
-    // The same directory needs no token any more; another one is not let in by a token that was used: neither under another name, nor where
-    // the member was that has used it, which would vote with nothing.
+    // A member restarts from its own directory without needing the token. A spent token admits no other directory, neither under a new name
+    // nor under the name of the member that spent it, which would then vote with an empty log.
     joined.terminate();
     let mut restarted = fourth.start("d", "d", &token);
     fourth.wait_ready(&mut restarted);
@@ -107,7 +107,7 @@ fn join_token_admits_exactly_one_process() {
         cluster.write_until_acknowledged(&[0], directory);
     }
 
-    // Nor when the member that used it has left.
+    // The token stays spent after the member that used it has left.
     let members = self::members(&cluster);
     let joined = members.iter().find(|member| member["name"] == "d").expect("the fourth");
     let id = joined["id"].as_str().expect("text");

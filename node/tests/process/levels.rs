@@ -1,4 +1,4 @@
-//! The feature level: a program that knows less than the group uses stops before it has touched anything.
+//! Tests feature levels. A binary that does not support the group's level exits without modifying any data.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use crate::{
 
 const LEVEL_ERROR: &str = "this data is of feature level 4, this program knows up to 1: run kvnode of a version that knows level 4";
 
-/// The level, as every member that is asked tells it.
+/// Waits until every member reports `level`.
 fn wait_for_level(cluster: &Cluster, level: u64) {
     for index in 0..3 {
         eventually("the level", || {
@@ -22,7 +22,7 @@ fn wait_for_level(cluster: &Cluster, level: u64) {
     }
 }
 
-/// The rows of a member that is stopped.
+/// Reads all rows of a stopped member.
 fn rows(data_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
     let reader = FjallStoreManager::open(&data_dir.join("sm")).expect("a store").reader();
     let all = Keyspace::ALL.into_iter().flat_map(|keyspace| {
@@ -60,11 +60,11 @@ fn older_binary_rejects_data_of_a_higher_level() {
     }
 }
 
-/// Until the level is raised a program can be put back: that is what a hold is for.
+/// A binary can be rolled back until the level is raised, which is the purpose of holding it.
 #[test]
 fn held_level_allows_rollback_to_older_binary() {
     let mut cluster = Cluster::with_env(&[("KVNODE_HOLD_LEVEL", "true")]);
-    eventually("a leader that says what holds the level", || {
+    eventually("a leader that reports what holds the level", || {
         let report = cluster.admin(cluster.leader(), "GET", "/admin/members").json();
         let held_by = report["levelHeldBy"].as_array()?;
         held_by.iter().any(|by| by == "a was started with --hold-level").then_some(())

@@ -1,4 +1,4 @@
-//! The real program, from outside: started, asked over its ports, ended and killed.
+//! Black-box tests that start the `kvnode` binary, send requests to its ports, and stop or kill it.
 
 #![allow(
     clippy::indexing_slicing,

@@ -1,4 +1,4 @@
-//! One process under test: its output, its ports, its end.
+//! Runs a `kvnode` process under test, and gives access to its output, ports and exit status.
 
 use std::{
     ffi::OsStr,
@@ -12,18 +12,18 @@ use std::{
 
 use crate::http::Tenant;
 
-/// What most members alone are told.
+/// Default arguments of a single member.
 pub const DEV_ARGS: &[&str] = &["--dev", "--data-dir", "data", "--listen", "127.0.0.1:0"];
 
-/// How long anything may take that usually takes milliseconds: the machine may be busy.
+/// Generous timeout for operations that usually take milliseconds, because the machine may be busy.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Waits until `condition` gives something; the process's log is in the panic of one that never does.
+/// Polls `condition` until it returns a value, and panics on timeout. The panic makes each running member print its log.
 pub fn eventually<T>(what: &str, condition: impl FnMut() -> Option<T>) -> T {
     eventually_within(TIMEOUT, what, condition)
 }
 
-/// [`eventually`] with another timeout.
+/// Like [`eventually`], with a custom timeout.
 pub fn eventually_within<T>(timeout: Duration, what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
     let started = Instant::now();
     loop {
@@ -31,25 +31,25 @@ pub fn eventually_within<T>(timeout: Duration, what: &str, mut condition: impl F
             return value;
         }
         assert!(started.elapsed() < timeout, "{what}: not within {timeout:?}");
-        // There is nothing to wait on in another process but its answers.
+        // Another process can only be polled.
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
-/// What comes of `kvnode` with these arguments when it has ended.
+/// Runs `kvnode` to completion.
 pub fn kvnode(arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kvnode"));
-    command.args(arguments).output().expect("the program starts")
+    command.args(arguments).output().expect("kvnode starts")
 }
 
-/// Makes certificates and keys in this directory; the id of their cluster.
+/// Generates certificates and keys in `out`, and returns the cluster id.
 pub fn generate_certs(out: &Path) -> String {
     let result = kvnode(&["certs", "--out", out.to_str().expect("text")]);
     assert!(result.status.success(), "{result:?}");
     String::from_utf8_lossy(&result.stdout).trim().to_owned()
 }
 
-/// What a member is told beside the rest that forms a group alone, with the tenants of `tenants.yaml`.
+/// Additional arguments for a member that bootstraps a group of one, with the tenants in `tenants.yaml`.
 pub fn bootstrap_args(name: &str, base_port: u16) -> Vec<String> {
     let files = ["--signing-key=certs/jwt.pem", "--tenants=tenants.yaml", "--credentials-dir=tokens"];
     let members = format!("--members={name}=127.0.0.1:{}", base_port + 4);
@@ -68,24 +68,24 @@ pub struct Member {
 }
 
 impl Member {
-    /// Starts `program` (kvnode, or a script that becomes it) with its output in files under `logs`.
+    /// Starts `command` (`kvnode`, or a script that execs it) with its output in files under `logs`.
     pub fn start(logs: &Path, name: &str, command: &mut Command) -> Member {
         let log = File::create(logs.join(format!("{name}.err"))).expect("a file");
         Member::start_with_log(logs, name, command, log.into())
     }
 
-    /// The same with its log elsewhere.
+    /// Like `start`, but sends stderr to `log`.
     pub fn start_with_log(logs: &Path, name: &str, command: &mut Command, log: Stdio) -> Member {
         let [stdout, stderr] = ["out", "err"].map(|kind| logs.join(format!("{name}.{kind}")));
         command
             .stdin(Stdio::null())
             .stdout(File::create(&stdout).expect("a file"))
             .stderr(log);
-        let child = command.spawn().expect("the program starts");
+        let child = command.spawn().expect("kvnode starts");
         Member { child, stdout, stderr }
     }
 
-    /// `kvnode` with these arguments, deaf to the variables of the shell that runs the tests.
+    /// Starts `kvnode` without the `KVNODE_*` variables of the test's environment.
     pub fn kvnode(logs: &Path, name: &str, arguments: &[impl AsRef<OsStr>]) -> Member {
         let mut command = Command::new(env!("CARGO_BIN_EXE_kvnode"));
         for (variable, _) in std::env::vars().filter(|(variable, _)| variable.starts_with("KVNODE_")) {
@@ -94,12 +94,12 @@ impl Member {
         Member::start(logs, name, command.args(arguments).current_dir(logs))
     }
 
-    /// A member alone with its data in `data`, and with these arguments more.
+    /// Starts a single member with its data in `data`.
     pub fn dev(logs: &Path, name: &str, extra_args: &[&str]) -> Member {
         Member::kvnode(logs, name, &[DEV_ARGS, extra_args].concat())
     }
 
-    /// A member of the cluster whose certificates are in `certs`, with its data in this directory and its five ports from `base` on.
+    /// Starts a member of the cluster whose certificates are in `certs`. It listens on five consecutive ports from `base_port`.
     pub fn in_cluster(home: &Path, cluster: &str, [name, data]: [&str; 2], base_port: u16, extra_args: &[String]) -> Member {
         let settings = [
             ("cluster-id", cluster),
@@ -121,7 +121,6 @@ impl Member {
         Member::kvnode(home, data, &arguments)
     }
 
-    /// Of the process, for a look into `/proc`.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
@@ -134,7 +133,7 @@ impl Member {
         std::fs::read_to_string(&self.stderr).expect("its log")
     }
 
-    /// A member alone with no more than so many file descriptors.
+    /// Starts a single member with a limit on open file descriptors.
     pub fn with_fd_limit(logs: &Path, name: &str, descriptors: &str, extra_args: &[&str]) -> Member {
         let mut command = Command::new("bash");
         let script = format!("ulimit -n {descriptors} && exec \"$0\" \"$@\"");
@@ -145,7 +144,7 @@ impl Member {
         Member::start(logs, name, command.current_dir(logs))
     }
 
-    /// The address of a port that the log names.
+    /// Waits for the startup log line, and returns the address of the named port.
     pub fn logged_address(&self, port: &str) -> SocketAddr {
         eventually("the line that names the ports", || {
             let stderr = self.stderr();
@@ -155,12 +154,12 @@ impl Member {
         })
     }
 
-    /// Its data port and the demo tenant, as soon as it welcomes.
+    /// Waits for the welcome message, and returns the data port and the demo tenant.
     pub fn demo(&mut self) -> (SocketAddr, Tenant) {
         parse_curl_line(&self.curl_line())
     }
 
-    /// The curl line of the welcome.
+    /// Waits for the welcome message, and returns its curl command.
     pub fn curl_line(&mut self) -> String {
         eventually("the curl line", || {
             self.assert_running();
@@ -173,7 +172,7 @@ impl Member {
 
     pub fn assert_running(&mut self) {
         if let Some(status) = self.child.try_wait().expect("our own child") {
-            panic!("it ended with {status}:\n{}\n{}", self.stdout(), self.stderr());
+            panic!("the member exited with {status}:\n{}\n{}", self.stdout(), self.stderr());
         }
     }
 
@@ -186,18 +185,17 @@ impl Member {
         assert!(sent.success(), "kill -{signal}");
     }
 
-    /// Ends it as a power cut does.
+    /// Sends SIGKILL and waits for the exit.
     pub fn kill(mut self) -> ExitStatus {
         self.signal("KILL");
         self.wait()
     }
 
-    /// Waits for its end.
     pub fn wait(&mut self) -> ExitStatus {
-        eventually("the end of the process", || self.child.try_wait().expect("our own child"))
+        eventually("the process exit", || self.child.try_wait().expect("our own child"))
     }
 
-    /// Ends it in good order.
+    /// Sends SIGTERM, and returns the exit status and the shutdown time.
     pub fn terminate(mut self) -> (ExitStatus, Duration) {
         let started = Instant::now();
         self.signal("TERM");
@@ -207,7 +205,7 @@ impl Member {
 
 impl Drop for Member {
     fn drop(&mut self) {
-        // Both fail when it has ended, which is what they are for.
+        // Both calls may fail if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
@@ -217,7 +215,7 @@ impl Drop for Member {
     }
 }
 
-/// The data port and the demo tenant in a curl line.
+/// Extracts the data port and the demo tenant from a curl command.
 pub fn parse_curl_line(line: &str) -> (SocketAddr, Tenant) {
     let after = |marker: &str| line.split_once(marker).unwrap_or_else(|| panic!("no {marker:?} in {line}")).1;
     let address = after("http://").split('/').next().expect("an address").parse().expect("an address");
@@ -228,10 +226,10 @@ pub fn parse_curl_line(line: &str) -> (SocketAddr, Tenant) {
     (address, demo)
 }
 
-/// The first of `count` ports after one another that are free at the moment.
+/// Returns the first of `count` consecutive ports that are currently free.
 pub fn free_ports(count: u16) -> u16 {
-    // Each test process begins elsewhere, so that two of them rarely look at the same ports; and so does each test of one process: the ports
-    // of one that has just begun are still free.
+    // Start at a different port in each test process, so that processes rarely probe the same ports. Each call also starts at a different
+    // port, because a test that has just started has not bound its ports yet.
     static CALLS: AtomicU16 = AtomicU16::new(0);
     let offset = CALLS.fetch_add(1, Ordering::Relaxed) * 40;
     let first = 20_000 + ((std::process::id() % 1_000) as u16 * 30 + offset) % 12_000;

@@ -1,4 +1,4 @@
-//! Bare processes whose group grows, loses a member with its disk, and shrinks, through the admin port, while a client writes.
+//! Tests growing, repairing, shrinking and rebuilding a group of processes through the admin port.
 
 use std::{
     io,
@@ -19,7 +19,7 @@ use crate::{
     replacement::moved_aside,
 };
 
-/// Data, health, metrics, admin and peer port of each seat.
+/// Data, health, metrics, admin and peer port.
 const PORTS_PER_MEMBER: u16 = 5;
 
 struct TestGroup {
@@ -28,12 +28,12 @@ struct TestGroup {
     operator: Arc<ClientConfig>,
     members: Vec<Option<Member>>,
     acme: Tenant,
-    // Dropped last: the processes write into it until they are gone.
+    // Dropped last, because the processes write to it until they exit.
     directory: tempfile::TempDir,
 }
 
 impl TestGroup {
-    /// A group of one, which listens for others.
+    /// Starts a group of one member that others can join.
     fn single_member() -> TestGroup {
         let directory = tempfile::tempdir().expect("a directory");
         let certs = directory.path().join("certs");
@@ -61,7 +61,7 @@ impl TestGroup {
     }
 
     fn address(&self, index: usize, port: u16) -> SocketAddr {
-        let index = u16::try_from(index).expect("a few seats");
+        let index = u16::try_from(index).expect("a small index");
         ([127, 0, 0, 1], self.base_port + PORTS_PER_MEMBER * index + port).into()
     }
 
@@ -77,16 +77,16 @@ impl TestGroup {
         admin_request(self.address(index, 3), &self.operator, method, path, body)
     }
 
-    /// What a member says of itself.
+    /// Returns a member's report about itself.
     fn report(&self, index: usize) -> Value {
-        self.admin_request(index, "GET", "/admin/members", None).expect("an answer").json()
+        self.admin_request(index, "GET", "/admin/members", None).expect("a response").json()
     }
 
     fn id(&self, index: usize) -> String {
         self.report(index)["id"].as_str().expect("an id").to_owned()
     }
 
-    /// The id of a member that says that it is blank.
+    /// Waits until the member reports that it is blank, and returns its id.
     fn wait_blank(&self, index: usize) -> String {
         eventually("a blank member", || {
             let report = self.admin_request(index, "GET", "/admin/members", None).ok()?.json();
@@ -98,7 +98,7 @@ impl TestGroup {
         json!({"id": id, "name": format!("m{index}"), "peer": self.address(index, 4).to_string()})
     }
 
-    /// Repeats a call until it is answered as done.
+    /// Repeats an admin request until it reports completion.
     fn retry_until_done(&self, index: usize, method: &str, path: &str, body: Option<&Value>) -> Value {
         eventually(path, || {
             let response = self.admin_request(index, method, path, body).ok()?;
@@ -130,18 +130,18 @@ fn group_grows_replaces_a_member_and_shrinks() {
     group.wait_ready(0);
     let stop = AtomicBool::new(false);
 
-    // One becomes three.
+    // Grow from one voter to three.
     for index in [1, 2] {
         group.start(index);
         let id = group.wait_blank(index);
         let early = group.admin_request(0, "POST", &format!("/admin/members/{id}/promote"), None);
-        early.expect("an answer").assert_refused(409, "conflict");
+        early.expect("a response").assert_refused(409, "conflict");
         let added = group.retry_until_done(0, "POST", "/admin/members", Some(&group.new_member(index, &id)));
         assert!(added["note"].as_str().is_some_and(|note| note.contains("learner")), "{added}");
         let promoted = group.retry_until_done(index, "POST", &format!("/admin/members/{id}/promote"), None);
         let voters = index + 1;
         let note = promoted["note"].as_str();
-        assert_eq!(note.is_some(), voters == 2, "an even number is remarked on: {promoted}");
+        assert_eq!(note.is_some(), voters == 2, "an even number of voters produces a note: {promoted}");
         group.wait_ready(index);
     }
     eventually("three voters", || (group.voters(0) == 3).then_some(()));
@@ -163,7 +163,7 @@ fn group_grows_replaces_a_member_and_shrinks() {
             written
         });
 
-        // The third dies and its disk with it: another one takes its place, at its address.
+        // The third member is lost with its disk, and is replaced at the same address.
         let old = group.id(2);
         group.members[2].take().expect("it runs").kill();
         std::fs::remove_dir_all(group.path("m2")).expect("removed");
@@ -171,27 +171,27 @@ fn group_grows_replaces_a_member_and_shrinks() {
         let new = group.wait_blank(2);
         assert_ne!(new, old);
         let body = group.new_member(2, &new);
-        let taken = group.admin_request(1, "POST", "/admin/members", Some(&body)).expect("an answer");
-        assert_eq!(taken.status, 409, "the lost one still has its address: {taken:?}");
+        let taken = group.admin_request(1, "POST", "/admin/members", Some(&body)).expect("a response");
+        assert_eq!(taken.status, 409, "the lost member still holds the address: {taken:?}");
         group.retry_until_done(1, "POST", &format!("/admin/members/{old}/replace"), Some(&body));
         group.wait_ready(2);
         let members = group.report(0)["members"].clone();
         assert!(!members.to_string().contains(&old), "{members}");
         assert_eq!(group.voters(0), 3);
 
-        // Three become two and one; the member that left is blank again, under another id, and its data is beside it.
+        // Shrink to two voters, then one. A removed member becomes blank under a new id, with its data moved aside.
         for index in [2, 1] {
             let id = group.id(index);
             group.retry_until_done(0, "DELETE", &format!("/admin/members/{id}"), None);
-            assert_ne!(group.wait_blank(index), id, "an id is never used again");
+            assert_ne!(group.wait_blank(index), id, "an id is never reused");
             let moved = moved_aside(&group.path(&format!("m{index}")), "removed-");
-            assert!(!moved.is_empty(), "what it held is set aside");
+            assert!(!moved.is_empty(), "its data is moved aside");
         }
         let last = group.admin_request(0, "DELETE", &format!("/admin/members/{}", group.id(0)), None);
-        let last = last.expect("an answer");
+        let last = last.expect("a response");
         assert_eq!((last.status, last.json()["retryable"].as_bool()), (409, Some(false)), "{last:?}");
 
-        // And the member that left may come back, as another.
+        // A removed member can rejoin under its new id.
         let id = group.wait_blank(1);
         group.retry_until_done(0, "POST", "/admin/members", Some(&group.new_member(1, &id)));
         group.retry_until_done(0, "POST", &format!("/admin/members/{id}/promote"), None);
@@ -202,7 +202,7 @@ fn group_grows_replaces_a_member_and_shrinks() {
     assert!(written.len() > 50, "{} writes", written.len());
     for key in written.iter().step_by(7).chain(written.last()) {
         let stored = group.acme.request(group.address(1, 0), "GET", &format!("keys/{key}"), &[], b"");
-        assert_eq!(stored.expect("an answer").text(), *key);
+        assert_eq!(stored.expect("a response").text(), *key);
     }
 }
 
@@ -218,10 +218,10 @@ impl TestGroup {
         self.members[index].take().expect("it runs").kill();
     }
 
-    /// The status of the first answer that is no 5xx.
+    /// Returns the status of the first response that is not a 5xx.
     fn key_status(&self, index: usize, method: &str, key: &str) -> u16 {
         let body: &[u8] = if method == "PUT" { b"v" } else { b"" };
-        eventually("an answer about a key", || {
+        eventually("a response for a key", || {
             let response = self.acme.request(self.address(index, 0), method, &format!("keys/{key}"), &[], body);
             response.ok().map(|response| response.status).filter(|status| *status < 500)
         })
@@ -242,7 +242,7 @@ fn rebuild_from_survivor_fences_the_old_majority() {
     let rebuild = |group: &TestGroup| {
         group
             .admin_request(2, "POST", "/admin/membership/rebuild", Some(&body))
-            .expect("an answer")
+            .expect("a response")
     };
     rebuild(&group).assert_refused(409, "conflict");
 
@@ -262,13 +262,13 @@ fn rebuild_from_survivor_fences_the_old_majority() {
     assert_eq!(rebuild(&group).status, 204, "repeated");
     group.kill(2);
 
-    // A majority of the old group returns while the new one cannot be asked.
+    // A majority of the old group returns while the new group is unreachable.
     for index in [0, 1] {
         group.start(index);
         let report = eventually("the admin port", || group.admin_request(index, "GET", "/admin/members", None).ok()).json();
         assert_eq!(report["state"], "Quarantined", "{report}");
     }
-    // As after a crash before the order was removed.
+    // Simulate a crash before the pending rebuild was removed.
     std::fs::write(group.path("m2/rebuild.json"), pending).expect("written");
     group.start(2);
     group.wait_ready(2);

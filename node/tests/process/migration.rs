@@ -1,4 +1,4 @@
-//! The start-up migration from release 0.1.0 in a real process: signals, damage and `dump-log`.
+//! Tests the startup migration from release 0.1.0 in a real process: signals, damage and `dump-log`.
 
 use std::fs;
 

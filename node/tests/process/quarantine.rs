@@ -1,4 +1,4 @@
-//! A member that cannot vouch for its data: it stays up, says why, and takes no part.
+//! Tests that a member with damaged data stays up, reports the reason, and stays out of Raft.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use crate::{
     member::{eventually, kvnode},
 };
 
-/// Spoils the newest record that the log of this member holds, as a disk that loses a sector does.
+/// Zeroes the start of a record in the middle of a member's log, like a lost sector.
 pub fn damage_log(data_dir: &Path) {
     let dumped = kvnode(&["dump-log", "--data-dir", data_dir.to_str().expect("text")]);
     let lines = String::from_utf8(dumped.stdout).expect("text");
@@ -25,7 +25,7 @@ pub fn damage_log(data_dir: &Path) {
     std::fs::write(&segment, bytes).expect("written");
 }
 
-/// Kills a member, and starts it again with a damaged log.
+/// Kills a member, damages its log and restarts it.
 pub fn restart_damaged(cluster: &mut Cluster, victim: usize) {
     cluster.kill(victim);
     damage_log(&cluster.data_dir(victim));
@@ -54,7 +54,7 @@ fn member_with_damaged_log_is_quarantined_and_never_votes() {
     let metrics = cluster.metrics(victim);
     assert_eq!(metrics.metric("kvfleet_quarantined"), 1);
     assert!(!metrics.text().contains("kvfleet_raft_term"), "{}", metrics.text());
-    let refused = cluster.request(victim, "GET", "k0", "").expect("an answer");
+    let refused = cluster.request(victim, "GET", "k0", "").expect("a response");
     refused.assert_refused(503, "quarantined");
 
     let report = cluster.admin(victim, "GET", "/admin/members");
@@ -65,11 +65,11 @@ fn member_with_damaged_log_is_quarantined_and_never_votes() {
     let write = cluster.admin(victim, "PUT", "/admin/tenants/acme");
     write.assert_refused(503, "quarantined");
 
-    // The two others hold everything, and lose their quorum when one of them goes: the quarantined one helps no member to be elected.
+    // The other two have all data, but lose their quorum when one stops, because the quarantined member does not vote.
     cluster.assert_written(other);
     cluster.kill(leader);
-    // It waits for a leader as long as a request may take: several elections.
-    let refused = cluster.request(other, "PUT", "nobody", "v").expect("an answer");
+    // The request waits for a leader until its deadline, which spans several election timeouts.
+    let refused = cluster.request(other, "PUT", "nobody", "v").expect("a response");
     assert!(matches!(refused.status, 503 | 504), "{refused:?}");
     assert_eq!(cluster.metrics(other).metric("kvfleet_raft_is_leader"), 0);
     cluster.start_member(leader);
@@ -78,5 +78,5 @@ fn member_with_damaged_log_is_quarantined_and_never_votes() {
     cluster.assert_written(other);
 
     let (status, _) = cluster.terminate(victim);
-    assert_eq!(status.code(), Some(0), "SIGTERM ends a quarantined member well");
+    assert_eq!(status.code(), Some(0), "a quarantined member exits cleanly on SIGTERM");
 }

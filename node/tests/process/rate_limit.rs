@@ -1,4 +1,4 @@
-//! A tenant that sends ten times its rate through every member of a real group gets its rate, and another one is served as before.
+//! Tests that a tenant that sends ten times its rate limit through all members is held to the limit, and does not slow down another tenant.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
@@ -8,20 +8,20 @@ use std::{
 
 use crate::{cluster::Cluster, http::Tenant, member::eventually, time_limit};
 
-/// What `examples/standalone/tenants.yaml` gives the tenant `small`, and twice as much at once.
+/// Requests per second of the tenant `small` in `examples/standalone/tenants.yaml`. Its burst is twice that.
 const RATE: u64 = 5;
 const THREADS: u64 = 6;
-/// How long the tenant sends at one pace before it changes to the other.
+/// Time spent at one request rate before switching to the other.
 const PHASE_DURATION: Duration = Duration::from_secs(2);
 const ROUNDS: usize = 4;
 
-/// What the requests of one tenant take over all members, until this moment.
+/// Records the latency of the other tenant's requests through all members, until `until`.
 fn measure_latency(cluster: &Cluster, until: Instant, latencies: &mut Vec<Duration>) {
     while Instant::now() < until {
         for member in 0..3 {
             let started = Instant::now();
             let method = if latencies.len().is_multiple_of(2) { "PUT" } else { "GET" };
-            let response = cluster.request(member, method, "other", "").expect("an answer");
+            let response = cluster.request(member, method, "other", "").expect("a response");
             assert!(response.status < 300, "{response:?}");
             latencies.push(started.elapsed());
         }
@@ -38,7 +38,7 @@ fn median(mut latencies: Vec<Duration>) -> Duration {
 fn tenant_is_throttled_without_slowing_another() {
     let cluster = Cluster::start();
     let greedy = Tenant::load(cluster.home(), "small");
-    eventually("a rate that counts on every member", || {
+    eventually("the rate limit on every member", || {
         let limits = |member| {
             greedy
                 .request(cluster.port(member, 0), "GET", "usage?consistency=any", &[], b"")
@@ -47,7 +47,7 @@ fn tenant_is_throttled_without_slowing_another() {
         let has_limit = |member| limits(member).is_some_and(|response| response.text().contains("\"requestsPerSecond\":5,"));
         (0..3).all(has_limit).then_some(())
     });
-    cluster.request(0, "PUT", "other", "").expect("an answer");
+    cluster.request(0, "PUT", "other", "").expect("a response");
 
     let (served, refused) = (AtomicU64::new(0), AtomicU64::new(0));
     let send = |thread: u64, until: Instant, rate: u64| {
@@ -55,7 +55,7 @@ fn tenant_is_throttled_without_slowing_another() {
         while Instant::now() < until {
             let response = greedy
                 .request(cluster.port(member, 0), method, "keys/k", &[], b"")
-                .expect("an answer");
+                .expect("a response");
             match response.status {
                 429 => {
                     assert_eq!(response.header("retry-after"), Some("1"), "{response:?}");
@@ -67,7 +67,7 @@ fn tenant_is_throttled_without_slowing_another() {
             sleep(Duration::from_millis(1_000 * THREADS / rate));
         }
     };
-    // In turns, so that whatever else the machine does meets both.
+    // Alternate between the rates, so that other load on the machine affects both.
     let (mut baseline, mut loaded) = (Vec::new(), Vec::new());
     let started = Instant::now();
     for _ in 0..ROUNDS {
@@ -87,7 +87,7 @@ fn tenant_is_throttled_without_slowing_another() {
     let (baseline, loaded) = (median(baseline), median(loaded));
     println!("{served} served of at most {max_served}, {refused} refused; the other tenant's baseline median: {baseline:?}");
     assert!(refused > 0 && served <= max_served, "{served} of {max_served}, {refused} refused");
-    // A queue behind the greedy one would cost seconds; the rest is the machine's.
+    // Queueing behind the throttled tenant would cost seconds. The margin allows for noise.
     let limit = 3 * baseline + Duration::from_millis(50);
     time_limit::check("the other tenant's median at ten times the rate", loaded, limit);
 }

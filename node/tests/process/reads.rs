@@ -1,4 +1,4 @@
-//! Reads and writes of three processes, through every one of them and while some are gone.
+//! Tests read and write consistency on three processes, through every member and while members are down.
 
 use std::{
     sync::{
@@ -17,7 +17,7 @@ use crate::{
 
 impl Cluster {
     fn read(&self, index: usize, query: &str) -> Response {
-        self.request(index, "GET", &format!("k?{query}"), "").expect("an answer")
+        self.request(index, "GET", &format!("k?{query}"), "").expect("a response")
     }
 
     fn read_within(&self, index: usize, query: &str, timeout: &str) -> Response {
@@ -31,7 +31,7 @@ impl Cluster {
     fn request_within(&self, index: usize, method: &str, key: &str, body: &str, timeout: &str) -> Response {
         let (port, path) = (self.port(index, 0), format!("keys/{key}"));
         let response = self.acme.request(port, method, &path, &[("kv-timeout", timeout)], body.as_bytes());
-        response.expect("an answer")
+        response.expect("a response")
     }
 }
 
@@ -46,7 +46,7 @@ fn write_is_readable_on_every_member() {
     for round in 0..30 {
         let via = round % 3;
         let value = format!("{round}");
-        let all = cluster.request(via, "PUT", "k?ack=all", &value).expect("an answer");
+        let all = cluster.request(via, "PUT", "k?ack=all", &value).expect("a response");
         assert!(all.status < 300, "through {}: {all:?}", NAMES[via]);
         for (index, name) in NAMES.iter().enumerate() {
             let read = cluster.read(index, "consistency=any");
@@ -56,7 +56,7 @@ fn write_is_readable_on_every_member() {
             assert!(read.header("kv-staleness-ms").is_some(), "{read:?}");
         }
         let value = format!("{round} again");
-        let quorum = cluster.request(via, "PUT", "k", &value).expect("an answer");
+        let quorum = cluster.request(via, "PUT", "k", &value).expect("a response");
         for (index, name) in NAMES.iter().enumerate() {
             for consistency in ["any", "bounded", "leader", "linearizable"] {
                 let query = format!("consistency={consistency}&min_revision={}", revision(&quorum));
@@ -65,11 +65,11 @@ fn write_is_readable_on_every_member() {
             }
         }
     }
-    // What is deleted with ack=all is gone everywhere, also when someone else deleted it a moment before.
+    // After a delete with `ack=all` the key is absent everywhere, even if another client deleted it just before.
     for round in 0..10 {
-        cluster.request(0, "PUT", "k?ack=all", "v").expect("an answer");
-        cluster.request(round % 3, "DELETE", "k", "").expect("an answer");
-        let again = cluster.request((round + 1) % 3, "DELETE", "k?ack=all", "").expect("an answer");
+        cluster.request(0, "PUT", "k?ack=all", "v").expect("a response");
+        cluster.request(round % 3, "DELETE", "k", "").expect("a response");
+        let again = cluster.request((round + 1) % 3, "DELETE", "k?ack=all", "").expect("a response");
         assert_eq!((again.status, again.header("kv-existed")), (204, Some("false")));
         for index in 0..3 {
             assert_eq!(cluster.read(index, "consistency=any").status, 404);
@@ -81,7 +81,7 @@ fn write_is_readable_on_every_member() {
 #[test]
 fn isolated_member_serves_stale_reads_and_reports_staleness() {
     let mut cluster = Cluster::start();
-    let put = cluster.request(0, "PUT", "k?ack=all", "v").expect("an answer");
+    let put = cluster.request(0, "PUT", "k?ack=all", "v").expect("a response");
     let first = revision(&put);
     let leader = cluster.leader();
     let (stopped, survivor) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -94,7 +94,7 @@ fn isolated_member_serves_stale_reads_and_reports_staleness() {
     let problem = late.json();
     assert_eq!(problem["outcome"], "unknown");
     assert!(problem["current_revision"].as_u64() > Some(first), "{problem}");
-    assert_eq!(cluster.read(survivor, "").text(), "w", "the write stands");
+    assert_eq!(cluster.read(survivor, "").text(), "w", "the write took effect");
     let written = format!("consistency=any&min_revision={}", problem["current_revision"]);
     assert_eq!(cluster.read(survivor, &written).text(), "w");
 
@@ -110,7 +110,7 @@ fn isolated_member_serves_stale_reads_and_reports_staleness() {
         let any = cluster.read(survivor, "consistency=any");
         assert_eq!((any.status, any.text().as_str()), (200, "w"));
         let age: u128 = any.header("kv-staleness-ms").expect("an age").parse().expect("a number");
-        assert!(age >= since.as_millis(), "it says {age} ms, and has been alone for {since:?}");
+        assert!(age >= since.as_millis(), "it reports {age} ms, but has been isolated for {since:?}");
         let bounded = cluster.read(survivor, "consistency=bounded&max_staleness=1s");
         if bounded.status == 503 {
             assert_eq!(bounded.json()["code"], "too-stale");
@@ -119,7 +119,7 @@ fn isolated_member_serves_stale_reads_and_reports_staleness() {
             refused += 1;
         } else {
             assert_eq!(bounded.text(), "w");
-            assert!(since < Duration::from_secs(1), "served after {since:?} alone");
+            assert!(since < Duration::from_secs(1), "served after {since:?} of isolation");
         }
         (refused > 3).then_some(())
     });
@@ -138,7 +138,7 @@ fn isolated_member_serves_stale_reads_and_reports_staleness() {
     }
 }
 
-/// One call that was under way when the leader was lost, or made just after.
+/// A request with its timing and status.
 struct TimedRequest {
     kind: &'static str,
     started: Instant,
@@ -146,8 +146,8 @@ struct TimedRequest {
     status: u16,
 }
 
-/// No one whose request is with a leader that dies, or is stopped and stays silent, waits for a deadline: there is an answer or a refusal
-/// that says to try again as soon as the connection breaks or the next leader is known.
+/// Sends `signal` to the leader under load, and checks that no request waits for its deadline. Each gets a result or a retryable error as
+/// soon as the connection breaks or a new leader is known.
 fn check_leader_loss(signal: &str) {
     const DEADLINE: Duration = Duration::from_secs(14);
     let deadline = &format!("{}s", DEADLINE.as_secs());
@@ -187,7 +187,7 @@ fn check_leader_loss(signal: &str) {
         }
         let wait_for_responses = |count: usize| {
             let target = completed.load(Ordering::Relaxed) + count;
-            eventually("more answers", || (completed.load(Ordering::Relaxed) >= target).then_some(()));
+            eventually("more responses", || (completed.load(Ordering::Relaxed) >= target).then_some(()));
         };
         wait_for_responses(100);
         leaving.signal(signal);
@@ -213,11 +213,11 @@ fn check_leader_loss(signal: &str) {
         let in_flight = worst(&mut affected().filter(|request| request.started <= lost));
         let after = worst(&mut affected());
         let refused = affected().filter(|request| request.status >= 500).count();
-        println!("{signal}: {kind}: worst answer under way {in_flight:?}, {refused} refused");
-        assert!(in_flight.is_some(), "no {kind} was under way");
+        println!("{signal}: {kind}: slowest in-flight request {in_flight:?}, {refused} refused");
+        assert!(in_flight.is_some(), "no {kind} was in flight");
         let met_deadline = |request: &TimedRequest| request.completed_at - request.started < DEADLINE;
         assert!(affected().all(met_deadline), "a {kind} waited for its deadline");
-        time_limit::check(&format!("{signal}: slowest {kind}"), after.expect("a call"), DEADLINE / 2);
+        time_limit::check(&format!("{signal}: slowest {kind}"), after.expect("a request"), DEADLINE / 2);
     }
 }
 

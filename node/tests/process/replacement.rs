@@ -1,4 +1,4 @@
-//! Members that lose their data come back as new ones, and no one has to do anything; and where someone decides, the group is asked first.
+//! Tests the replacement of members that have lost their data, both automatic and triggered by the operator.
 
 use std::path::{Path, PathBuf};
 
@@ -23,7 +23,7 @@ fn id(cluster: &Cluster, index: usize) -> String {
         .to_owned()
 }
 
-/// What was put aside in this directory.
+/// Lists the moved-aside directories whose names start with `prefix`.
 pub fn moved_aside(directory: &Path, prefix: &str) -> Vec<PathBuf> {
     let items = std::fs::read_dir(directory).expect("the directory");
     let paths = items.map(|item| item.expect("an item").path());
@@ -32,7 +32,7 @@ pub fn moved_aside(directory: &Path, prefix: &str) -> Vec<PathBuf> {
         .collect()
 }
 
-/// The member votes under another id, and `gone` is no member any more.
+/// Waits until the member is a voter under a new id and `old_id` has left the group. Returns the new id.
 fn wait_replaced(cluster: &Cluster, index: usize, old_id: &str) -> String {
     eventually("a replaced member", || {
         let found = identity(cluster, index)?;
@@ -69,7 +69,7 @@ fn damaged_member_is_replaced_automatically() {
     cluster.assert_written(victim);
     assert_eq!(moved_aside(&cluster.data_dir(victim), "damaged-").len(), 1);
 
-    // It counts: with another member gone the two are a majority.
+    // The new member counts towards the quorum: with another member down, the remaining two accept writes.
     cluster.kill(others[0]);
     cluster.write(&[victim, others[1]], 5);
     cluster.start_member(others[0]);
@@ -82,7 +82,7 @@ fn damaged_member_is_replaced_automatically() {
 fn member_with_empty_volume_replaces_its_former_self() {
     let mut cluster = Cluster::with_env(SELF_REPLACE);
     cluster.write(&[0, 1, 2], 20);
-    // Number 0 is the one with --bootstrap: it must not form another group.
+    // Member 0 has `--bootstrap`, and must not form a second group.
     for victim in [0, 2] {
         let old = id(&cluster, victim);
         cluster.kill(victim);
@@ -93,8 +93,8 @@ fn member_with_empty_volume_replaces_its_former_self() {
     }
 }
 
-/// What a cluster in memory goes through when its pods are restarted: each member comes back with nothing, and the next one goes as soon as
-/// `/readyz` says yes, which is all that a drain waits for.
+/// Simulates a rolling restart of an in-memory cluster. Each member returns empty, and the next one stops as soon as `/readyz` succeeds,
+/// which is all that a node drain waits for.
 /// covers row 38
 #[test]
 fn rolling_data_loss_loses_no_writes() {
@@ -108,14 +108,14 @@ fn rolling_data_loss_loses_no_writes() {
         cluster.write(&others, 20);
         cluster.start_member(victim);
         cluster.wait_ready(victim);
-        assert_ne!(id(&cluster, victim), old, "its votes are forgotten, so its id must be too");
+        assert_ne!(id(&cluster, victim), old, "it has lost its vote, so it needs a new id");
     }
     for index in 0..3 {
         cluster.assert_written(index);
     }
 }
 
-/// Killed again and again on its way: it always goes on.
+/// Kills the member after each step of its replacement.
 #[test]
 fn replacement_resumes_after_crashes() {
     let mut cluster = Cluster::with_env(SELF_REPLACE);
@@ -125,7 +125,7 @@ fn replacement_resumes_after_crashes() {
     cluster.kill(victim);
     damage_log(&cluster.data_dir(victim));
     let directory = cluster.data_dir(victim);
-    // Each life ends as soon as it has come a step further.
+    // Each run is killed as soon as it completes one more step.
     let steps: [fn(&Path) -> bool; 3] = [
         |directory| directory.join("aside.json").exists() || !moved_aside(directory, "damaged-").is_empty(),
         |directory| std::fs::read_to_string(directory.join("identity.json")).is_ok_and(|text| text.contains("replaces")),
@@ -141,7 +141,7 @@ fn replacement_resumes_after_crashes() {
     cluster.assert_written(victim);
 }
 
-/// No one wipes itself, and the group is asked before the operator's word counts.
+/// Without `selfReplace` a member never discards its own data, and the operator's release needs the leader's permission.
 #[test]
 fn operator_release_requires_all_other_voters() {
     let mut cluster = Cluster::start();
@@ -156,7 +156,7 @@ fn operator_release_requires_all_other_voters() {
         (cluster.admin(victim, "GET", "/admin/members").json()["state"] == "Quarantined").then_some(())
     });
 
-    // With another voter away no copy can be spared.
+    // While another voter is down, no copy of the data can be spared.
     cluster.kill(other);
     let refused = cluster.admin(victim, "POST", "/admin/release");
     refused.assert_refused(409, "conflict");
@@ -194,7 +194,7 @@ fn member_removed_while_down_restarts_as_new_member() {
     cluster.assert_written(others[0]);
 }
 
-/// What a disk may do to the files of one member.
+/// A named way to damage a member's files.
 type Damage = (&'static str, fn(&Path));
 
 fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
@@ -216,7 +216,7 @@ fn empty_dir(directory: &Path) {
     std::fs::create_dir(directory).expect("made");
 }
 
-/// What it cannot go on with: it comes back under another id.
+/// Damage that requires replacing the member.
 const FATAL_DAMAGE: &[Damage] = &[
     ("both marks are zeroed", |path| {
         let segments = files(&path.join("raft"), "seg");
@@ -241,7 +241,7 @@ const FATAL_DAMAGE: &[Damage] = &[
     }),
 ];
 
-/// What it can go on with.
+/// Damage that the member recovers from under the same id.
 const RECOVERABLE_DAMAGE: &[Damage] = &[
     ("the state machine is gone: the log has everything", |path| {
         empty_dir(&path.join("sm"))

@@ -1,4 +1,4 @@
-//! A member under a load that leaves no thread of tenants free.
+//! Tests a member whose tenant threads are all busy.
 
 use std::{
     io::{Read, Write},
@@ -9,23 +9,22 @@ use std::{
 
 use crate::{cluster::Cluster, http::get, time_limit};
 
-/// Each is always at work: this page needs no token.
+/// Each connection continuously requests a page that needs no token.
 const CONNECTIONS: usize = 400;
 const REQUEST: &[u8] = b"GET /api/v1/docs/errors/internal HTTP/1.1\r\nhost: test\r\n\r\n";
 const PIPELINE_DEPTH: usize = 500;
-/// As long as several elections take; without threads of its own a leader was deposed within three seconds.
+/// Spans several election timeouts. A leader without dedicated Raft threads is deposed within three seconds.
 const LOAD_DURATION: Duration = Duration::from_secs(6);
-/// On a machine that has other work, a member may miss its heartbeats for that alone: once is enough to show that it need not.
+/// On a busy machine a member may miss heartbeats regardless, so one successful attempt is enough.
 const ATTEMPTS: usize = 3;
 
-/// Terms of all members.
 fn terms(cluster: &Cluster) -> [u64; 3] {
     [0, 1, 2].map(|index| cluster.metrics(index).metric("kvfleet_raft_term"))
 }
 
-/// Sends requests one behind the other and reads their answers, until it is told to end.
+/// Pipelines requests and reads the responses until `stop` is set.
 fn send_load(mut stream: TcpStream, stop: &AtomicBool, received: &AtomicU64) {
-    // Of this thread and of the one that it starts: the members are to be busy, not to wait for the load.
+    // Lower the priority of this thread and the one that it spawns, so that the load generator does not starve the members.
     rustix::process::nice(10).expect("a lower priority");
     let mut sending = stream.try_clone().expect("another handle");
     std::thread::scope(|scope| {
@@ -53,10 +52,10 @@ fn saturated_data_port_affects_neither_leadership_nor_health_port() {
         time_limit::check("slowest /livez beside a saturated data port", slowest, Duration::from_secs(2));
         terms(&cluster) == before && cluster.leader() == leader
     });
-    assert!(is_stable, "a member has stood for election each of {ATTEMPTS} times");
+    assert!(is_stable, "an election was held in each of {ATTEMPTS} attempts");
 }
 
-/// Answers how long the health port took at most.
+/// Saturates the leader's data port, and returns the highest latency of its health port.
 fn saturate(cluster: &Cluster, leader: usize) -> Duration {
     let (stop, received) = (AtomicBool::new(false), AtomicU64::new(0));
     let slowest = std::thread::scope(|scope| {
@@ -76,6 +75,6 @@ fn saturate(cluster: &Cluster, leader: usize) -> Duration {
         slowest
     });
     let received = received.into_inner();
-    assert!(received > 1 << 20, "a load of {received} bytes is none");
+    assert!(received > 1 << 20, "too little load: received {received} bytes");
     slowest
 }

@@ -1,4 +1,4 @@
-//! SIGTERM at awkward moments: in a start that hangs, and for all members at once.
+//! Tests SIGTERM during a hung startup, and on all members at once.
 
 use std::{
     path::Path,
@@ -13,7 +13,7 @@ use crate::{
     time_limit,
 };
 
-/// Ends a member while it reads this file, which never ends. A process that does not catch the signal has no exit code.
+/// Sends SIGTERM while the member is blocked reading `file`, a FIFO. Returns the exit code, or `None` if the signal was not caught.
 fn terminate_while_reading(file: &Path, start: impl FnOnce() -> Member) -> Option<i32> {
     mkfifoat(CWD, file, Mode::RWXU).unwrap();
     let member = start();
@@ -40,7 +40,7 @@ fn sigterm_stops_startup_blocked_on_a_file() {
 
 #[test]
 fn members_terminated_together_exit_cleanly() {
-    // Longer than a start may take to end: a drain is not cut short.
+    // Longer than the startup grace period, which must not cut a drain short.
     let mut cluster = Cluster::with_env(&[("KVNODE_DRAIN_DELAY", "3s")]);
     let started = Instant::now();
     for member in cluster.members.iter().flatten() {

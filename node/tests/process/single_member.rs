@@ -1,4 +1,4 @@
-//! One member alone: `kvnode --dev`, and a name with a data directory.
+//! Tests a single member, started with `kvnode --dev` or with a name and a data directory.
 
 use std::{net::SocketAddr, path::Path, process::Command, time::Duration};
 
@@ -11,7 +11,7 @@ use crate::{
 };
 
 fn request_key((address, demo): &(SocketAddr, Tenant), method: &str, body: &[u8]) -> Response {
-    demo.request(*address, method, "keys/a", &[], body).expect("an answer")
+    demo.request(*address, method, "keys/a", &[], body).expect("a response")
 }
 
 fn temp_dir() -> tempfile::TempDir {
@@ -32,7 +32,7 @@ fn printed_curl_command_works_and_sigterm_exits_cleanly() {
     assert_eq!(member.stdout().lines().filter(|line| line.starts_with("curl ")).count(), 1);
     let (address, demo) = parse_curl_line(&line);
     let response = demo.request(address, "GET", "keys/greeting", &[], b"");
-    assert_eq!(response.expect("an answer").text(), "hello");
+    assert_eq!(response.expect("a response").text(), "hello");
 
     let stdout = member.stdout();
     let (_, data) = stdout.split_once("data in ").expect("the directory");
@@ -41,7 +41,7 @@ fn printed_curl_command_works_and_sigterm_exits_cleanly() {
     let (status, elapsed) = member.terminate();
     assert_eq!(status.code(), Some(0));
     time_limit::check("shutdown of a dev member", elapsed, Duration::from_secs(5));
-    assert!(!std::path::Path::new(data).exists(), "{data} is still there");
+    assert!(!std::path::Path::new(data).exists(), "{data} still exists");
 }
 
 /// covers row 107
@@ -70,14 +70,14 @@ fn in_memory_data_is_removed_on_exit() {
         let (data, _) = stdout
             .split_once("data in ")
             .and_then(|(_, data)| data.split_once(" (gone when this process ends)"))
-            .expect("its fate");
+            .expect("the data directory in the welcome message");
         assert!(Path::new(data).exists() && !logs.path().join("kvnode-a").exists(), "{data}");
         assert_eq!(member.terminate().0.code(), Some(0));
-        assert!(!Path::new(data).exists(), "{data} is still there");
+        assert!(!Path::new(data).exists(), "{data} still exists");
     }
     let refused = kvnode(&["--name=a", "--engine=memory", "--data-dir=a"]);
     let message = String::from_utf8_lossy(&refused.stderr);
-    assert!(message.contains("dataDir: does not go together with engine"), "{message}");
+    assert!(message.contains("dataDir: conflicts with engine"), "{message}");
 }
 
 /// covers row 73
@@ -88,14 +88,14 @@ fn acknowledged_writes_survive_repeated_sigkill() {
     for round in 0..3_u32 {
         let mut member = Member::dev(logs.path(), &format!("round{round}"), &[]);
         let (address, demo) = member.demo();
-        // The key that signs tokens is kept too: a token goes on to work.
+        // The signing key is persisted too, so the first token stays valid.
         let demo = (address, first_token.get_or_insert(demo).clone());
         if round > 0 {
             assert_eq!(request_key(&demo, "GET", b"").text(), format!("value {}", round - 1));
         }
         let put = request_key(&demo, "PUT", format!("value {round}").as_bytes());
         assert_eq!(put.status, if round == 0 { 201 } else { 204 }, "{put:?}");
-        assert_eq!(member.kill().code(), None, "killed, not ended");
+        assert_eq!(member.kill().code(), None, "terminated by the signal");
     }
 }
 
@@ -117,7 +117,7 @@ fn health_and_metrics_have_their_own_ports() {
         assert_eq!(response.status, 404, "{path}");
         assert_eq!(response.header("content-type"), Some("application/problem+json"), "{path}");
     }
-    let response = request(health, "POST", "/livez", &[], b"").expect("an answer");
+    let response = request(health, "POST", "/livez", &[], b"").expect("a response");
     response.assert_refused(405, "method-not-allowed");
 
     assert_eq!(request_key(&demo, "PUT", b"x").status, 201);
@@ -144,7 +144,7 @@ fn second_process_waits_for_lock_and_handles_sigterm() {
     first.curl_line();
     let start_waiting = |name: &str| {
         let member = Member::dev(logs.path(), name, &[]);
-        eventually("the line about waiting", || {
+        eventually("the log line about the lock", || {
             member.stderr().contains("another process uses the data directory").then_some(())
         });
         member
@@ -190,7 +190,7 @@ fn json_log_has_tenant_code_and_trace_id() {
     let logs = temp_dir();
     let mut member = Member::dev(logs.path(), "dev", &["--log-format", "json", "--log-level", "info"]);
     let (data, demo) = member.demo();
-    let refused = demo.request(data, "GET", "keys/a?misspelled=1", &[], b"").expect("an answer");
+    let refused = demo.request(data, "GET", "keys/a?misspelled=1", &[], b"").expect("a response");
     assert_eq!(refused.status, 400);
     let trace = refused.json()["trace_id"].as_str().expect("a trace id").to_owned();
     eventually("a line with the trace id", || {

@@ -84,7 +84,7 @@ impl StoredData {
             expected.config.limits.rate_limit = RateLimit::HIGHEST;
         }
         let (name, path) = (expected.name.clone(), format!("tenants/{}", expected.name));
-        // No TTL is longer than ten years. After that, the record must be absent.
+        // TTLs are at most ten years, so a stored record may have expired. It must then be absent.
         let records = self.expected["records"][&name].as_array().unwrap();
         let live: Vec<&Value> = records.iter().filter(|record| !has_expired(&record["envelope"])).collect();
         let tenant = eventually(&format!("the sweep of {name}"), || {

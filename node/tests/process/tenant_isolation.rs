@@ -1,4 +1,5 @@
-//! One tenant takes what it can get of a real member: memory, the disk, connections. The member stays small, and the other tenant is served.
+//! Tests isolation from a tenant that tries to exhaust a member's memory, disk or connections. The member's resource use stays bounded, and
+//! another tenant is still served.
 
 use std::{
     io::{Read, Write},
@@ -20,7 +21,7 @@ struct Shard {
     data: SocketAddr,
     busy: Tenant,
     other: Tenant,
-    // Dropped last: the process writes into it until it is gone.
+    // Dropped last, because the process writes to it until it exits.
     _directory: tempfile::TempDir,
 }
 
@@ -43,19 +44,19 @@ impl Shard {
         }
     }
 
-    /// A call of `busy` below its path.
+    /// Sends a request as `busy`.
     fn request(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Response {
-        self.busy.request(self.data, method, path, headers, body).expect("an answer")
+        self.busy.request(self.data, method, path, headers, body).expect("a response")
     }
 
-    /// A PUT of the other tenant, and how long it took.
+    /// Sends a PUT as `other`, and returns the response and its latency.
     fn put_as_other(&self, value: &[u8]) -> (Response, Duration) {
         let started = Instant::now();
-        let response = self.other.request(self.data, "PUT", "keys/k", &[], value).expect("an answer");
+        let response = self.other.request(self.data, "PUT", "keys/k", &[], value).expect("a response");
         (response, started.elapsed())
     }
 
-    /// Sends the head of a request of `busy` and so much of its body, and leaves it at that.
+    /// Sends the head of a request as `busy`, followed by `body`, and leaves the connection open.
     fn start_request(&self, head: &str, length: u64, body: &[u8]) -> TcpStream {
         let mut stream = TcpStream::connect(self.data).expect("a connection");
         let bearer = &self.busy.token;
@@ -68,7 +69,7 @@ impl Shard {
         stream
     }
 
-    /// The same for an upload of 1 MiB that has been let in, and of which one byte has come.
+    /// Starts an upload of 1 MiB, waits until it is admitted, and sends one byte.
     fn start_slow_upload(&self, number: usize) -> TcpStream {
         let head = format!("PUT /api/v1/tenants/busy/keys/slow{number} HTTP/1.1\r\nhost: test\r\nexpect: 100-continue");
         let mut stream = TcpStream::connect(self.data).expect("a connection");
@@ -76,19 +77,19 @@ impl Shard {
         write!(stream, "{head}\r\nauthorization: Bearer {bearer}\r\ncontent-length: {MIB}\r\n\r\n").expect("sent");
         stream.set_read_timeout(Some(Duration::from_secs(15))).expect("set");
         let mut line = [0; 25];
-        stream.read_exact(&mut line).expect("an answer");
+        stream.read_exact(&mut line).expect("a response");
         assert_eq!(&line, b"HTTP/1.1 100 Continue\r\n\r\n");
         stream.write_all(b"x").expect("sent");
         stream
     }
 
-    /// A figure of the process, in bytes: of `status` what is resident, of `io` what it has read.
+    /// Reads a field of `/proc/PID/<file>`, in bytes.
     fn proc_bytes(&self, file: &str, name: &str) -> u64 {
         let text = std::fs::read_to_string(format!("/proc/{}/{file}", self.member.pid())).expect("the process");
         let line = text
             .lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
-            .expect("the figure");
+            .expect("the field");
         let mut words = line.split_whitespace();
         let number: u64 = words.next().expect("a number").parse().expect("a number");
         if words.next() == Some("kB") { number << 10 } else { number }
@@ -98,7 +99,7 @@ impl Shard {
         self.proc_bytes("io", "rchar")
     }
 
-    /// Fills `busy` with values of 1 MiB that no compression makes smaller.
+    /// Writes `count` incompressible values of 1 MiB as `busy`.
     fn fill(&self, count: u64) {
         let mut value = vec![0; MIB as usize];
         fastrand::Rng::with_seed(1).fill(&mut value);
@@ -106,9 +107,9 @@ impl Shard {
             let put = self.request("PUT", &format!("keys/{number:04}"), &[("kv-timeout", "30s")], &value);
             assert_eq!(put.status, 201, "{put:?}");
         }
-        // A member reads all its rows some seconds after its start: that is not to be mistaken for what follows.
+        // A member scrubs all rows a few seconds after startup. Wait for that, so that its reads are not measured.
         eventually("the end of the first scrub", || {
-            self.member.stderr().contains("every row is as it was written").then_some(())
+            self.member.stderr().contains("the scrub found no damage").then_some(())
         });
     }
 }
@@ -117,13 +118,13 @@ fn read_status(mut stream: TcpStream) -> u16 {
     stream.set_read_timeout(Some(Duration::from_secs(30))).expect("set");
     let mut response = Vec::new();
     let mut part = [0; 64 << 10];
-    // The head is enough; the rest is taken so that the member can go on.
+    // Only the head matters. The rest is drained so that the member can continue.
     while let Ok(count @ 1..) = stream.read(&mut part) {
         if response.len() < 64 {
             response.extend_from_slice(&part[..count]);
         }
     }
-    http::status(&response).unwrap_or_else(|| panic!("no answer: {}", String::from_utf8_lossy(&response)))
+    http::status(&response).unwrap_or_else(|| panic!("no response: {}", String::from_utf8_lossy(&response)))
 }
 
 #[test]
@@ -135,15 +136,15 @@ fn unread_json_pages_use_bounded_memory() {
         assert_eq!(put.status, 201, "{put:?}");
     }
     let before = shard.proc_bytes("status", "VmRSS");
-    // No one reads until all have asked: what has been made stays with the member.
+    // No client reads until all have sent their requests, so finished pages stay in the member's memory.
     let head = "GET /api/v1/tenants/busy/keys?max_bytes=8388608&limit=1000&consistency=any";
     let pages: Vec<TcpStream> = (0..64)
         .map(|_| shard.start_request(&format!("{head}&reverse=false"), 0, b""))
         .collect();
-    // As many as there is room for are made, then none.
+    // The member builds pages until the tenant's share of memory is used up, then stops.
     let limit = before + 400 * MIB;
     let (mut last, mut stable_polls) = (before, 0);
-    eventually("an end of the pages that are made", || {
+    eventually("stable memory use", || {
         std::thread::sleep(Duration::from_millis(250));
         let resident = shard.proc_bytes("status", "VmRSS");
         stable_polls = if resident.abs_diff(last) < MIB { stable_polls + 1 } else { 0 };
@@ -165,7 +166,7 @@ fn unread_json_pages_use_bounded_memory() {
     );
     let peak = shard.proc_bytes("status", "VmHWM");
     let used = format!("resident {} MiB, then {} MiB at most", before / MIB, peak / MIB);
-    println!("{served} of 64 pages answered; {used}");
+    println!("{served} of 64 pages served; {used}");
     assert!(peak < limit, "{used}");
 }
 
@@ -176,12 +177,12 @@ fn slow_uploads_do_not_block_other_tenants() {
     let (response, elapsed) = shard.put_as_other(&vec![b'x'; 20 << 10]);
     assert_eq!(response.status, 201, "{response:?}");
     time_limit::check("put of the other tenant beside slow uploads", elapsed, Duration::from_secs(3));
-    // What they have sent counts: all but the last byte of as many as fill its share, and the tenant gets no more.
+    // Received bytes count against the tenant's share. Fill it with uploads that lack only their last byte.
     let partial_body = vec![b'x'; MIB as usize - 1];
     let full: Vec<TcpStream> = (0..64)
         .map(|number| shard.start_request(&format!("PUT /api/v1/tenants/busy/keys/full{number}"), MIB, &partial_body))
         .collect();
-    // What stands in the kernel's buffers still does not count yet.
+    // Bytes that are still in kernel buffers do not count yet.
     let refused = eventually("a refusal", || {
         let put = shard.request("PUT", "keys/one-more", &[], &vec![b'x'; MIB as usize]);
         (put.status >= 300).then_some(put)
@@ -192,9 +193,9 @@ fn slow_uploads_do_not_block_other_tenants() {
     let (response, elapsed) = shard.put_as_other(&vec![b'x'; 20 << 10]);
     assert_eq!(response.status, 204, "{response:?}");
     time_limit::check("put of the other tenant beside a full share", elapsed, Duration::from_secs(3));
-    // When they are gone, so is what they held.
+    // Closing the uploads releases their memory.
     drop((slow, full));
-    eventually("room again", || {
+    eventually("a successful put", || {
         let put = shard.request("PUT", "keys/one-more", &[], &vec![b'x'; MIB as usize]);
         (put.status < 300).then_some(())
     });
@@ -223,7 +224,7 @@ fn keys_only_scan_reads_little_and_stops_with_its_client() {
     }
     assert_eq!(keys, VALUES, "in {pages} pages");
 
-    // Clients that go before they are answered: the member stops reading for them.
+    // The member stops reading for requests that have timed out.
     let path = "keys?keys_only=true&limit=1000&consistency=any";
     let started = Instant::now();
     std::thread::scope(|scope| {
@@ -237,9 +238,9 @@ fn keys_only_scan_reads_little_and_stops_with_its_client() {
         }
     });
     let disconnected_at = Instant::now();
-    eventually("a member at rest", || {
+    eventually("an idle member", || {
         let before = shard.bytes_read();
-        // A rate needs two looks.
+        // A rate needs two samples.
         std::thread::sleep(Duration::from_millis(200));
         (shard.bytes_read() - before < MIB).then_some(())
     });

@@ -1,4 +1,4 @@
-//! Clients without a token, and more of them than the member has room for: it lives, writes, and serves all who come.
+//! Tests that a member stays up and keeps serving while unauthenticated clients open more connections than it can hold.
 
 use std::{
     io::{Read, Write},
@@ -22,9 +22,9 @@ use crate::{
 };
 use kvfleet_node::runtime::descriptors;
 
-/// What a member may open in these tests: more than it needs, and less than the strangers are.
+/// The member's descriptor limit: more than it needs, but less than [`FLOOD_CONNECTIONS`].
 const FD_LIMIT: &str = "1024";
-/// Strangers at a port.
+/// Unauthenticated connections per port.
 const FLOOD_CONNECTIONS: usize = 1_200;
 /// A page that is served without a token.
 const PUBLIC_PAGE: &str = "/api/v1/docs/errors/internal";
@@ -35,12 +35,12 @@ struct SingleMember {
     member: Member,
     data: SocketAddr,
     demo: Tenant,
-    // Dropped last: the process writes into it until it is gone.
+    // Dropped last, because the process writes to it until it exits.
     _logs: tempfile::TempDir,
 }
 
 fn start() -> SingleMember {
-    // The strangers are descriptors of this process.
+    // The flood uses descriptors of the test process too.
     static RAISED: Once = Once::new();
     RAISED.call_once(|| {
         descriptors::raise_limit().expect("enough files for this test");
@@ -65,7 +65,7 @@ impl SingleMember {
         self.demo.request(self.data, method, &format!("keys/{key}"), &[], body)
     }
 
-    /// A new client writes and reads; how long the slowest of its requests took.
+    /// Writes, reads and deletes a key on new connections. Returns the highest latency.
     fn assert_serves_new_client(&mut self) -> Duration {
         let mut slowest = Duration::ZERO;
         for (method, status) in [("PUT", 201), ("GET", 200), ("DELETE", 204)] {
@@ -73,20 +73,20 @@ impl SingleMember {
             let body: &[u8] = if method == "PUT" { b"v" } else { b"" };
             let response = self.request(method, "of-a-newcomer", body);
             self.member.assert_running();
-            assert_eq!(response.expect("an answer").status, status);
+            assert_eq!(response.expect("a response").status, status);
             slowest = slowest.max(started.elapsed());
         }
         slowest
     }
 }
 
-/// `count` connections on which nothing is said.
+/// Opens `count` connections that send nothing.
 fn idle_connections(address: SocketAddr, count: usize) -> Vec<TcpStream> {
     let connect = || TcpStream::connect_timeout(&address, Duration::from_secs(20));
     (0..count).map(|_| connect().expect("the port takes connections")).collect()
 }
 
-/// A connection from another address of this machine.
+/// Connects from a second loopback address.
 fn connect_from_other_address(address: SocketAddr) -> TcpStream {
     let socket = socket(AddressFamily::INET, SocketType::STREAM, Some(ipproto::TCP)).expect("a socket");
     let source: SocketAddr = "127.0.0.2:0".parse().expect("an address");
@@ -95,7 +95,7 @@ fn connect_from_other_address(address: SocketAddr) -> TcpStream {
     socket.into()
 }
 
-/// One answer on a connection that stays.
+/// Sends a HEAD request on a keep-alive connection, and returns the status.
 fn send_head(stream: &mut TcpStream) -> std::io::Result<u16> {
     stream.set_read_timeout(Some(Duration::from_secs(15)))?;
     stream.write_all(format!("HEAD {PUBLIC_PAGE} HTTP/1.1\r\nhost: test\r\n\r\n").as_bytes())?;
@@ -118,13 +118,13 @@ fn connection_flood_on_any_port_blocks_no_client() {
         floods.push(idle_connections(server.member.logged_address(port), FLOOD_CONNECTIONS));
         let elapsed = started.elapsed();
         let slowest = server.assert_serves_new_client();
-        println!("{port}: {FLOOD_CONNECTIONS} strangers came in {elapsed:.2?}");
+        println!("{port}: opened {FLOOD_CONNECTIONS} connections in {elapsed:.2?}");
         time_limit::check(&format!("{port}: slowest request of a new client"), slowest, LATENCY_LIMIT);
-        // Enough for a further segment of the log, and for the store to write its first files.
+        // Enough data to need a new log segment and the store's first files.
         for number in 0..24 {
             let put = server.request("PUT", &format!("{port}-{number}"), &value);
             server.member.assert_running();
-            assert_eq!(put.expect("an answer").status, 201, "{port}: {number}");
+            assert_eq!(put.expect("a response").status, 201, "{port}: {number}");
         }
     }
     let started = Instant::now();
@@ -142,7 +142,7 @@ fn connection_flood_on_any_port_blocks_no_client() {
 fn clients_that_never_read_are_disconnected() {
     let mut server = start();
     let request = format!("GET {PUBLIC_PAGE} HTTP/1.1\r\nhost: test\r\n\r\n");
-    // Their answers are more than a socket holds.
+    // The responses exceed the socket buffers.
     let pipelined = request.repeat(2_000);
     let mut never_read = Vec::new();
     for _ in 0..FLOOD_CONNECTIONS {
@@ -151,13 +151,13 @@ fn clients_that_never_read_are_disconnected() {
         connect(&socket, &server.data).expect("the port takes connections");
         let mut stream = TcpStream::from(socket);
         stream.set_nonblocking(true).expect("set");
-        // As much as it takes; one that was let go already takes nothing.
+        // Write as much as fits. This fails if the member has already closed the connection.
         let _ = stream.write(pipelined.as_bytes());
         never_read.push(stream);
     }
-    // It is seen after a second that a client does not read.
+    // The member needs a second to detect that a client does not read.
     let started = Instant::now();
-    eventually_within(6 * TIMEOUT, "a newcomer is served", || server.request("GET", "a", b"").ok());
+    eventually_within(6 * TIMEOUT, "a response to a new client", || server.request("GET", "a", b"").ok());
     let first = started.elapsed();
     let slowest = server.assert_serves_new_client();
     time_limit::check("first response to a new client", first, TIMEOUT);
@@ -168,14 +168,14 @@ fn clients_that_never_read_are_disconnected() {
 fn flood_from_one_address_evicts_no_other_address() {
     let server = start();
     let mut other = connect_from_other_address(server.data);
-    assert_eq!(send_head(&mut other).expect("an answer"), 200);
-    // Each of them asks, and stays: the other client has been idle for longer than any.
+    assert_eq!(send_head(&mut other).expect("a response"), 200);
+    // Each connection sends a request and stays open, so the other client has been idle the longest.
     let mut flood = idle_connections(server.data, FLOOD_CONNECTIONS);
     for stream in &mut flood {
-        // Those that were let go meanwhile get no answer.
+        // Connections that were closed in the meantime get no response.
         let _ = send_head(stream);
     }
-    assert_eq!(send_head(&mut other).expect("its connection is still there"), 200);
+    assert_eq!(send_head(&mut other).expect("its connection is still open"), 200);
 }
 
 #[test]
@@ -185,13 +185,13 @@ fn low_descriptor_limit_is_reported() {
     assert_eq!(member.wait().code(), Some(1));
     let stderr = member.stderr();
     assert!(stderr.contains("may open 300 files, and needs at least 512"), "{stderr}");
-    // A low soft limit is no such case: it is raised.
+    // A low soft limit is raised instead.
     let mut member = Member::with_fd_limit(logs.path(), "soft", "2000 && ulimit -S -n 300", &[]);
     member.curl_line();
     assert_eq!(member.terminate().0.code(), Some(0));
 }
 
-/// What reads standard error stands still: lines are lost, and nothing waits.
+/// If nothing reads stderr, log lines are dropped instead of blocking.
 #[test]
 fn blocked_stderr_delays_neither_requests_nor_shutdown() {
     let logs = tempfile::tempdir().expect("a directory");
@@ -206,14 +206,14 @@ fn blocked_stderr_delays_neither_requests_nor_shutdown() {
             token: token.to_owned(),
             ..demo.clone()
         };
-        let response = tenant.request(data, "GET", "keys/absent", &[], b"").expect("an answer");
+        let response = tenant.request(data, "GET", "keys/absent", &[], b"").expect("a response");
         assert!(matches!(response.status, 401 | 404), "{response:?}");
     }
     time_limit::check("1,200 requests with a blocked log", started.elapsed(), Duration::from_secs(60));
     assert_eq!(member.terminate().0.code(), Some(0));
 }
 
-/// Callers of the peer port that show no certificate, as many as it takes and always new ones, keep no member from its group.
+/// Floods the peer ports continuously with new connections that present no certificate.
 #[test]
 fn peer_port_flood_does_not_prevent_rejoining() {
     let mut cluster = Cluster::start();
@@ -224,7 +224,7 @@ fn peer_port_flood_does_not_prevent_rejoining() {
         std::thread::spawn(move || {
             let mut flood = std::collections::VecDeque::new();
             while !stop.load(Ordering::Relaxed) {
-                // The one that is killed has no port for a while.
+                // The killed member's port is closed for a while.
                 match TcpStream::connect_timeout(&address, Duration::from_millis(200)) {
                     Ok(stream) => flood.push_back(stream),
                     Err(_) => std::thread::sleep(Duration::from_millis(10)),
@@ -240,7 +240,7 @@ fn peer_port_flood_does_not_prevent_rejoining() {
     cluster.kill(follower);
     cluster.start_member(follower);
     cluster.wait_ready(follower);
-    let put = cluster.request(follower, "PUT", "through-it", "v").expect("an answer");
+    let put = cluster.request(follower, "PUT", "through-it", "v").expect("a response");
     stop.store(true, Ordering::Relaxed);
     assert_eq!(put.status, 201, "{put:?}");
     for flood in floods {

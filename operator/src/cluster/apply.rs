@@ -1,7 +1,7 @@
-//! Step 4: what was built and planned, carried out.
+//! Step 4: applies the built objects and executes one step of the plan.
 //!
-//! In: the objects, and one step of the plan. Out: an [`Outcome`]. What stops one part stops those after it, and is a finding for status.
-//! In a pause nothing is written but certificates: what waits for its end is found out. Absent: decisions.
+//! An error skips the parts that depend on the failed one, and is returned in the [`Outcome`] for status to report. While the cluster is
+//! paused, certificates are still renewed, but other differences are only recorded.
 
 mod metadata;
 pub mod objects;
@@ -17,21 +17,26 @@ use kvfleet_crds::cluster::Formation;
 use self::secrets::Origin;
 use super::{
     execute::{claims::release_retained, settings},
-    reconcile_state::ReconcileState,
     objects::Objects,
     observe::{Observed, pods::has_members},
     outcome::Outcome,
     plan::{input::PlanInput, next_steps},
+    reconcile_state::ReconcileState,
     runnable,
     validate::{Validated, check_tenancy, check_window, default_image},
 };
 use crate::{error::Error, runtime::context::Context};
 
-/// How often the Secrets are looked at while their watch does not work.
+/// Interval between checks of the Secrets while their watch is down.
 const SECRET_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Carries it out. What is to stay is let go of first, whatever is wrong with the spec.
-pub async fn apply(context: &Context, observed: &mut Observed, built: Result<(Objects, Validated), Error>, state: &mut ReconcileState) -> Outcome {
+/// Applies one shard. Retained PVCs are released first, even if the spec is invalid.
+pub async fn apply(
+    context: &Context,
+    observed: &mut Observed,
+    built: Result<(Objects, Validated), Error>,
+    state: &mut ReconcileState,
+) -> Outcome {
     if let Some(error) = observed.fetch_error.take() {
         return Outcome::failed(error);
     }
@@ -53,7 +58,13 @@ pub async fn apply(context: &Context, observed: &mut Observed, built: Result<(Ob
     outcome
 }
 
-async fn apply_built(context: &Context, observed: &mut Observed, objects: Objects, validated: Validated, state: &mut ReconcileState) -> Outcome {
+async fn apply_built(
+    context: &Context,
+    observed: &mut Observed,
+    objects: Objects,
+    validated: Validated,
+    state: &mut ReconcileState,
+) -> Outcome {
     let mut outcome = Outcome::default();
     let spec_hash = objects.spec_hash.clone();
     if observed.cluster.spec.maintenance.paused {
@@ -88,7 +99,7 @@ async fn apply_built(context: &Context, observed: &mut Observed, objects: Object
     outcome
 }
 
-/// What a pause lets through: certificates are renewed where there are members, and the rest is only looked at.
+/// Renews certificates if members exist, and returns the objects that differ from the spec without writing them.
 async fn check_while_paused(
     context: &Context,
     validated: &Validated,
@@ -102,8 +113,8 @@ async fn check_while_paused(
     objects::drifted(context, objects).await
 }
 
-/// At once where something says that they are not good: no way to the members, a certificate that cannot be used, volumes that they do not
-/// belong to yet.
+/// Checks the Secrets unless the last check still holds. It is void if there is no admin client, a certificate is unusable, or the PVCs
+/// have changed.
 async fn ensure_secrets(
     context: &Context,
     validated: &Validated,
@@ -112,12 +123,14 @@ async fn ensure_secrets(
     origin: Origin,
 ) -> Result<(), Error> {
     if observed.shard > 0 {
-        // They are the whole cluster's: the look at the first shard keeps them.
+        // The Secrets are shared by all shards, and are reconciled with shard 0.
         return Ok(());
     }
     let volumes = secrets::claim_inputs(validated, observed);
     let is_invalid = context.admins.last_error(&observed.key()).is_some();
-    let is_fresh = |(checked_at, checked_volumes): &(Instant, _)| context.secrets.is_current(&observed.key(), *checked_at, SECRET_POLL_INTERVAL) && *checked_volumes == volumes;
+    let is_fresh = |(checked_at, checked_volumes): &(Instant, _)| {
+        context.secrets.is_current(&observed.key(), *checked_at, SECRET_POLL_INTERVAL) && *checked_volumes == volumes
+    };
     if observed.admin.is_some() && !is_invalid && state.trust.is_settled(observed) && state.secrets.as_ref().is_some_and(is_fresh) {
         return Ok(());
     }
@@ -128,7 +141,7 @@ async fn ensure_secrets(
     Ok(())
 }
 
-/// Tells once that a newer image is there.
+/// Publishes `UpgradeAvailable` once if the operator's default image differs from the running one.
 async fn report_upgrade(context: &Context, validated: &Validated, observed: &Observed, state: &mut ReconcileState) {
     let default = default_image(&observed.cluster, &context.config);
     let is_newer = observed.shard == 0 && !observed.cluster.spec.image.has_version() && validated.image != default;
@@ -136,7 +149,7 @@ async fn report_upgrade(context: &Context, validated: &Validated, observed: &Obs
         return;
     }
     let note = format!(
-        "this operator comes with the image {default}, the members run {}: set spec.image.tag to take it",
+        "the operator's default image is {default}, but the members run {}: set spec.image.tag to upgrade",
         validated.image
     );
     let cluster = observed.cluster.as_ref();

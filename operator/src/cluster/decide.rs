@@ -1,6 +1,6 @@
-//! What one look decides, without a client: the operator, its preview and the model test all come through here.
+//! The decisions of one reconcile, without I/O. The operator, the preview and the model test share this code.
 //!
-//! In: what was seen and validated. Out: the steps, and in `observed.status` what has to be on record before any of them is taken.
+//! State that must be persisted before any step is executed is added to `observed.status`.
 
 use kvfleet_crds::cluster::{Formation, ShardStatus};
 
@@ -18,18 +18,18 @@ use super::{
     validate::Validated,
 };
 
-/// Brings the record up to date. Returns what pods are built from where that is not the present spec.
+/// Updates the rollout state and the pod counts in status. Returns the fallback spec if pods must not be built from the current one.
 pub fn update_status(observed: &mut Observed, validated: &Validated, blockers: &[PodBlocker]) -> Option<Validated> {
     let desired = template::record(validated);
     let mut next = rollout::advance(observed, &desired, blockers);
     next.last_good
         .take_if(|good| good.hash != desired.hash && template::restore(validated, good).is_none());
-    // Where all are stopped, none is expected back, and the size from before is kept for the next start.
+    // No pod is expected back while all members are stopped. The previous size is kept for the next start.
     next.restarting.take_if(|_| validated.members == 0);
     let restarting = next.restarting.as_ref().map(|restarting| restarting.pod.clone());
-    // A set that was scaled up by hand has made claims too.
+    // A StatefulSet that was scaled up manually has created PVCs too.
     let set_replicas = observed.stateful_set.as_ref().map(|set| set.replicas.min(MAX_PODS));
-    // So has one that shrinks before its group is formed.
+    // A StatefulSet that shrinks before its group is formed leaves PVCs too.
     let is_unformed = |shard: &&mut ShardStatus| shard.index == observed.shard && shard.formation != Formation::Formed;
     if let Some(shard) = observed.status.shards.iter_mut().find(is_unformed) {
         shard.most_pods = shard.most_pods.max(set_replicas);
@@ -43,7 +43,7 @@ pub fn update_status(observed: &mut Observed, validated: &Validated, blockers: &
     template::restore(validated, rollout::fallback(observed, &desired.hash)?)
 }
 
-/// The steps of this look, where pods of the present spec have this hash. A restart among them is added to the record.
+/// Returns the steps of this reconcile, and records a restart among them in status. `spec_hash` is the hash of the current spec.
 pub fn steps(observed: &mut Observed, spec_hash: &str, drift: Drift) -> Vec<Step> {
     let steps = next_steps(&PlanInput {
         drift,

@@ -1,18 +1,18 @@
-//! Step 4, second half: one step of the plan, carried out.
+//! Step 4, second half: executes one [`Step`] of the plan.
 //!
-//! In: a [`Step`]. Out: what status is to say of the formation. The order of its three writes is what makes a group be formed once: first
-//! status names the members, then the claims say so, then one member is told. Absent: the decision.
+//! The order of three writes ensures that a group is formed only once: status records the founders, then their PVCs are marked, and then
+//! the bootstrap member is initialized.
 
 pub mod claims;
-pub mod manual_edits;
 pub mod fence;
+pub mod manual_edits;
 pub mod membership;
 mod pods;
 mod rebuild;
 pub mod rejections;
 pub mod restart;
-pub mod stateful_set;
 pub mod settings;
+pub mod stateful_set;
 pub mod trust;
 mod uncached;
 pub mod volumes;
@@ -28,20 +28,26 @@ use kvfleet_crds::{
 
 use self::{claims::mark_formed, pods::recreate};
 use super::{
-    reconcile_state::ReconcileState,
     observe::{Claim, Observed, claims::is_formed},
     plan::{Step, input::MemberRef},
+    reconcile_state::ReconcileState,
     shard::shard,
     status::write::write,
     validate::Validated,
 };
 use crate::{error::Error, runtime::context::Context};
 
-/// Carries the step out.
+/// Executes `step`.
 ///
 /// # Errors
-/// [`Error::Halted`] with `FormationLost`; [`Error::Pending`]; [`Error::Kubernetes`]; [`Error::Member`].
-pub async fn execute(context: &Context, validated: &Validated, observed: &Observed, state: &mut ReconcileState, step: &Step) -> Result<(), Error> {
+/// [`Error::Halted`] if the step needs manual intervention, as `FormationLost` does.
+pub async fn execute(
+    context: &Context,
+    validated: &Validated,
+    observed: &Observed,
+    state: &mut ReconcileState,
+    step: &Step,
+) -> Result<(), Error> {
     match step {
         Step::Converged | Step::MarkFormed => mark_formed(context, validated, &observed.claims).await,
         Step::Change(change) => {
@@ -54,17 +60,17 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
             }
             restart::execute(context, observed, restart).await
         }
-        // `apply` has the built set, and keeps trouble with the settings apart.
+        // `apply` executes these: it has the built StatefulSet, and tracks settings errors separately.
         Step::StatefulSet | Step::Settings => Ok(()),
         Step::Volumes(action) => {
-            // First, because a mark changes the version under which a claim is written.
+            // Runs first, because marking a PVC changes the resource version that this write is conditional on.
             Box::pin(volumes::execute(context, observed, &mut state.infra, action)).await?;
             mark_formed(context, validated, &observed.claims).await
         }
         Step::Fence { pod, fenced } => restart::set_fenced(observed, pod, Fenced { fenced: *fenced }).await,
         Step::Wait(_) => Ok(()),
         Step::Hibernate => {
-            // `whenDeleted` is obeyed meanwhile, but no claim may come to say that it was formed.
+            // `whenDeleted` still applies during hibernation, but no further PVC may be marked as formed.
             let formed: Vec<Claim> = observed.claims.iter().filter(|claim| is_formed(claim)).cloned().collect();
             mark_formed(context, validated, &formed).await
         }
@@ -80,7 +86,7 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
                         context,
                         &validated.namespace,
                         member,
-                        "it is blank, and a group that is lost knows its id",
+                        "it is blank, and its id belongs to a lost group",
                     )
                     .await?;
                 }
@@ -90,7 +96,7 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
         Step::RecordIntent(founders) => {
             let claims = uncached::claims(context, validated).await?;
             if claims.iter().any(is_formed) {
-                return Err(Error::Pending("a volume claim says by now that the group was formed".to_owned()));
+                return Err(Error::Pending("a volume claim has since been marked as formed".to_owned()));
             }
             let Some(bootstrap) = founders.first() else {
                 return Err(Error::Pending("the cluster has no members".to_owned()));
@@ -98,7 +104,7 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
             if observed.formation() == Formation::Formed {
                 report_data_loss(context, observed, state).await;
             }
-            // Status first. The object's version goes along: had it changed since it was read, this decision would rest on the past.
+            // Write status first. The write is conditional on the resource version, so it fails if this decision used a stale object.
             let status = intended_status(validated, observed, bootstrap, founders);
             write(context, &observed.cluster, &mut state.written, status).await?;
             initialize(context, validated, observed, &claims, bootstrap, founders).await
@@ -110,12 +116,12 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
     }
 }
 
-/// Tells that the data is lost, and forgets what is known of the group that had it: its revisions say nothing of those to come. Told before
-/// anything is written: said twice is better than never.
+/// Reports that the in-memory data is lost, and drops the state of the old group, whose revisions mean nothing in the new one. Runs before
+/// any write: a duplicate event is better than a lost one.
 async fn report_data_loss(context: &Context, observed: &Observed, state: &mut ReconcileState) {
     let note =
-        "every member has come back empty, so the data that was in memory is lost: the group is formed again, and the tenants are put \
-                again, without records"
+        "all members restarted empty, so the in-memory data is lost: the group is formed again, and the tenants are recreated without \
+         records"
             .to_owned();
     let cluster = observed.cluster.as_ref();
     tracing::warn!(namespace = observed.namespace(), cluster = cluster.name_any(), note);
@@ -124,7 +130,7 @@ async fn report_data_loss(context: &Context, observed: &Observed, state: &mut Re
     state.rejections.reset();
 }
 
-/// The status that names who founds the group.
+/// Returns the status that records the founders of the group.
 pub fn intended_status(validated: &Validated, observed: &Observed, bootstrap: &MemberRef, founders: &[MemberRef]) -> KvClusterStatus {
     let members = founders.iter().map(|founder| MemberStatus {
         pod: founder.pod.clone(),
@@ -140,9 +146,9 @@ pub fn intended_status(validated: &Validated, observed: &Observed, bootstrap: &M
     status.shards = vec![ShardStatus {
         bootstrap_id: Some(bootstrap.id.to_string()),
         members: members.collect(),
-        // Without its verdict a request that was left in the manifest would count as new.
+        // Without its recorded result, a request that is still in the manifest would count as new.
         rebuild: shard(&observed.status).and_then(|shard| shard.rebuild.clone()),
-        // A group that begins again runs what the one before ran.
+        // A group that is formed again keeps the image of the previous one.
         image: shard(&observed.status).and_then(|shard| shard.image.clone()),
         most_pods: shard(&observed.status).and_then(|shard| shard.most_pods),
         ..ShardStatus::new(observed.shard, Formation::Intended)
@@ -200,7 +206,7 @@ async fn initialize(
         namespace = validated.namespace,
         cluster = validated.names.cluster(),
         bootstrap = bootstrap.pod,
-        "told a member to form the group"
+        "sent the request to form the group"
     );
     Ok(())
 }

@@ -1,9 +1,9 @@
-//! What the tests of this folder are made of: a manifest, as the API server would hand it out.
+//! Test fixtures for the KvCluster controller.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::{api::core::v1::PersistentVolumeClaim, apimachinery::pkg::apis::meta::v1::ObjectMeta};
-use kvfleet_api::admin::{LevelRange, MemberAddress, MemberReport, MemberInfo, MemberState, Role};
+use kvfleet_api::admin::{LevelRange, MemberAddress, MemberInfo, MemberReport, MemberState, Role};
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
     names::{ANNOTATION_FORMED, LABEL_CLUSTER_ID},
@@ -43,7 +43,7 @@ pub(super) fn cluster(spec: &str) -> KvCluster {
     serde_yaml::from_str(&text).unwrap()
 }
 
-/// A volume claim, of the cluster of this id if it says so.
+/// A PVC, labelled with the given cluster id, if any.
 pub(super) fn claim(name: &str, cluster: Option<&str>, formed: bool) -> Claim {
     let mut metadata = ObjectMeta {
         name: Some(name.to_owned()),
@@ -57,7 +57,7 @@ pub(super) fn claim(name: &str, cluster: Option<&str>, formed: bool) -> Claim {
     })
 }
 
-/// Three places, without pods.
+/// A shard with three member slots and no pods.
 pub(super) fn observed(spec: &str) -> Observed {
     let members = (0..3).map(|ordinal| Member::empty(format!("prod-s0-{ordinal}")));
     let cluster = cluster(spec);

@@ -1,7 +1,7 @@
 //! Keeps an edit such as `cpu: 1000m` to `cpu: 1` from restarting the members.
 //!
-//! The spec hash and the ConfigMap's name cover quantities and durations as they are spelled. Normalizing them would change the hash of
-//! every running pod. Instead, the spelling in use stays for as long as the values are equal.
+//! The spec hash and the ConfigMap's name cover quantities and durations as they are written. Normalizing them would change the hash of
+//! every running pod. Instead, the notation in use is kept for as long as the values are equal.
 
 use kvfleet_crds::{
     KvClusterSpec,
@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 
 use super::{
     observe::Observed,
-    spec_hash::{resources, spec_hash},
     shard::shard,
+    spec_hash::{resources, spec_hash},
 };
 use crate::runtime::quantity;
 
@@ -26,7 +26,7 @@ struct Amounts {
     replication: Replication,
 }
 
-/// The value of the pod annotation with the spelling of this spec. None for the defaults.
+/// Returns the value of the pod annotation that records this spec's notation, or `None` for the defaults.
 pub fn record(spec: &KvClusterSpec) -> Option<String> {
     let amounts = Amounts {
         resources: spec.resources.clone(),
@@ -35,10 +35,13 @@ pub fn record(spec: &KvClusterSpec) -> Option<String> {
     (amounts != Amounts::default()).then(|| json!(amounts).to_string())
 }
 
-/// The spec, respelled so that it has the hash of the StatefulSet, a pod or the last good template, if equal values can give one of them.
+/// Returns the spec in the notation of the StatefulSet, a pod or the last good template, if equal values produce one of their hashes.
 pub fn keep_in_use(observed: &Observed, image: &str) -> KvClusterSpec {
     let spec = &with_portable_units(observed.cluster.spec.clone());
-    let set = observed.stateful_set.iter().map(|set| (set.spec_hash.as_ref(), set.amounts.as_ref()));
+    let set = observed
+        .stateful_set
+        .iter()
+        .map(|set| (set.spec_hash.as_ref(), set.amounts.as_ref()));
     let pods = observed.members.iter().filter_map(|member| member.pod_info.as_ref());
     let last_good = shard(&observed.status).and_then(|shard| shard.rollout.as_ref()?.last_good.as_ref());
     let mut in_use = set
@@ -60,7 +63,7 @@ pub fn keep_in_use(observed: &Observed, image: &str) -> KvClusterSpec {
     matching.unwrap_or_else(|| spec.clone())
 }
 
-/// Rewrites the texts that reach a pod or its ConfigMap: a member of an earlier release reads no fractions, days or weeks.
+/// Rewrites the values that reach a pod or its ConfigMap, because members of earlier releases cannot parse fractions, days or weeks.
 fn with_portable_units(mut spec: KvClusterSpec) -> KvClusterSpec {
     let replication = &mut spec.replication;
     replication.heartbeat_interval = replication.heartbeat_interval.portable();
@@ -106,7 +109,7 @@ mod tests {
         validate::validate,
     };
 
-    /// Whether an edit leaves the objects as they are, if the only trace of the earlier spec is the set, a pod, or status.
+    /// Whether an edit leaves the objects unchanged, if the earlier spec is recorded only in the StatefulSet, a pod, or status.
     fn changes_nothing(before: &str, after: &str) -> [bool; 3] {
         let of = |fields: &str| observed(&format!("{{storage: {{size: 1Gi}}, {fields}}}"));
         let validated = validate(&of(before), &config()).unwrap();

@@ -1,7 +1,6 @@
-//! Step 3: the objects of a cluster.
+//! Step 3: builds a shard's Kubernetes [`Objects`] from a [`Validated`] cluster, without I/O.
 //!
-//! In: a [`Validated`]. Out: [`Objects`], typed and complete, without a question to anyone. Absent: Secrets, which are made once and kept
-//! ([`super::apply::secrets`]), and the RoleBinding, which belongs to the namespace.
+//! The Secrets, which are generated once and then kept, and the namespace's RoleBinding are managed by [`super::apply::secrets`].
 
 mod config_map;
 mod disruption_budget;
@@ -28,24 +27,22 @@ use k8s_openapi::api::{
 
 use super::{spec_hash::spec_hash, validate::Validated};
 
-/// Everything that is applied for a cluster.
+/// The objects that are applied for a shard.
 #[derive(Clone, Debug, serde::Serialize)]
 pub struct Objects {
-    /// None where the spec names another.
+    /// `None` if the spec names an existing ServiceAccount.
     pub service_account: Option<ServiceAccount>,
     pub config_map: ConfigMap,
-    /// Through which members find each other.
+    /// Headless Service for peer discovery.
     pub peers_service: Service,
-    /// Which clients use.
     pub client_service: Service,
-    /// Which follows the primary.
+    /// Selects only the primary.
     pub primary_service: Service,
-    /// Who may reach which port. None where it is switched off.
+    /// `None` if it is disabled.
     pub network_policy: Option<NetworkPolicy>,
-    /// One member at a time.
     pub disruption_budget: PodDisruptionBudget,
     pub stateful_set: StatefulSet,
-    /// What a pod made now is annotated with.
+    /// The hash that new pods are annotated with.
     pub spec_hash: String,
 }
 

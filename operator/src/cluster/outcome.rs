@@ -1,6 +1,4 @@
-//! What came of one look at a cluster, for status to tell.
-//!
-//! In: the steps, each of which notes what stopped it. Out: [`Outcome`]. Absent: the words for people.
+//! The [`Outcome`] of reconciling one shard, from which status is computed.
 
 use std::time::Duration;
 
@@ -9,37 +7,35 @@ use kvfleet_crds::cluster::TrustStatus;
 use super::{observe::blockers::PodBlocker, plan::Step, validate::Validated};
 use crate::error::Error;
 
-/// How long a cluster that was well may look otherwise before status says so.
+/// Time for which a healthy cluster may appear unhealthy before status reports it.
 pub const STATUS_GRACE_PERIOD: Duration = Duration::from_secs(3);
-/// What came of the steps. By default they have not begun.
+/// The results of the steps. The default means that none has run.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// The validated spec, if there is one.
+    /// `None` if the fetch or the validation failed.
     pub validated: Option<Validated>,
-    /// The step that was due.
+    /// The last step of the plan.
     pub step: Option<Step>,
-    /// What stopped the objects, the formation or the label.
+    /// The first error of any part other than the settings.
     pub error: Option<Error>,
-    /// The certificates, as they were found last.
+    /// The result of the last certificate check.
     pub trust: Option<TrustStatus>,
-    /// What stopped the settings.
     pub settings_error: Option<Error>,
-    /// While it is paused, the objects that are not as the spec says.
+    /// The objects that differ from the spec while the cluster is paused.
     pub drifted: Vec<String>,
-    /// What keeps pods from running.
     pub blockers: Vec<PodBlocker>,
-    /// The pods whose clock stays wrong.
+    /// The pods with a persistent clock skew.
     pub skewed: Vec<String>,
-    /// For how long every pass has met trouble of the kind that is not merely waited for.
+    /// Duration of the current run of failed reconciles. Expected waits do not count.
     pub failing_for: Duration,
-    /// Whether the group was formed a moment ago.
+    /// Whether the group was formed recently.
     pub is_just_formed: bool,
-    /// For how long no look has shown a leader and a quorum.
+    /// Duration of the current period without an observed leader and quorum.
     pub unavailable_for: Duration,
 }
 
 impl Outcome {
-    /// Nothing was carried out.
+    /// The outcome of a reconcile that failed before it applied anything.
     pub fn failed(error: Error) -> Self {
         Outcome {
             error: Some(error),

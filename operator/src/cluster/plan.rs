@@ -1,15 +1,14 @@
-//! What to do next about the Raft group: a pure function of what was seen.
+//! The plan: a pure function from a [`PlanInput`] to the next [`Step`], defined by `RULES`.
 //!
-//! In: [`PlanInput`]: what status, claims and members say. Out: a [`Step`], by `RULES`. A group is formed once in its life, so the step to form it is
-//! taken only when all three agree that it never was. The one exception is data in memory that every member has lost: there another group
-//! begins, of members that the first one never knew. Who belongs to a group that runs is decided in [`membership`], and who is restarted in
-//! [`restart`], when nothing else is to be done. Absent: clients.
+//! A group is formed only once, so formation starts only if status, the PVCs and the members all agree that it has never happened. The
+//! exception is in-memory data that every member has lost: then a new group is formed, from member ids that the old one never knew.
+//! [`membership`] decides who belongs to a formed group, and [`restart`] decides which pod is restarted when nothing else is pending.
 
 pub mod budget;
-pub mod input;
 #[cfg(test)]
 mod fixtures;
 pub mod group;
+pub mod input;
 pub mod membership;
 mod migration;
 pub mod rebuild;
@@ -22,51 +21,51 @@ pub mod volumes;
 use kvfleet_crds::cluster::Formation;
 
 use self::{
-    input::{PlanInput, MemberRef},
+    input::{MemberRef, PlanInput},
     membership::MemberChange,
     restart::Restart,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Nothing.
+    /// Nothing to do.
     Converged,
     /// Write the StatefulSet.
     StatefulSet,
-    /// Put the settings that travel through the log.
+    /// Write the settings that are replicated through the Raft log.
     Settings,
-    /// Take a member out of service, or back into it.
+    /// Take a member out of service, or return it to service.
     Fence { pod: String, fenced: bool },
-    /// Nothing yet: for people, what is missing.
+    /// Wait. Holds the reason, for status.
     Wait(String),
-    /// Write down who founds the group and who is told to. Where status says that it was formed before, its data is lost, and that is told.
+    /// Record the founders and the bootstrap member in status. If the group was formed before, also report that its data is lost.
     RecordIntent(Vec<MemberRef>),
-    /// Make the pods of these blank members again: they are to found a group, and an earlier one knows their ids.
+    /// Recreate the pods of these blank founders, because an earlier group knows their ids.
     RecreateBlank(Vec<MemberRef>),
-    /// Tell the bootstrap member.
+    /// Send the bootstrap member the request to form the group.
     Initialize {
-        /// Which of the founders.
+        /// One of the founders.
         bootstrap: MemberRef,
         founders: Vec<MemberRef>,
     },
-    /// Write down that the group runs.
+    /// Record that the group is formed.
     MarkFormed,
-    /// Change the members of the group, or wait for such a change.
+    /// Change the membership, or wait for such a change.
     Change(MemberChange),
-    /// Restart a member, or wait until one may be.
+    /// Restart a member, or wait until that is allowed.
     Restart(Restart),
-    /// Nothing, while the members are stopped on purpose.
+    /// Nothing to do while the members are stopped on purpose.
     Hibernate,
     /// Rebuild a group that has lost its quorum.
     Rebuild(rebuild::Action),
-    /// Expand, replace or delete a volume, leave a cordoned node, or wait for that.
+    /// Expand, replace or delete a volume, move off a cordoned node, or wait for one of these.
     Volumes(volumes::Action),
-    /// A person has to look: for them, what is so and what to do.
+    /// Manual intervention is required. Holds the problem and the remedy, for status.
     FormationLost(String),
 }
 
 impl Step {
-    /// Whether nothing is left that time or the operator could do.
+    /// Whether nothing is left that the operator could do, or that would finish soon.
     pub fn is_done(&self) -> bool {
         match self {
             Step::Converged | Step::Hibernate => true,
@@ -77,16 +76,16 @@ impl Step {
     }
 }
 
-/// A rule has a step, or leaves the turn to the next one.
+/// A rule returns a step, or `None` to defer to the next rule.
 type PlanRule = fn(&PlanInput) -> Option<Step>;
 
-/// In the order of their precedence. What the group gains by comes before what takes a member down.
+/// The rules in order of precedence. Steps that strengthen the group come before steps that take a member down.
 const RULES: &[PlanRule] = &[
-    // During a rebuild there is no quorum to take them, and each attempt would run into its time limit.
+    // During a rebuild there is no quorum to accept settings, and each attempt would time out.
     |input| (input.drift.settings && input.rebuild.is_none()).then_some(Step::Settings),
-    // Before any pod is deleted: it returns on what the set holds.
+    // Precedes any pod deletion, because the pod is recreated from the StatefulSet's template.
     stateful_set,
-    // No rule may take stopped members for lost ones.
+    // No later rule may mistake stopped members for lost ones.
     |input| input.hibernated.then_some(Step::Hibernate),
     |input| input.rebuild.clone().map(Step::Rebuild),
     |input| restart::recreate(input).map(Step::Restart),
@@ -94,20 +93,21 @@ const RULES: &[PlanRule] = &[
     // From here on the group is formed, and a majority has its data.
     |input| input.pending_fence.clone().map(|(pod, fenced)| Step::Fence { pod, fenced }),
     |input| restart::restart_failed(input).map(Step::Restart),
-    // Before changes of members, which may wait for room or for a pod whose volume is lost.
+    // Precedes membership changes, which may wait for disk space or for a pod whose volume is lost.
     |input| volumes::growth::next(&input.volumes).map(Step::Volumes),
     |input| volumes::loss::next(input).map(Step::Volumes),
     |input| volumes::drain::next(input).map(Step::Volumes),
     |input| change_members(input).map(Step::Change),
     |input| volumes::loss::pending(input).map(Step::Volumes),
     |input| restart::next(input).map(Step::Restart),
-    // Nothing waits for a person who is to clear the way for growth.
+    // Comes late, so that a scale-up that needs manual intervention blocks nothing else.
     |input| membership::blocked(input).map(Step::Change),
     |input| volumes::loss::delete_retired(input).map(Step::Volumes),
     |input| volumes::growth::pending(&input.volumes).map(Step::Volumes),
 ];
 
-/// The steps of one look. [`Step::Settings`] and [`Step::StatefulSet`] change nothing that later rules rest on; any other step is the last.
+/// Returns the steps of one reconcile. [`Step::Settings`] and [`Step::StatefulSet`] change nothing that later rules depend on. Any other
+/// step is the last.
 pub fn next_steps(input: &PlanInput) -> Vec<Step> {
     let mut steps = Vec::new();
     for step in RULES.iter().filter_map(|rule| rule(input)).chain([Step::Converged]) {
@@ -120,7 +120,7 @@ pub fn next_steps(input: &PlanInput) -> Vec<Step> {
     steps
 }
 
-/// The last step of a look.
+/// Returns the last step of a reconcile.
 #[cfg(test)]
 pub fn plan(input: &PlanInput) -> Step {
     next_steps(input).pop().unwrap()
@@ -150,11 +150,11 @@ fn change_members(input: &PlanInput) -> Option<MemberChange> {
 fn pending(input: &PlanInput) -> Step {
     let (blank, in_group, undetermined) = (input.blank(), input.in_group(), input.undetermined());
     if input.has_quorum(&in_group) {
-        // The KvCluster was deleted and made again: status went with it, the data stayed.
+        // The KvCluster was recreated: its status is lost, but the data remains.
         return Step::MarkFormed;
     }
     if !undetermined.is_empty() {
-        return Step::Wait(format!("waiting to hear from {}", undetermined.join(", ")));
+        return Step::Wait(format!("waiting for a response from {}", undetermined.join(", ")));
     }
     if !in_group.is_empty() {
         return Step::FormationLost(format!(
@@ -166,7 +166,7 @@ fn pending(input: &PlanInput) -> Step {
     }
     if !input.formed_claims.is_empty() {
         return Step::FormationLost(format!(
-            "the volume claims say that the group was formed, but there is no data on {}: {}",
+            "the volume claims show that the group was formed, but there is no data on {}: {}",
             pod_names(&blank),
             input.remedy()
         ));
@@ -188,7 +188,7 @@ fn intended(input: &PlanInput) -> Step {
         .bootstrap
         .and_then(|id| input.founders.iter().find(|founder| founder.id == id));
     let Some(bootstrap) = chosen.filter(|_| input.founders.len() == input.slots.len()) else {
-        return stuck(input, "status says that the group was about to be formed but not by whom");
+        return stuck(input, "status records that the group was about to be formed, but not by whom");
     };
     let unexpected: Vec<MemberRef> = input.blank().into_iter().filter(|member| !is_founder(member)).collect();
     if !unexpected.is_empty() {
@@ -198,15 +198,15 @@ fn intended(input: &PlanInput) -> Step {
         );
     }
     if !in_group.is_empty() {
-        // A member is blank until the leader's first entries reach it, which takes as long as names and networks take. Marked formed before
-        // that, it would look like one that has lost its data.
+        // A member is blank until the leader's first entries reach it, which depends on DNS and the network. If the group were marked as
+        // formed earlier, that member would appear to have lost its data.
         return Step::Wait(format!(
             "{} formed the group; waiting until it has reached a majority",
             pod_names(&in_group)
         ));
     }
     if undetermined.contains(&bootstrap.pod.as_str()) {
-        return Step::Wait(format!("waiting to hear from {}, which forms the group", bootstrap.pod));
+        return Step::Wait(format!("waiting for a response from {}, which forms the group", bootstrap.pod));
     }
     Step::Initialize {
         bootstrap: bootstrap.clone(),
@@ -214,12 +214,12 @@ fn intended(input: &PlanInput) -> Step {
     }
 }
 
-/// A formation that cannot go on. Members that are not heard may be the majority that it had reached, so they are waited for; and only
-/// where every member says that it holds nothing is it right to begin again on the same claims.
+/// Handles a formation that cannot continue. Unresponsive members are waited for, because they may be a majority of the new group. Starting
+/// over is advised only if every member reports that it is blank.
 fn stuck(input: &PlanInput, problem: &str) -> Step {
     let undetermined = input.undetermined();
     if !undetermined.is_empty() {
-        return Step::Wait(format!("{problem}: waiting to hear from {}", undetermined.join(", ")));
+        return Step::Wait(format!("{problem}: waiting for a response from {}", undetermined.join(", ")));
     }
     let remedy = match input.in_group().is_empty() && input.unreported_claims().is_empty() {
         true => ": delete the KvCluster and its volume claims and apply it again; no member holds data".to_owned(),
@@ -228,8 +228,8 @@ fn stuck(input: &PlanInput, problem: &str) -> Step {
     Step::FormationLost(format!("{problem}{remedy}"))
 }
 
-/// Every member has lost what it had in memory. One that the group before knows by its id is made again first: a member of that group which
-/// still runs somewhere, cut off under a pod that was deleted by force, could claim it by that id for its own entries.
+/// Forms a new group after every member has lost its in-memory data. A member whose id the old group knows is recreated first: an old
+/// member that still runs somewhere, partitioned and with its pod force-deleted, could otherwise replicate its own entries to that id.
 fn form_again(input: &PlanInput) -> Step {
     let founders = input.blank();
     let is_known = |member: &&MemberRef| input.voters.iter().any(|voter| voter.id == member.id);
@@ -237,10 +237,13 @@ fn form_again(input: &PlanInput) -> Step {
     if known.is_empty() {
         return Step::RecordIntent(founders);
     }
-    // A group runs when most of its voters have its first entries, and an id goes with what its member had. So this cannot be, and no pod may
-    // be deleted because of it.
+    // A formed group has its first entries on a majority of voters, and a member loses its id together with its data. So this state should
+    // be impossible, and must not cause a pod deletion.
     if input.formation == Formation::Formed && known.len() * 2 > input.voters.len() {
-        return Step::Wait(format!("{} have voted, and say that they hold nothing: asking again", pod_names(&known)));
+        return Step::Wait(format!(
+            "{} have voted, but report that they are blank: checking again",
+            pod_names(&known)
+        ));
     }
     Step::RecreateBlank(known)
 }
@@ -258,17 +261,17 @@ fn formed(input: &PlanInput) -> Option<Step> {
         })
         .cloned()
         .collect();
-    // Where no member knows who votes, every place may have had a vote.
+    // If no member knows the voters, assume that every slot had one.
     let (lost, total) = match input.voters.len() {
         0 => (blank, input.slots.len()),
         voters => (lost, voters),
     };
     if lost.len() * 2 > total {
-        // Pods that went together come back one after the other. Whether anything is left is known when all have.
+        // Pods that failed together return one by one. Whether any data is left is known only when all have returned.
         let unresponsive = input.unresponsive();
         if input.in_memory && !unresponsive.is_empty() {
             return Some(Step::Wait(format!(
-                "{} lost their data: waiting to hear from {}",
+                "{} lost their data: waiting for a response from {}",
                 pod_names(&lost),
                 unresponsive.join(", ")
             )));

@@ -1,26 +1,24 @@
-//! How often a cluster is looked at while no watch tells of a change (docs/adr/0032).
+//! Poll and resync intervals of a cluster without watch events (docs/adr/0032).
 //!
-//! In: how many clusters there are, and for how long nothing has moved. Out: pauses. A small fleet is followed closely; a large one costs
-//! about as much as a middling one. Absent: what a look does.
+//! The intervals grow with the number of clusters, so a small fleet is polled often, and a large one costs about as much as a medium one.
 
 use std::time::Duration;
 
-/// While something moves.
+/// The requeue interval while a change is in progress.
 const MIN_WAIT_INTERVAL: Duration = Duration::from_millis(200);
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// Below the time for which a connection to a member is kept open, and well below the 30 s within which a lost quorum is named.
+/// Below the idle timeout of connections to members, and well below the 30 s within which a lost quorum must be reported.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(8);
 const POLLS_PER_SECOND: u32 = 100;
 const MIN_RESYNC_INTERVAL: Duration = Duration::from_secs(8);
 const MAX_RESYNC_INTERVAL: Duration = Duration::from_secs(120);
 const RESYNCS_PER_SECOND: u32 = 4;
 
-/// The pace of a fleet.
 #[derive(Clone, Copy, Debug)]
 pub struct PollInterval {
-    /// Between two questions to a group.
+    /// The interval between polls of a group.
     pub poll: Duration,
-    /// Between two full looks at a calm cluster.
+    /// The interval between full reconciles of a cluster in steady state.
     pub resync: Duration,
 }
 
@@ -33,7 +31,7 @@ impl PollInterval {
         }
     }
 
-    /// The pause of a cluster that has waited for the same thing for `age`: the wait becomes a tenth longer at most.
+    /// Returns the requeue interval of a cluster that has waited for `age`. Beyond the minimum, it prolongs the wait by at most a tenth.
     pub fn while_waiting(self, age: Duration) -> Duration {
         (age / 10).clamp(MIN_WAIT_INTERVAL, self.poll)
     }

@@ -1,7 +1,7 @@
-//! `kvfleet-operator plan -f`: the steps that a manifest would cause.
+//! Implements `kvfleet-operator plan -f`, which prints the steps that a manifest would cause.
 //!
-//! In: a manifest, and a user's client. Out: text. The API server checks and completes the manifest in a dry run, and the real plan then runs
-//! on a played copy of each shard. Absent: writes, and the admin ports: what is known of the members is what status says.
+//! The API server validates and defaults the manifest in a dry run. The real plan then runs on a simulated copy of each shard. The preview
+//! uses the user's credentials, writes nothing and does not contact the admin ports, so it knows the members only from status.
 
 mod load;
 mod report;
@@ -26,16 +26,16 @@ const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 pub enum PreviewError {
     #[error("the manifest is not valid YAML")]
     Yaml(#[source] Box<serde_saphyr::Error>),
-    #[error("the manifest has no KvCluster with a metadata.name: give the file that you would apply")]
+    #[error("the manifest has no KvCluster with a metadata.name: pass the file that you would apply")]
     NoCluster,
     #[error(transparent)]
     Operator(#[from] Error),
 }
 
-/// The steps for each KvCluster of the manifest. `namespace` is for those that name none.
+/// Describes the steps for each KvCluster in the manifest. `namespace` is the default for those that set none.
 ///
 /// # Errors
-/// [`PreviewError`], also for a manifest that the API server or the operator would refuse.
+/// Also fails if the API server or the operator would reject the manifest.
 pub async fn preview(client: &Client, config: &Config, namespace: &str, manifest: &str) -> Result<String, PreviewError> {
     let mut lines = Vec::new();
     for document in documents(manifest)? {
@@ -69,7 +69,8 @@ fn documents(manifest: &str) -> Result<Vec<Value>, PreviewError> {
     serde_saphyr::from_multiple(manifest).map_err(|error| PreviewError::Yaml(Box::new(error)))
 }
 
-/// The KvCluster as it is, and as it would be after `kubectl apply`. Where another tool has made it, the manifest is the whole spec.
+/// Returns the live KvCluster and the result of a simulated `kubectl apply`. If another tool created the object, the manifest replaces the
+/// whole spec.
 async fn dry_run(api: &Api<KvCluster>, name: &str, document: &Value) -> Result<(Option<KvCluster>, KvCluster), Error> {
     let live = api
         .get_opt(name)
@@ -106,7 +107,7 @@ fn remove_dropped(patch: &mut Value, before: &Value) {
     }
 }
 
-/// A cluster that names no repository shows the operator's by what it runs.
+/// Infers the operator's default repository, if it is unknown, from the running image of a cluster that sets no repository.
 fn with_repository(config: &Config, live: Option<&KvCluster>) -> Config {
     let mut config = config.clone();
     let live = live.filter(|live| live.spec.image.repository.is_none() && config.node_image_repository == Config::UNKNOWN);

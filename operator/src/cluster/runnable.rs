@@ -1,4 +1,4 @@
-//! Guard against stored specs with which no pod can run. The CRD refuses these values, but not in an object that has them already.
+//! Guards against stored specs with which no pod can run. The CRD rejects these values, but not in an object that already has them.
 
 use kvfleet_crds::{
     KvClusterSpec,
@@ -12,7 +12,7 @@ use crate::{config::split_image, error::Error, runtime::quantity::amount};
 /// Replaces the pod fields of a spec that fails [`check`] with the last good template, so members keep running and are still repaired.
 ///
 /// # Errors
-/// That of [`check`], if no template is known to work.
+/// The error of [`check`], if no template is known to work.
 pub fn or_last_good(validated: Validated, observed: &Observed) -> Result<Validated, Error> {
     let Err(error) = check(&validated.spec) else { return Ok(validated) };
     let last_good = rollout::recorded(observed).and_then(|rollout| rollout.last_good.as_ref());

@@ -1,31 +1,31 @@
-//! One shard of a cluster: its part of a status, and how large it can be.
+//! Shard limits, and conversion between the cluster's status and that of a single shard.
 
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
     cluster::{Formation, ShardStatus},
 };
 
-/// No cluster has more shards than this, whatever its status or its claims are edited to say.
+/// Upper bound on the number of shards, even if status or PVCs are edited.
 pub const MAX_SHARDS: u32 = 16;
-/// No shard has more pods than this, whatever it was scaled from.
+/// Upper bound on the number of pods in a shard, including during scaling.
 pub const MAX_PODS: u32 = 7;
 
-/// The shard's entry in the status that a look at one shard works with, which lists no other.
+/// Returns the only shard of a narrowed status.
 pub fn shard(status: &KvClusterStatus) -> Option<&ShardStatus> {
     status.shards.first()
 }
 
-/// How many members a stored KvCluster asks for. The API server lets no other numbers through.
+/// Returns `spec.replicas`. The CRD schema rules out negative values.
 pub fn replicas(cluster: &KvCluster) -> u32 {
     u32::try_from(cluster.spec.replicas).unwrap_or_default()
 }
 
-/// The status as a look at one shard sees it: that of a cluster which has no other.
+/// Narrows the status to one shard, as if the cluster had no other.
 pub fn narrow(mut status: KvClusterStatus, index: u32) -> KvClusterStatus {
     let image = status.shards.first().and_then(|first| first.image.clone());
     status.shards.retain(|shard| shard.index == index);
     if index > 0 && status.shards.is_empty() {
-        // A new shard runs what the cluster runs, not what a newer operator comes with.
+        // A new shard uses the cluster's running image, not the default of a newer operator.
         status.shards.push(ShardStatus {
             image,
             ..ShardStatus::new(index, Formation::Pending)
@@ -38,7 +38,7 @@ pub fn narrow(mut status: KvClusterStatus, index: u32) -> KvClusterStatus {
     status
 }
 
-/// The status of the whole cluster with what a step has recorded in the narrowed status of its shard.
+/// Merges a shard's narrowed status back into the status of the whole cluster.
 pub fn widen(mut whole: KvClusterStatus, mut narrowed: KvClusterStatus) -> KvClusterStatus {
     let index = shard(&narrowed).map_or(0, |own| own.index);
     let mut shards = std::mem::take(&mut whole.shards);

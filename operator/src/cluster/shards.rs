@@ -1,7 +1,6 @@
-//! One pass over all shards of a cluster.
+//! Reconciles all shards of a cluster, and merges their results into one status.
 //!
-//! In: a KvCluster. Out: a [`ShardResult`] at each shard, and one status. The steps work on one shard as if it were the only one; what belongs to the
-//! whole cluster is done with the first. Absent: where tenants go (`tenant::route`).
+//! The steps treat each shard as if it were the only one. Cluster-wide objects are handled with shard 0.
 
 mod count;
 
@@ -18,15 +17,16 @@ use kvfleet_crds::{
 
 use super::{
     apply::apply,
-    reconcile_state::ReconcileState,
     objects::build,
     observe::{Observed, SiblingShard, claims, fetch::fetch},
     outcome::Outcome,
     plan::rollout::is_rolling,
+    reconcile_state::ReconcileState,
     runnable::or_last_good,
     status::{
+        events,
         merge::{ShardPart, merge},
-        events, report,
+        report,
         write::{WrittenStatus, current, version, write_merged},
     },
     validate::validate,
@@ -36,16 +36,16 @@ use crate::{
     runtime::{context::Context, key::key},
 };
 
-/// What is remembered of a cluster between passes.
+/// The state of all shards that is kept between reconciles.
 #[derive(Default)]
 pub struct Shards {
-    /// Lent to the notes of the shard that is worked on.
+    /// The last status write. It is passed to the state of the shard that is being reconciled.
     written: Option<WrittenStatus>,
-    /// By shard.
+    /// Indexed by shard.
     pub states: Vec<ReconcileState>,
 }
 
-/// What was seen of one shard, and what came of it.
+/// The result of reconciling one shard.
 pub struct ShardResult {
     pub observed: Observed,
     pub outcome: Outcome,
@@ -59,11 +59,8 @@ impl Shards {
         current(cluster, self.written.as_ref())
     }
 
-    /// Whether the API server has no later spec or status. One read, past the cache: a KvCluster from before a scale-out would have the
-    /// StatefulSet shrink under its voters, and no precondition on another object can tell.
-    ///
-    /// # Errors
-    /// [`Error::Kubernetes`]
+    /// Whether `cluster` is the latest version, checked with one uncached read. A stale KvCluster from before a scale-up would shrink the
+    /// StatefulSet below its voters, and no precondition on another object can detect that.
     pub async fn is_latest(&self, context: &Context, cluster: &KvCluster) -> Result<bool, Error> {
         let (namespace, name) = key(cluster);
         let api: Api<KvCluster> = Api::namespaced(context.client.clone(), &namespace);
@@ -72,10 +69,10 @@ impl Shards {
         Ok(stored.is_some_and(|stored| stored.metadata.resource_version == version(cluster, self.written.as_ref())))
     }
 
-    /// Takes one step in each shard, and writes the status where it differs.
+    /// Executes one step in each shard, and writes the status if it has changed.
     ///
     /// # Errors
-    /// [`Error::Kubernetes`] when the status cannot be written. What stops a shard is in its outcome, and stops no other.
+    /// [`Error::Kubernetes`] if the status cannot be written. A shard's own error is in its outcome, and stops no other shard.
     pub async fn reconcile(&mut self, context: &Context, cluster: &Arc<KvCluster>) -> Result<Vec<ShardResult>, Error> {
         let before = self.status(cluster);
         let count = count::running(cluster, &before, &context.caches.claims(&key(&**cluster)));
@@ -116,9 +113,9 @@ impl Shards {
         Ok(results)
     }
 
-    /// All shards at a time: members that do not answer cost their time-out once.
+    /// Fetches all shards concurrently, so that unresponsive members cost only one timeout.
     async fn fetch(&mut self, context: &Context, cluster: &Arc<KvCluster>, count: u32) -> Vec<Observed> {
-        // A vector would make room for four, in each of hundreds of clusters that have one.
+        // By default a `Vec` allocates four elements, which adds up over hundreds of single-shard clusters.
         self.states.reserve_exact((count as usize).saturating_sub(self.states.len()));
         self.states.resize_with(count as usize, ReconcileState::default);
         let mut fetches = Vec::new();
@@ -133,7 +130,7 @@ impl Shards {
     }
 }
 
-/// Tells each shard of the others, and of the cluster's identity, which the first one decides.
+/// Gives each shard the state of the others, and the cluster id, which shard 0 determines.
 fn link_siblings(shards: &mut [Observed]) {
     let [first, _, ..] = &*shards else { return };
     let id = claims::cluster_id(first).ok();
@@ -150,14 +147,14 @@ fn link_siblings(shards: &mut [Observed]) {
             observed.status.cluster_id.clone_from(&id);
             if id.is_none() {
                 observed.fetch_error = Some(Error::Pending(
-                    "waiting for shard 0, whose volumes say which cluster this is".to_owned(),
+                    "waiting for shard 0, whose volumes determine the cluster id".to_owned(),
                 ));
             }
         }
     }
 }
 
-/// Whether this is a further shard that has no data yet.
+/// Whether this is an additional shard that has no data yet.
 fn is_added(observed: &Observed) -> bool {
     observed.shard > 0
         && match observed.formation() {

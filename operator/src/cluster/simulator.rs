@@ -1,7 +1,7 @@
-//! A shard in memory: Kubernetes and the members, played as far as the plan can tell.
+//! In-memory simulation of a shard, used by the `plan` preview and the model test.
 //!
-//! In: a KvCluster and what exists of it. Out: what the operator's own `validate`, `decide` and `compose` make of that, look after look. The
-//! preview of an edit and the model test run on it. Absent: clients, certificates, and objects that no step writes.
+//! It runs the operator's real `validate`, `decide` and `compose` against the parts of Kubernetes and the members that the plan can
+//! observe. Clients, certificates and objects that no step writes are not simulated.
 
 #[cfg(test)]
 mod model;
@@ -25,7 +25,7 @@ use kvfleet_crds::{KvCluster, KvClusterStatus, names::ClusterNames};
 
 use super::{
     decide,
-    execute::{stateful_set::keep_claim_size, settings},
+    execute::{settings, stateful_set::keep_claim_size},
     objects::build,
     observe::{Observed, PodInfo, pod_state::PodState, stateful_set::StatefulSetInfo},
     outcome::Outcome,
@@ -36,12 +36,12 @@ use super::{
 };
 use crate::{config::Config, error::Error};
 
-/// Pods, claims and disks are by ordinal.
+/// A simulated shard. Pods, claims and disks are keyed by ordinal.
 #[derive(Clone, Debug)]
 pub struct Simulator {
     pub cluster: Arc<KvCluster>,
     pub names: ClusterNames,
-    /// Narrowed to the shard.
+    /// The status, narrowed to this shard.
     pub status: KvClusterStatus,
     pub now: Timestamp,
     pub set: Option<SimStatefulSet>,
@@ -51,27 +51,26 @@ pub struct Simulator {
     pub group: Vec<SimMember>,
     pub leader: Option<SimMember>,
     pub term: u64,
-    /// The group's feature level and the format of its data, which every member knows.
+    /// The group's feature level and data format. Every member supports both.
     pub versions: (u32, u32),
-    /// The images that are release 0.1.0.
+    /// Images that contain release 0.1.0.
     pub images_of_0_1: BTreeSet<String>,
     pub settings: settings::AppliedSettings,
-    /// The uids of pods that stay as they are, and do not answer.
+    /// UIDs of pods that are frozen in their state and do not respond.
     pub down: BTreeSet<Option<String>>,
-    /// The ordinals whose node is cordoned.
+    /// Ordinals whose node is cordoned.
     cordoned: BTreeSet<u32>,
-    /// Before this, leadership is not moved off a cordoned node again.
+    /// Earliest time of the next leadership transfer away from a cordoned node.
     next_transfer: Timestamp,
-    /// The ordinals whose pod is still on a node that is gone, and since when that is gone.
+    /// Ordinals whose pod is still bound to a deleted node, with the time of the deletion.
     lost_nodes: BTreeMap<u32, Timestamp>,
-    /// The ordinals whose claim is local to a node that is gone.
+    /// Ordinals whose claim is local to a deleted node.
     stranded: BTreeSet<u32>,
-    /// Where a pod of this image gets stuck, if it does.
+    /// Returns the state in which pods of an image get stuck, if any.
     pub stuck_state: fn(&str) -> Option<PodState>,
     serial: u64,
 }
 
-/// A StatefulSet.
 #[derive(Clone, Debug)]
 pub struct SimStatefulSet {
     pub info: StatefulSetInfo,
@@ -85,11 +84,11 @@ pub struct Disk {
     pub id: u64,
     pub fenced: bool,
     pub quarantined: bool,
-    /// For how many seconds more it catches up.
+    /// Seconds until the member has caught up.
     pub lag_seconds: u32,
 }
 
-/// A member as the group knows it.
+/// An entry in the group's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SimMember {
     pub id: u64,
@@ -97,7 +96,7 @@ pub struct SimMember {
     pub voter: bool,
 }
 
-/// What one look has decided. Its writes follow in this order: the record, each step, the status.
+/// The decision of one reconcile. Its writes happen in this order: the record in status, each step, the final status.
 pub struct Decision {
     pub observed: Observed,
     pub validated: Validated,
@@ -117,7 +116,7 @@ impl SimStatefulSet {
 }
 
 impl Simulator {
-    /// Nothing exists but the KvCluster.
+    /// Creates a shard for which only the KvCluster exists.
     pub fn new(cluster: KvCluster, shard: u32, now: Timestamp) -> Self {
         Simulator {
             names: ClusterNames::new(cluster.name_any()).in_shard(shard),
@@ -144,10 +143,10 @@ impl Simulator {
         }
     }
 
-    /// As `apply::steps` does.
+    /// Decides the next steps as `apply::steps` does.
     ///
     /// # Errors
-    /// What [`validate`] refuses.
+    /// Fails if [`validate`] rejects the spec.
     pub fn decide(&self, config: &Config) -> Result<Decision, Error> {
         let mut observed = self.observe();
         let validated = or_last_good(validate(&observed, config)?, &observed)?;
@@ -173,7 +172,7 @@ impl Simulator {
         })
     }
 
-    /// Makes the first `writes` writes of a look.
+    /// Performs only the first `writes` writes of a reconcile, so that tests can simulate a crash.
     pub fn execute(&mut self, mut decision: Decision, writes: usize) {
         let Some(writes) = writes.checked_sub(1) else { return };
         self.status = decision.observed.status.clone();
@@ -197,7 +196,7 @@ impl Simulator {
         self.names.pod(self.names.shard(), ordinal)
     }
 
-    /// An empty data directory, under a new id.
+    /// Gives the pod an empty data directory, and returns the new member id.
     pub fn wipe(&mut self, ordinal: u32) -> u64 {
         self.serial += 1;
         self.disks.insert(
@@ -210,7 +209,7 @@ impl Simulator {
         self.serial
     }
 
-    /// The data directory of a pod whose process answers.
+    /// Returns the pod's data directory if its process responds.
     fn live_disk(&self, ordinal: u32) -> Option<&Disk> {
         let pod = self.pods.get(&ordinal).filter(|_| !self.lost_nodes.contains_key(&ordinal))?;
         let works = pod.container_image.as_deref().and_then(self.stuck_state).is_none() && !self.down.contains(&pod.uid);

@@ -1,4 +1,4 @@
-//! The fields of a spec that shape a pod, and their hash.
+//! The hash of the spec fields that affect a pod, and the pod's effective resources.
 
 use std::sync::LazyLock;
 
@@ -11,26 +11,26 @@ use serde_json::{Value, json};
 
 use crate::hash;
 
-/// An earlier default, which the API server has written into the KvClusters of that time. It counts as a default still.
+/// The default of earlier releases, which the API server has stored in their KvClusters. It still counts as a default.
 const LEGACY_GRACE_SECONDS: i64 = 75;
-/// About what an idle member uses. A pod without requests is the first that a node evicts.
+/// About the usage of an idle member. A node evicts pods without requests first.
 const DEFAULT_REQUESTS: [(&str, &str); 2] = [("cpu", "20m"), ("memory", "64Mi")];
 
-/// Names what shapes a pod: only when it differs is a pod outdated, and restarted. The rendered template does not count, which another version of
-/// the operator may render differently, nor does a default, which another version may add.
+/// Hashes the image and the pod fields. A pod with another hash is outdated, and is restarted. The rendered template and default values are
+/// excluded, because another operator release may render differently or add defaults.
 pub fn spec_hash(spec: &KvClusterSpec, image: &str) -> String {
     let mut fields = pod_fields(spec);
     remove_defaults(&mut fields, &DEFAULTS);
     hash::short(json!([image, fields]).to_string().as_bytes())
 }
 
-/// The shape of a spec that says nothing about pods.
+/// The pod fields of a minimal spec.
 static DEFAULTS: LazyLock<Value> = LazyLock::new(|| {
     let minimal = json!({"storage": {"size": "1Gi"}});
     pod_fields(&serde_json::from_value(minimal).expect("nothing else is required"))
 });
 
-/// Takes out what is as in `defaults`.
+/// Removes the fields that are null, empty objects, or equal to those in `defaults`.
 fn remove_defaults(value: &mut Value, defaults: &Value) {
     let (Value::Object(fields), Value::Object(defaults)) = (value, defaults) else {
         return;
@@ -58,7 +58,7 @@ fn pod_fields(spec: &KvClusterSpec) -> Value {
         "podAnnotations": spec.pod_annotations,
         "serviceAccountName": spec.service_account_name,
         "spread": spec.spread,
-        // In a list, because `{}` is not the default here.
+        // Wrapped in a list, because `{}` differs from the default here.
         "podSecurityContext": spec.pod_security_context.as_slice(),
         "containerSecurityContext": spec.container_security_context,
         "terminationGracePeriodSeconds": Some(spec.termination_grace_period_seconds).filter(|seconds| *seconds != LEGACY_GRACE_SECONDS),
@@ -68,8 +68,8 @@ fn pod_fields(spec: &KvClusterSpec) -> Value {
     })
 }
 
-/// Data in memory counts to the pod's. A pod that asked for nothing would be put where there is no room for it, and would be the first that a
-/// node short of memory ends.
+/// Returns the resources with default requests. In-memory data counts toward the pod's memory: without a request for it, the pod could be
+/// scheduled on a node that is too small, and would be evicted first under memory pressure.
 pub fn resources(spec: &KvClusterSpec) -> Resources {
     let mut resources = spec.resources.clone();
     let is_set = [&resources.requests, &resources.limits]
@@ -84,8 +84,11 @@ pub fn resources(spec: &KvClusterSpec) -> Resources {
             .saturating_add(PROCESS_MEMORY_MIB << 20);
         resources.requests.insert("memory".to_owned(), Quantity(bytes.to_string()));
     }
-    // Beside a limit Kubernetes makes the request equal to it.
-    for (name, amount) in DEFAULT_REQUESTS.into_iter().filter(|(name, _)| !resources.limits.contains_key(*name)) {
+    // If only a limit is set, Kubernetes sets the request to the limit.
+    for (name, amount) in DEFAULT_REQUESTS
+        .into_iter()
+        .filter(|(name, _)| !resources.limits.contains_key(*name))
+    {
         resources
             .requests
             .entry(name.to_owned())
@@ -98,7 +101,7 @@ pub fn resources(spec: &KvClusterSpec) -> Resources {
 mod tests {
     use super::*;
 
-    /// A later release adds a field with a default: no pod is restarted because of it.
+    /// A new field with a default must not restart pods.
     #[test]
     fn default_values_are_not_hashed() {
         let defaults = json!({"a": 1, "deep": {"b": 2, "new": 3}, "list": []});

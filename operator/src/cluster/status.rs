@@ -1,13 +1,13 @@
-//! Step 5: what is true, written where people look.
+//! Step 5 of a reconcile: builds the status from the observed state and the outcome of the steps.
 //!
-//! In: what was seen, and what came of the steps. Out: a status, written only when it differs. It holds nothing that moves with traffic:
-//! what a volume holds is told in steps of 1%, at most every 30 s. Absent: any deed.
+//! The status is written only when it changes, so it contains no value that follows the traffic. Storage usage is reported in steps of 1%,
+//! at most every 30 s.
 
 mod conditions;
+pub mod events;
 mod maintenance;
 mod members;
 pub mod merge;
-pub mod events;
 mod rebuild;
 mod role_label;
 mod volumes;
@@ -24,24 +24,23 @@ use kvfleet_crds::{
 
 use self::conditions::ConditionInputs;
 use super::{
-    reconcile_state::ReconcileState,
     observe::{
-        PollResult, Observed,
-        members::{none_responded, membership, primary, version},
-        blockers,
+        Observed, PollResult, blockers,
+        members::{membership, none_responded, primary, version},
         pods::running_image,
         volumes::Volumes,
     },
     outcome::Outcome,
     plan::Step,
+    reconcile_state::ReconcileState,
     shard::shard,
     window,
 };
 use crate::runtime::context::Context;
 
-/// How often figures of use may move.
+/// Minimum interval between updates of the storage usage.
 const USAGE_UPDATE_INTERVAL: Duration = Duration::from_secs(30);
-/// How long the pods of a new group may take to become ready.
+/// Time that the pods of a newly formed group have to become ready.
 const FIRST_READY_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Time) -> KvClusterStatus {
@@ -55,11 +54,20 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         (_, None) => Formation::Pending,
     };
     let leader = primary(observed);
-    // An election takes a second, and no new leader is known while the operator cannot ask: the last one is no news yet.
-    let not_polled = || none_responded(observed) && observed.members.iter().any(|member| matches!(member.poll_result(), PollResult::NotPolled(_)));
+    // Keep the previous primary during an election, which takes about a second, and while the operator cannot poll the members.
+    let not_polled = || {
+        none_responded(observed)
+            && observed
+                .members
+                .iter()
+                .any(|member| matches!(member.poll_result(), PollResult::NotPolled(_)))
+    };
     let last = old_shard.and_then(|shard| shard.primary.clone());
     let last = last.filter(|last| {
-        let has_pod = observed.members.iter().any(|member| member.pod == *last && member.pod_info.is_some());
+        let has_pod = observed
+            .members
+            .iter()
+            .any(|member| member.pod == *last && member.pod_info.is_some());
         has_pod && (conditions::is_in_grace_period(previous, outcome) || not_polled())
     });
     let storage_bytes = outcome.validated.as_ref().map(|validated| validated.storage_bytes);
@@ -77,7 +85,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         },
         replicas: count(pods.clone().count()),
         ready_replicas: count(pods.filter(|pod| pod.ready).count()),
-        // Of all shards: `merge` counts them.
+        // `merge` counts these across all shards.
         ready_members: previous.ready_members.clone(),
         selector: Some(names.selector_text()),
         version: version(observed).or_else(|| previous.version.clone().filter(|_| none_responded(observed))),
@@ -87,7 +95,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         maintenance_window: window::status(&cluster.spec, observed.now),
         shards: vec![ShardStatus {
             index: observed.shard,
-            // Both are filled in where shards are merged.
+            // `merge` fills in both.
             tenants: None,
             conditions: Vec::new(),
             formation,
@@ -113,9 +121,9 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
     }
 }
 
-/// Moves the primary's label, and gives the status of this shard.
+/// Moves the primary label and returns the status of this shard.
 pub async fn report(context: &Context, observed: &mut Observed, outcome: &mut Outcome, state: &mut ReconcileState) -> KvClusterStatus {
-    // The formation may have been written down on the way.
+    // A step may have recorded the formation in the meantime.
     observed.status = state.status(&observed.cluster);
     let labelled = role_label::update(context, observed).await;
     outcome.error = outcome.error.take().or(labelled.err());
@@ -133,7 +141,7 @@ pub async fn report(context: &Context, observed: &mut Observed, outcome: &mut Ou
     compose_with_grace(observed, outcome, state)
 }
 
-/// The status, with what was available a moment ago as it was.
+/// Composes the status, keeping a shard that has just become unavailable Available for the grace period.
 fn compose_with_grace(observed: &Observed, outcome: &mut Outcome, state: &mut ReconcileState) -> KvClusterStatus {
     let is_due = state.usage_written.is_none_or(|time| time.elapsed() >= USAGE_UPDATE_INTERVAL);
     let now = Time(Timestamp::now());

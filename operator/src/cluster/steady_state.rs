@@ -1,7 +1,6 @@
-//! The cheap poll of a cluster that was well at its last look: one question to each primary, over a connection that stays open.
+//! Cheap health poll of a converged cluster: one request to each primary, over a persistent connection.
 //!
-//! In: that look. Out: whether each primary still says the same of itself and of its followers. Anything else, silence too, calls for a
-//! full look. Absent: writes, and any finding: status follows full looks only.
+//! A changed report or a missing response triggers a full reconcile. The poll writes nothing: only full reconciles update status.
 
 use std::{
     net::SocketAddr,
@@ -9,7 +8,7 @@ use std::{
 };
 
 use futures::future::join_all;
-use kvfleet_api::admin::{MemberReport, MemberInfo};
+use kvfleet_api::admin::{MemberInfo, MemberReport};
 use kvfleet_client::admin::AdminClient;
 use kvfleet_crds::conditions::{ConditionType, is_true};
 
@@ -23,13 +22,13 @@ use super::{
 };
 use crate::runtime::caches::Caches;
 
-/// A follower that the primary has not heard for this long may be gone, milliseconds.
+/// A follower that has not responded to the primary for this long may be down.
 const MAX_SILENCE_MS: u64 = 3_000;
 
 pub struct SteadyState {
     since: Instant,
     primaries: Vec<Primary>,
-    /// Where the members run. A cordon triggers no look.
+    /// The members' nodes. They are checked in each poll, because a cordon triggers no reconcile.
     nodes: Vec<String>,
 }
 
@@ -40,7 +39,7 @@ struct Primary {
 }
 
 impl SteadyState {
-    /// None unless every shard is ready, with nothing wrong or under way, and every member has answered.
+    /// Returns `None` unless every shard is ready and converged, without errors, and every member has responded.
     pub fn from_results(results: &[ShardResult]) -> Option<Self> {
         let mut primaries = Vec::with_capacity(results.len());
         for ShardResult { observed, status, outcome } in results {
@@ -54,7 +53,12 @@ impl SteadyState {
             let is_converged = outcome.step == Some(Step::Converged)
                 && outcome.error.is_none()
                 && status.trust.as_ref().is_none_or(|trust| trust.rotation.is_none());
-            if !is_converged || !are_ready || !has_condition(ConditionType::READY) || has_condition(ConditionType::DEGRADED) || has_condition(ConditionType::PROGRESSING) {
+            if !is_converged
+                || !are_ready
+                || !has_condition(ConditionType::READY)
+                || has_condition(ConditionType::DEGRADED)
+                || has_condition(ConditionType::PROGRESSING)
+            {
                 return None;
             }
             let (leader, _) = primary(observed)?;
@@ -73,7 +77,7 @@ impl SteadyState {
         })
     }
 
-    /// Whether a full look can wait, which it does for `rest` at most.
+    /// Whether the full reconcile can be skipped. It is skipped for at most `resync`.
     pub async fn is_unchanged(&self, resync: Duration, caches: &Caches) -> bool {
         self.since.elapsed() < resync
             && !self.nodes.iter().any(|node| caches.is_cordoned(node))
@@ -88,7 +92,7 @@ impl Primary {
     }
 }
 
-/// Names what may move with traffic, so that a field which is added to the report counts as news.
+/// Lists the fields that may change with traffic, so that a new field of the report counts as a change by default.
 fn is_same(before: &MemberReport, current: MemberReport) -> bool {
     let summary = |member: &MemberInfo| (member.id, member.voter, member.caught_up, is_skewed(member));
     let are_reachable = current

@@ -1,7 +1,7 @@
-//! Holds back what members of 0.1.0 cannot run, until all of them are stopped (docs/adr/0048).
+//! Holds back the parts of a spec that 0.1.0 members cannot run, until all of them are stopped (docs/adr/0048).
 //!
-//! They cannot talk to newer members, and a newer program migrates its data directory irreversibly when it starts. So the rest of the
-//! reconcile works with a spec that keeps their image and lacks the fields that they refuse, and [`check`] reports the difference.
+//! They cannot communicate with newer members, and a newer `kvnode` migrates its data directory irreversibly at startup. So the rest of the
+//! reconcile uses a spec that keeps their image and omits the fields that they reject, and [`check`] reports the difference.
 
 use kvfleet_api::admin::Settings;
 use kvfleet_crds::{KvClusterSpec, conditions::Reason};
@@ -12,25 +12,27 @@ use super::observe::{
 };
 use crate::error::Error;
 
-const STOP_INSTRUCTIONS: &str = "set spec.maintenance.hibernated to true, wait until Progressing has the reason Hibernated, then set it to false";
+const STOP_INSTRUCTIONS: &str =
+    "set spec.maintenance.hibernated to true, wait until Progressing has the reason Hibernated, then set it to false";
 
-/// The parts of a spec that are not carried out.
+/// The parts of a spec that are not applied.
 #[derive(Clone, Debug, Default)]
 pub struct HeldBack {
-    /// The image that the spec asks for.
+    /// The image that the spec requests.
     pub image: Option<String>,
     pub fields: Vec<&'static str>,
 }
 
-/// The image to run in place of `wanted`, if any. The restart of a single member stops all members, so it needs no hibernation.
+/// Returns the image to run instead of `desired`, if any. A single-member shard needs no hibernation, because its restart stops all
+/// members.
 pub fn kept_image(observed: &Observed, desired: &str) -> Option<String> {
     let in_use = release_0_1::image_in_use(observed)?;
     (observed.members.len() > 1 && !release_0_1::is_image(observed, desired)).then(|| in_use.to_owned())
 }
 
-/// Resets the fields that 0.1.0 refuses or ignores, and returns their names.
+/// Resets the fields that 0.1.0 rejects or ignores, and returns their names.
 pub fn restrict(observed: &Observed, image: &str, spec: &mut KvClusterSpec, settings: &mut Settings) -> Vec<&'static str> {
-    // A key in its configuration file that it does not know keeps 0.1.0 from starting.
+    // An unknown key in the configuration file keeps 0.1.0 from starting.
     let otlp = spec.otlp.take_if(|_| release_0_1::is_image(observed, image));
     if release_0_1::image_in_use(observed).is_none() {
         return Vec::new();
@@ -87,8 +89,8 @@ pub fn check(observed: &Observed, HeldBack { image, fields }: &HeldBack, running
         )
     } else if !fields.is_empty() && release_0_1::is_image(observed, running) {
         format!(
-            "the members run kvnode 0.1.0, which cannot obey {}: leave that out, or upgrade them. To upgrade, name a newer image in \
-             spec.image, {STOP_INSTRUCTIONS}",
+            "the members run kvnode 0.1.0, which does not support {}: remove that from the spec, or upgrade them. To upgrade, name a \
+             newer image in spec.image, {STOP_INSTRUCTIONS}",
             fields.join(", ")
         )
     } else {

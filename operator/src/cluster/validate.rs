@@ -1,7 +1,4 @@
-//! Step 2: from a KvCluster as it was stored to what the following steps work with.
-//!
-//! In: what was fetched, and the operator's configuration. Out: a [`Validated`] with every default resolved and every text parsed.
-//! Absent: a client.
+//! Step 2: converts a stored KvCluster into a [`Validated`] one, with all defaults resolved and all values parsed. Does no I/O.
 
 use std::time::Duration;
 
@@ -35,47 +32,45 @@ pub struct Validated {
     pub names: ClusterNames,
     /// The shard whose objects are built.
     pub shard: u32,
-    /// The reference that makes it the controller of its objects.
+    /// The controller reference to the KvCluster, for its objects.
     pub owner: OwnerReference,
     pub cluster_id: String,
-    /// How many pods: as many as there are to be, and those that still belong to the group.
+    /// The number of pods: the desired members, and those that still belong to the group.
     pub members: u32,
-    /// The whole reference of the members' image.
+    /// The full reference of the members' image.
     pub image: String,
-    /// When a node fetches it.
     pub image_pull_policy: String,
-    /// Those that the operator gives to all members.
+    /// The pull secrets that the operator adds to all members.
     pub operator_pull_secrets: Vec<String>,
     /// The repository of the operator's node image.
     pub operator_repository: String,
-    /// What the images there are built for; empty: all.
+    /// The architectures that the images in `operator_repository` support. Empty means all.
     pub architectures: Vec<String>,
-    /// A new member's volume, bytes: at least `storage.size`.
+    /// The size of a new member's volume, at least `storage.size`.
     pub storage_bytes: u64,
-    /// Whether the volumes go with the KvCluster.
+    /// Whether the volumes are deleted with the KvCluster.
     pub when_deleted: WhenDeleted,
-    /// What travels through the log.
+    /// The settings that are replicated through the Raft log.
     pub settings: Settings,
     /// The namespace of the operator, whose pods may reach the admin port.
     pub operator_namespace: String,
-    /// The rest. Quantities and durations keep the spelling of the running pods while their values are equal.
+    /// The remaining fields. Quantities and durations keep the notation of the running pods while their values are equal.
     pub spec: KvClusterSpec,
-    /// The parts of the stored spec that members of 0.1.0 cannot run, and that are left out above.
+    /// The parts of the stored spec that 0.1.0 members cannot run, and that the fields above omit.
     pub held_back: HeldBack,
 }
 
 impl Validated {
-    /// # Errors
-    /// That of [`stop_all::check`].
+    /// Fails with the error of [`stop_all::check`] while a part of the spec is held back.
     pub fn check_held_back(&self, observed: &Observed) -> Result<(), Error> {
         stop_all::check(observed, &self.held_back, &self.image)
     }
 }
 
-/// Resolves and checks.
+/// Resolves the defaults and validates the spec.
 ///
 /// # Errors
-/// [`Error::InvalidSpec`]; [`Error::Halted`] with `ForeignVolumes`.
+/// [`Error::InvalidSpec`], or [`Error::Halted`] with `ForeignVolumes`.
 pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error> {
     let cluster = observed.cluster.as_ref();
     let spec = &cluster.spec;
@@ -99,7 +94,7 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         history_retention_ms: milliseconds("expiry.historyRetention", spec.expiry.history_retention.as_str())?,
         long_poll_ms: milliseconds("limits.longPoll", spec.limits.long_poll.as_str())?,
     };
-    // Parsed for the check alone: the members read the text.
+    // Parsed only for validation: the members get the original strings.
     milliseconds("replication.heartbeatInterval", spec.replication.heartbeat_interval.as_str())?;
     milliseconds("replication.electionTimeout", spec.replication.election_timeout.as_str())?;
     let (mut image, image_pull_policy) = image(observed, config);
@@ -130,8 +125,8 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
     })
 }
 
-/// A cluster that names no tag keeps the image that runs, if it is of the wanted repository: a newer operator restarts no member, and a tag
-/// that never came up is forgotten with the field that named it.
+/// Returns the image and the pull policy. A spec without a tag or digest keeps the running image, if the repository matches. So an operator
+/// upgrade restarts no member, and removing a tag that never started returns to the running image.
 fn image(observed: &Observed, config: &Config) -> (String, String) {
     let requested = &observed.cluster.spec.image;
     let policy = requested
@@ -149,7 +144,7 @@ fn image(observed: &Observed, config: &Config) -> (String, String) {
     (kept.unwrap_or_else(|| default_image(&observed.cluster, config)), policy)
 }
 
-/// The image of a new cluster like this one: what it names, and for the rest what this operator comes with.
+/// Returns the image that a new cluster with this spec would get. The operator's defaults fill in the unset parts.
 pub fn default_image(cluster: &KvCluster, config: &Config) -> String {
     let requested = &cluster.spec.image;
     let repository = requested.repository.as_ref().unwrap_or(&config.node_image_repository);
@@ -161,10 +156,7 @@ pub fn default_image(cluster: &KvCluster, config: &Config) -> String {
     }
 }
 
-/// Apart from [`validate`], because the members are kept running and repaired in spite of it.
-///
-/// # Errors
-/// [`Error::InvalidSpec`]
+/// Separate from [`validate`], because members are kept running and repaired despite this error.
 pub fn check_tenancy(spec: &KvClusterSpec, config: &Config) -> Result<(), Error> {
     if spec.tenancy.allowed_namespaces.from == FromNamespaces::Selector && !config.watch_namespaces.is_empty() {
         return Err(Error::InvalidSpec {
@@ -176,10 +168,7 @@ pub fn check_tenancy(spec: &KvClusterSpec, config: &Config) -> Result<(), Error>
     Ok(())
 }
 
-/// Apart from [`validate`], because a window that cannot be read or never opens counts as closed, which holds only restarts.
-///
-/// # Errors
-/// [`Error::InvalidSpec`]
+/// Separate from [`validate`], because a window that is invalid or never opens counts as closed, which blocks only restarts.
 pub fn check_window(spec: &KvClusterSpec, now: Timestamp) -> Result<(), Error> {
     let Some(window) = &spec.maintenance.window else { return Ok(()) };
     Window::parse(window)?

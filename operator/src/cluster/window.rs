@@ -1,6 +1,5 @@
-//! `maintenance.window`: whether members may be restarted at a given moment.
-//!
-//! In: a cron schedule, a duration and a time zone. Out: open or closed, and the next opening. The zones are compiled in: the image has no files.
+//! Evaluates `maintenance.window`, a cron schedule with a duration and a time zone during which members may be restarted. The time zone
+//! database is compiled in, because the operator's image has none.
 //!
 //! croner is not used: it moves a time that daylight saving skips to the end of the gap, and needs another major version of jiff than k8s-openapi.
 
@@ -26,7 +25,7 @@ const SEARCH_DAYS: usize = 41 * 366;
 const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const WEEKDAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 
-/// Each field of the schedule has a bit for every value that it names.
+/// A parsed window. Each schedule field is a bit set of its matching values.
 #[derive(Debug)]
 pub struct Window {
     minutes: u64,
@@ -34,15 +33,13 @@ pub struct Window {
     days: u64,
     months: u64,
     weekdays: u64,
-    /// As in cron: when both day fields are restricted, one of them has to match.
+    /// Whether matching one of the two day fields is enough, which cron allows if both are restricted.
     either_day: bool,
     seconds: i64,
     zone: TimeZone,
 }
 
 impl Window {
-    /// # Errors
-    /// [`Error::InvalidSpec`]
     pub fn parse(window: &cluster::Window) -> Result<Self, Error> {
         let invalid = |field, problem| Error::InvalidSpec { field, problem };
         let schedule = |problem| invalid("maintenance.window.schedule", problem);
@@ -51,7 +48,7 @@ impl Window {
             return Err(schedule("give five cron fields, such as 0 2 * * SAT".to_owned()));
         };
         let field = |text: &str, what: &str, low, high, names: &[&str]| {
-            let problem = || format!("{text} is no {what}: give *, or values and ranges from {low} to {high}");
+            let problem = || format!("{text} is not a valid {what}: give *, or values and ranges from {low} to {high}");
             values(text, low, high, names).ok_or_else(|| schedule(problem()))
         };
         let duration = window
@@ -123,7 +120,7 @@ fn has(field: u64, value: i8) -> bool {
     (field >> value) & 1 == 1
 }
 
-/// Lists, ranges and steps. `names` stand for the values from `low` on.
+/// Parses a cron field with lists, ranges and steps into a bit set. `names` are aliases for the values from `low` upward.
 fn values(text: &str, low: usize, high: usize, names: &[&str]) -> Option<u64> {
     let value = |text: &str| {
         let named = names

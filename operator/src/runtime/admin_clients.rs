@@ -1,7 +1,5 @@
-//! The ways to members: for each cluster a client that believes only its members.
-//!
-//! In: the Secret with the operator's certificate. Out: an [`AdminClient`], or why there is none; and where a pod's admin port is. Absent:
-//! calls.
+//! Cache of one [`AdminClient`] per cluster, built from the Secret with the operator's certificate. Each client trusts only the members of
+//! its cluster.
 
 use std::{
     collections::HashMap,
@@ -26,12 +24,12 @@ use super::{
 };
 use crate::error::Error;
 
-/// How long the operator's certificate is taken from memory while its Secret is not watched.
+/// Time for which the operator's certificate is cached while its Secret is not watched.
 const UNWATCHED_TTL: Duration = Duration::from_secs(10);
-/// The same after it could not be read or used: that many reconciliations and Tenants wait for it costs one request a second.
+/// Time for which a failure to read or use the certificate is cached, so that all waiting reconciles together cost one request per second.
 const ERROR_TTL: Duration = Duration::from_secs(1);
 
-/// A member's pod, its admin port, and whether the pod is ready.
+/// A member's pod name, its admin address, and whether the pod is ready.
 pub type MemberPort = (String, SocketAddr, bool);
 
 pub struct AdminClients {
@@ -41,15 +39,14 @@ pub struct AdminClients {
     cached: Locked<HashMap<Key, CachedClient>>,
 }
 
-/// One for each KvCluster.
 struct CachedClient {
-    /// The KvCluster's uid: one of the same name made later has other certificates.
+    /// A KvCluster that is recreated under the same name has different certificates.
     cluster_uid: Option<String>,
     version: Option<String>,
     checked_at: Instant,
-    /// The last one that could be made. A Secret that cannot be read now says nothing against it.
+    /// The last client that was built successfully. It stays valid when a later read of the Secret fails.
     client: Option<AdminClient>,
-    /// Why the last look gave no client.
+    /// The error of the last attempt to build a client.
     last_error: Option<String>,
 }
 
@@ -74,26 +71,25 @@ impl AdminClients {
         }
     }
 
-    /// Forgets the certificate of a cluster, after a new one was made or the old one was not believed.
+    /// Drops the cached client of a cluster, after a new certificate was issued or the old one was rejected.
     pub fn invalidate(&self, cluster: &Key) {
         self.cached.lock().remove(cluster);
     }
 
-    /// Forgets those of clusters that `is_there` denies.
+    /// Drops the clients of deleted clusters.
     pub fn retain(&self, exists: impl Fn(&Key) -> bool) {
         self.cached.lock().retain(|cluster, _| exists(cluster));
     }
 
-    /// Why the operator's certificate of a cluster could not be read or used when it was last looked at.
+    /// Returns the error of the last attempt to read or use the operator's certificate for a cluster.
     pub fn last_error(&self, cluster: &Key) -> Option<String> {
         self.cached.lock().get(cluster).and_then(|cached| cached.last_error.clone())
     }
 
-    /// The client for a cluster's members: one that believes only them. A certificate that cannot be read or used now leaves the last good
-    /// client in place.
+    /// Returns the client for a cluster's members. If the certificate cannot be read or used, returns the last good client.
     ///
     /// # Errors
-    /// [`Error::Pending`] while there is no certificate that can be used, with the reason.
+    /// [`Error::Pending`] with the reason while there is no usable certificate.
     pub async fn get(&self, cluster: &KvCluster) -> Result<AdminClient, Error> {
         let (key, cluster) = (key(cluster), cluster.uid());
         if let Some(cached) = self.cached.lock().get(&key)
@@ -115,7 +111,8 @@ impl AdminClients {
         if cached.cluster_uid != cluster {
             (cached.client, cached.version, cached.cluster_uid) = (None, None, cluster);
         }
-        // A change while the Secret was read must count; a read that timed out must not be repeated at once.
+        // Use the start time, so that a change during the read is noticed. After a failure use the current time, so that a read that timed
+        // out is not retried immediately.
         cached.checked_at = if read.is_ok() { start } else { Instant::now() };
         let built = read.and_then(|secret| {
             let unchanged = cached.client.clone().filter(|_| cached.version == secret.resource_version());
@@ -144,7 +141,7 @@ impl AdminClients {
             .get_opt(&name)
             .await
             .map_err(Error::kubernetes(format!("read Secret {namespace}/{name}")))?
-            .ok_or_else(|| Error::Pending(format!("the Secret {name} is not there yet")))
+            .ok_or_else(|| Error::Pending(format!("the Secret {name} does not exist yet")))
     }
 }
 
@@ -170,7 +167,7 @@ fn client_from_secret(secret: &Secret) -> Result<AdminClient, Error> {
     AdminClient::new(&material, cluster_id).map_err(Error::member(format!("use the certificate of Secret {name}")))
 }
 
-/// None while the pod has no address, or is past its end.
+/// Returns `None` if the pod has no IP address or has terminated.
 pub fn member_port(pod: &Pod) -> Option<MemberPort> {
     let status = pod.status.as_ref()?;
     if matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")) {

@@ -25,8 +25,8 @@ pub fn controller(object: &ObjectMeta) -> Option<&OwnerReference> {
         .find(|owner| owner.controller == Some(true))
 }
 
-/// Whether `live` has no controller and carries the labels that identify a KvCluster among `wanted`. Always false if `wanted` names no
-/// KvCluster instance, as for a Tenant's Secret.
+/// Whether `live` has no controller and matches `desired` in the labels that identify a KvCluster. Always false if `desired` has no
+/// instance label, as for a Tenant's Secret.
 pub fn is_orphan_of(live: &ObjectMeta, desired: &Labels) -> bool {
     let label_matches = |key: &str| desired.get(key) == live.labels.as_ref().and_then(|labels| labels.get(key));
     controller(live).is_none()
@@ -36,10 +36,10 @@ pub fn is_orphan_of(live: &ObjectMeta, desired: &Labels) -> bool {
             .all(label_matches)
 }
 
-/// Makes `owner` the controller of `live`, which was read from the API server. The caller has decided that it may.
+/// Makes `owner` the controller of `live`, which was read from the API server. The caller must check that adoption is allowed.
 ///
 /// # Errors
-/// As [`confirm_owner`]; a conflict if the object has changed since it was read.
+/// Fails if [`confirm_owner`] does, or with a conflict if the object changed after it was read.
 pub async fn adopt<K>(context: &Context, live: &ObjectMeta, owner: &OwnerReference) -> Result<(), Error>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + std::fmt::Debug,
@@ -55,11 +55,11 @@ where
     Ok(())
 }
 
-/// Checks, bypassing the cache, that the KvCluster or Tenant exists and is not being deleted. Otherwise the garbage collector would
-/// delete an object that it has just orphaned.
+/// Checks, bypassing the cache, that the KvCluster or Tenant exists and is not being deleted. Otherwise the garbage collector would delete
+/// an object that it has just orphaned.
 ///
 /// # Errors
-/// [`Error::Pending`] if the owner is gone or being deleted; [`Error::Kubernetes`].
+/// [`Error::Pending`] if the owner is deleted or being deleted.
 pub async fn confirm_owner(context: &Context, namespace: &str, owner: &OwnerReference) -> Result<(), Error> {
     let (client, OwnerReference { kind, name, uid, .. }) = (context.client.clone(), owner);
     let live = if *kind == Tenant::kind(&()) {

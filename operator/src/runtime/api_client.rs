@@ -1,6 +1,6 @@
-//! The way to the API server: every request is sent once, has a time limit and is counted.
+//! Kubernetes client that sends each request once, with a timeout, and counts it in the metrics.
 //!
-//! In: the way there, and what the client is for. Out: a client. Absent: retries, which would go on below the guard and outlive the Lease.
+//! kube's retries are disabled, because they would run below the Lease guard and could outlive the Lease.
 
 use std::{
     task::{Context, Poll},
@@ -19,24 +19,21 @@ use tower::{BoxError, Service, layer::layer_fn, util::MapResponseLayer};
 use super::{lease::guard::LeaseGuard, metrics::Metrics, nesting};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// For one object, and for the beginning of a watch.
+/// Applies to reading one object and to starting a watch.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// For one page of a list: the API server's own limit, since a selector may have to pass over every pod of a large cluster.
+/// Applies to one page of a list. It equals the API server's own limit, because a selector may have to scan every pod of a large cluster.
 const LIST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What a client is for.
+/// The purpose of a client, which determines its timeouts.
 #[derive(Clone)]
 pub enum Purpose {
-    /// The Lease of this duration: a request on a dead connection must leave time for another.
+    /// Leader election on a Lease of this duration. A request on a dead connection must leave time for another attempt.
     Lease(Duration),
-    /// The work of one term: writes begin and end while the Lease is held.
+    /// Reconciling during one term. Writes start and finish while the Lease is held.
     Term(LeaseGuard),
 }
 
-/// A client with connections of its own.
-///
-/// # Errors
-/// When the configuration makes no client.
+/// Builds a client with its own connection pool.
 pub fn build(mut config: kube::Config, purpose: &Purpose, metrics: &Metrics) -> Result<Client, kube::Error> {
     config.default_retry = false;
     config.connect_timeout = Some(CONNECT_TIMEOUT);
@@ -51,10 +48,7 @@ pub fn build(mut config: kube::Config, purpose: &Purpose, metrics: &Metrics) -> 
         .build())
 }
 
-/// A client for a command that holds no Lease, with kube's own retries and time limits.
-///
-/// # Errors
-/// When the configuration makes no client.
+/// Builds a client for a command that holds no Lease, with kube's default retries and timeouts.
 pub fn for_command(config: kube::Config) -> Result<Client, kube::Error> {
     Ok(ClientBuilder::try_from(config)?
         .with_layer(&MapResponseLayer::new(nesting::limit_depth))
@@ -68,13 +62,13 @@ struct TimeoutService<S> {
 }
 
 impl Purpose {
-    /// How long a request may take, if it may be sent.
+    /// Returns the request's timeout, or an error if it must not be sent.
     fn admit(&self, request: &mut Request<Body>) -> Result<Duration, BoxError> {
         match self {
             Purpose::Lease(duration) => Ok(*duration / 3),
             Purpose::Term(guard) if !request.method().is_safe() => {
                 let timeout = guard.check()?;
-                // The API server gives the write up too, also where it never learns that the connection was closed.
+                // Makes the API server abort the write too, even if it never notices that the connection was closed.
                 let (path, query) = (request.uri().path(), request.uri().query().unwrap_or_default());
                 *request.uri_mut() = format!("{path}?{query}&timeout={}ms", timeout.as_millis()).parse()?;
                 Ok(timeout)
@@ -115,9 +109,9 @@ where
         let deadline = tokio::time::sleep(timeout);
         Box::pin(async move {
             let result = tokio::select! {
-                // A process that wakes from a freeze must not send what it had admitted before.
+                // Check the deadline first: a process that resumes from a freeze must not send a request that was admitted earlier.
                 biased;
-                () = deadline => Err(BoxError::from("the API server did not answer in time")),
+                () = deadline => Err(BoxError::from("the API server did not respond in time")),
                 result = response => result,
             };
             metrics.count_request(&method, result.as_ref().ok().map(Response::status));
@@ -128,7 +122,7 @@ where
 
 type ResponseFuture = BoxFuture<'static, Result<Response<Box<DynBody>>, BoxError>>;
 
-/// The answer with all of its body, so that the time limit covers that too.
+/// Reads the whole response body, so that the timeout covers it too.
 fn buffer_body(future: ResponseFuture) -> ResponseFuture {
     let collected = future.and_then(|response| {
         let (head, body) = response.into_parts();
@@ -154,7 +148,7 @@ mod tests {
 
     const BUSY: &str = "HTTP/1.1 503 Busy\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
 
-    /// Sends one write, which fails, to a server that always gives this answer and closes no connection. Returns what the server got.
+    /// Sends one write, which fails, to a server that always sends `response` and never closes a connection. Returns the requests received.
     async fn failing_write(purpose: Purpose, response: &'static str) -> Vec<String> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut config = kube::Config::new(format!("http://{}", listener.local_addr().unwrap()).parse().unwrap());
@@ -173,7 +167,10 @@ mod tests {
         });
         let client = build(config, &purpose, &Metrics::default()).unwrap();
         let sent = client.request_text(Request::delete("/api/v1/x").body(Vec::new()).unwrap());
-        tokio::time::timeout(READ_TIMEOUT, sent).await.expect("it hangs").unwrap_err();
+        tokio::time::timeout(READ_TIMEOUT, sent)
+            .await
+            .expect("the request did not time out")
+            .unwrap_err();
         received.lock().clone()
     }
 

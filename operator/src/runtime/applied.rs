@@ -1,12 +1,11 @@
-//! Which objects are known to be as wanted, so that they are neither read nor written.
-//!
-//! In: what [`super::apply`] found or wrote. Out: whether an object of the same version is still so. Absent: the objects.
+//! Records the objects that [`super::apply`] found or left in their desired state, so that an unchanged object is neither read nor written
+//! again.
 
 use std::collections::HashMap;
 
 use super::{caches::Caches, locked::Locked};
 
-/// Which objects were found as wanted, at which version.
+/// The hash of the desired state and the resource version of each up-to-date object.
 #[derive(Debug, Default)]
 pub struct AppliedCache {
     entries: Locked<HashMap<ObjectId, Entry>>,
@@ -22,14 +21,15 @@ struct Entry {
 }
 
 impl AppliedCache {
-    /// Whether an object of this version is what gives this hash.
+    /// Whether this resource version is known to match the desired state with this hash.
     pub fn is_current(&self, key: &ObjectId, hash: &str, version: Option<&str>) -> bool {
         let entries = self.entries.lock();
-        entries.get(key)
+        entries
+            .get(key)
             .is_some_and(|entries| entries.hash == hash && Some(entries.version.as_str()) == version)
     }
 
-    /// Notes that it is. Of a kind that is not in the caches no version is known to compare with.
+    /// Records that the object matches `hash`. Kinds that are not cached are skipped, because there is no version to compare with later.
     pub fn record(&self, key: ObjectId, hash: String, version: Option<String>) {
         let Some(version) = version.filter(|_| Caches::is_cached_kind(&key.0)) else {
             return;
@@ -38,7 +38,7 @@ impl AppliedCache {
         entries.insert(key, Entry { hash, version });
     }
 
-    /// Forgets the objects that are gone.
+    /// Drops the entries of deleted objects.
     pub fn retain_cached(&self, caches: &Caches) {
         let mut entries = self.entries.lock();
         entries.retain(|(kind, namespace, name), _| caches.version(kind, &(namespace.clone(), name.clone())).is_some());

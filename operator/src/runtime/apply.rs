@@ -1,7 +1,7 @@
-//! The one way in which the operator writes objects: server-side apply, and nothing when nothing would change.
+//! Server-side apply for the objects that the operator manages. The write is skipped if it would change nothing.
 //!
-//! In: a typed object, with the owner that it must have. Out: the object as the API server has it. An object of that name without that
-//! owner is adopted if it is an orphan of the same KvCluster ([`super::adoption`]), and left alone otherwise. Absent: deletion, status, and what to apply.
+//! An existing object without the desired owner is adopted if it is an orphan of the same KvCluster ([`super::adoption`]), and is left
+//! untouched otherwise.
 
 use std::fmt::Debug;
 
@@ -23,49 +23,44 @@ use super::{
 };
 use crate::error::{Error, ErrorKind};
 
-/// The hash of what was applied last: a field that is no longer wanted is still in the object, and would not be missed otherwise.
+/// Holds the hash of the last applied state. Without it, a field that was removed from the desired state would stay in the object
+/// unnoticed.
 const ANNOTATION_APPLIED: &str = "kvfleet.dev/applied-hash";
 
-/// The version that no stored object has. An apply that names it creates an object, and conflicts with one that is there. A POST would do
-/// that too, but leave the fields to another manager, from which no later apply could take one away.
+/// A resource version that no stored object has. An apply with it creates the object, or conflicts if one exists. A POST would do the same,
+/// but would assign the fields to another manager, so that no later apply could remove them.
 const ABSENT_VERSION: &str = "1";
 
-/// Fields whose meaning changes by anything that is added: a selector with one more label may select nothing. An apply replaces each whole.
+/// Fields whose meaning changes with any addition: a selector with an extra label may select nothing. An apply replaces each atomically.
 const EXACT_FIELDS: [&str; 4] = ["selector", "podSelector", "ingress", "egress"];
 
-/// A kind of objects that the operator writes.
+/// A kind of object that the operator writes.
 pub trait Object: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned {}
 impl<K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned> Object for K {}
 
-/// Brings an object to what is wanted. Its kind, namespace and name are those of `desired`; its controller must be that of `desired`, or,
-/// where `desired` has none, its manager label must be the operator's.
+/// Creates or updates an object to match `desired`.
 ///
 /// # Errors
-/// [`Error::NotOwned`]; [`Error::Kubernetes`].
+/// [`Error::NotOwned`] unless an existing object has the controller of `desired` or can be adopted. If `desired` has no controller, the
+/// object must have the operator's managed-by label.
 pub async fn apply<K: Object>(context: &Context, desired: K) -> Result<(), Error> {
     apply_after(context, desired, async { Ok(()) }).await
 }
 
-/// As [`apply`], with a check that is awaited only if something is to be written.
-///
-/// # Errors
-/// As [`apply`], and those of `check`.
+/// Like [`apply`], but awaits `check` before writing. `check` is skipped if nothing needs to be written.
 pub async fn apply_after<K: Object, T>(context: &Context, desired: K, check: impl Future<Output = Result<T, Error>>) -> Result<(), Error> {
     let Some(pending) = diff(context, &desired).await? else {
         return Ok(());
     };
     check.await?;
     match write::<K>(context, pending).await {
-        // The looks at several objects may make the RoleBinding of their namespace at once: the others find it as they want it.
+        // Concurrent reconciles may race to create the RoleBinding of their namespace. The losers find it already up to date.
         Err(error) if error.kind() == ErrorKind::Conflict && diff(context, &desired).await?.is_none() => Ok(()),
         result => result,
     }
 }
 
 /// Adopts the object if it is an orphan that [`apply`] would adopt, and changes nothing else.
-///
-/// # Errors
-/// As [`apply`].
 pub async fn adopt_if_orphan<K: Object>(context: &Context, desired: &K) -> Result<(), Error> {
     match diff(context, desired).await?.and_then(|pending| pending.orphan) {
         Some(orphan) => adopt::<K>(context, &orphan.0, &orphan.1).await,
@@ -87,10 +82,12 @@ async fn write<K: Object>(context: &Context, pending: PendingWrite) -> Result<()
     let (kind, namespace, name) = &key;
     let api: Api<K> = Api::namespaced(context.client.clone(), namespace);
     if let Some(pre_patch) = pre_patch {
-        let patched = api.patch_metadata(name, &PatchParams::apply(MANAGER), &Patch::Merge(pre_patch)).await;
-        patched.map_err(Error::kubernetes(format!("put back {kind} {namespace}/{name}")))?;
+        let patched = api
+            .patch_metadata(name, &PatchParams::apply(MANAGER), &Patch::Merge(pre_patch))
+            .await;
+        patched.map_err(Error::kubernetes(format!("repair {kind} {namespace}/{name}")))?;
     }
-    // Forced: in an object that is ours, another manager's edit of a field that we set does not last.
+    // Force, so that another manager's edit of one of our fields is reverted.
     let parameters = PatchParams::apply(MANAGER).force();
     let stored = api
         .patch(name, &parameters, &Patch::Apply(&annotated))
@@ -101,16 +98,13 @@ async fn write<K: Object>(context: &Context, pending: PendingWrite) -> Result<()
     Ok(())
 }
 
-/// The object as `Kind name`, if it is not what is wanted. Nothing is written.
-///
-/// # Errors
-/// As [`apply`].
+/// Returns `Kind name` if the object differs from `desired`. Writes nothing.
 pub async fn difference<K: Object>(context: &Context, desired: &K) -> Result<Option<String>, Error> {
     let pending = diff(context, desired).await?;
     Ok(pending.map(|PendingWrite { key: (kind, _, name), .. }| format!("{kind} {name}")))
 }
 
-/// Whether `desired` is what was applied to `live` last, so that whatever differs is an edit by another.
+/// Whether `desired` is the state that was last applied to `live`. If so, any difference is someone else's edit.
 pub fn was_applied<K: Object>(live: &K, desired: &K) -> bool {
     serde_json::to_value(desired).is_ok_and(|desired| live.annotations().get(ANNOTATION_APPLIED) == Some(&hash_of(&desired)))
 }
@@ -119,18 +113,17 @@ fn hash_of(desired: &Value) -> String {
     crate::hash::short(desired.to_string().as_bytes())
 }
 
-/// What would be written.
 struct PendingWrite {
     key: ObjectId,
     hash: String,
     /// The metadata of the live object and its new controller, if it has none.
     orphan: Option<Box<(ObjectMeta, OwnerReference)>>,
-    /// A merge patch that has to come before the apply.
+    /// A merge patch that must precede the apply.
     pre_patch: Option<Value>,
     annotated: Value,
 }
 
-/// None: the object is as wanted.
+/// Returns the write that is needed, or `None` if the object is up to date.
 async fn diff<K: Object>(context: &Context, desired: &K) -> Result<Option<PendingWrite>, Error> {
     let kind = K::kind(&()).into_owned();
     let name = desired.name_any();
@@ -153,14 +146,17 @@ async fn diff<K: Object>(context: &Context, desired: &K) -> Result<Option<Pendin
         .get_opt(&name)
         .await
         .map_err(Error::kubernetes(format!("read {kind} {namespace}/{name}")))?;
-    // An object that another owner makes between this read and the write is not taken over.
+    // The precondition prevents taking over an object that another owner creates between this read and the write.
     let precondition = match &live {
         Some(live) => ("uid", live.uid()),
         None => ("resourceVersion", Some(ABSENT_VERSION.to_owned())),
     };
     let (mut pre_patch, mut orphan) = (None, None);
     if let Some(live) = live {
-        if !is_ours(live.meta(), desired.meta()) && !is_left_behind(live.meta(), desired.meta()) && !is_orphan_of(live.meta(), desired.labels()) {
+        if !is_ours(live.meta(), desired.meta())
+            && !is_left_behind(live.meta(), desired.meta())
+            && !is_orphan_of(live.meta(), desired.labels())
+        {
             return Err(match deleted_owner_kind(live.meta(), desired.meta()) {
                 Some(owner) => Error::BeingCollected { kind, name, owner },
                 None => Error::NotOwned { kind, name },
@@ -187,21 +183,24 @@ async fn diff<K: Object>(context: &Context, desired: &K) -> Result<Option<Pendin
     }))
 }
 
-/// A merge patch for what an apply cannot put right, because it leaves what others have added and the result would be refused: a Service's
-/// port of our name under another number, or a budget's `minAvailable` beside our `maxUnavailable`.
+/// Builds a merge patch for edits that an apply cannot revert. An apply keeps what others have added, and the result would be invalid: a
+/// Service port with our name but another number, or a PodDisruptionBudget's `minAvailable` next to our `maxUnavailable`.
 fn repair_patch(live: &Value, desired: &Value) -> Option<Value> {
     let (stored, desired_spec) = (live.get("spec")?, desired.get("spec")?);
-    // The chart's admission policies let no write through that leaves an object without its labels and its selector.
+    // The chart's admission policies reject any write that leaves an object without its labels and selector.
     let metadata = json!({ "uid": live.pointer("/metadata/uid"), "labels": desired.pointer("/metadata/labels") });
     let selector = desired_spec.get("selector")?;
     let spec = match (stored.get("minAvailable"), desired_spec.get("maxUnavailable")) {
         (Some(_), Some(max_unavailable)) => json!({ "selector": selector, "minAvailable": null, "maxUnavailable": max_unavailable }),
-        _ => json!({ "selector": selector, "ports": repaired_ports(stored.get("ports")?.as_array()?, desired_spec.get("ports")?.as_array()?)? }),
+        _ => {
+            json!({ "selector": selector, "ports": repaired_ports(stored.get("ports")?.as_array()?, desired_spec.get("ports")?.as_array()?)? })
+        }
     };
     Some(json!({ "metadata": metadata, "spec": spec }))
 }
 
-/// Our ports and those that others added; none unless one of ours has another number or protocol. The API server keeps each name's `nodePort`.
+/// Returns our ports plus those that others added, or `None` unless one of ours has a changed number or protocol. The API server preserves
+/// `nodePort` by port name.
 fn repaired_ports<'a>(live: &'a [Value], desired: &'a [Value]) -> Option<Vec<&'a Value>> {
     let same = |field: &str, one: &Value, other: &Value| one.get(field) == other.get(field);
     let same_number = |port: &Value, own: &Value| same("port", port, own) && same("protocol", port, own);
@@ -211,10 +210,10 @@ fn repaired_ports<'a>(live: &'a [Value], desired: &'a [Value]) -> Option<Vec<&'a
     live.iter().any(is_moved).then(|| ports.collect())
 }
 
-/// A reference that makes `owner` the controller of an object.
+/// Returns an owner reference that makes `owner` the controller of an object.
 ///
 /// # Errors
-/// [`Error::Pending`] for an object that the API server has not stored yet.
+/// [`Error::Pending`] if `owner` has no uid yet.
 pub fn controller_of<K: Resource<DynamicType = ()>>(owner: &K) -> Result<OwnerReference, Error> {
     owner
         .controller_owner_ref(&())
@@ -232,8 +231,8 @@ fn is_ours(live: &ObjectMeta, desired: &ObjectMeta) -> bool {
     }
 }
 
-/// Whether it was left behind by an earlier KvCluster of the same data: the operator made it for this cluster id, and it has no controller,
-/// or one that is gone by now and whose going it survives, because it shares another owner (a volume claim) with what is wanted.
+/// Whether `live` was left behind by an earlier KvCluster with the same data. The operator must have created it for this cluster id. It
+/// either has no controller, or outlives its deleted controller because it shares another owner (a PVC) with `desired`.
 fn is_left_behind(live: &ObjectMeta, desired: &ObjectMeta) -> bool {
     let id = label(desired, LABEL_CLUSTER_ID);
     if id.is_none() || label(live, LABEL_CLUSTER_ID) != id || label(live, LABEL_MANAGED_BY) != Some(MANAGER) {
@@ -243,7 +242,8 @@ fn is_left_behind(live: &ObjectMeta, desired: &ObjectMeta) -> bool {
     controller(live).is_none() || (deleted_owner_kind(live, desired).is_some() && owners(live).any(is_shared))
 }
 
-/// The kind of the owner, where it is an object of the same kind and name that lived before: then the object goes by itself.
+/// Returns the kind of the controller of `live` if that is a deleted predecessor with the same kind and name. The garbage collector then
+/// removes the object.
 fn deleted_owner_kind(live: &ObjectMeta, desired: &ObjectMeta) -> Option<String> {
     let (owner, expected) = (controller(live)?, controller(desired)?);
     (owner.kind == expected.kind && owner.name == expected.name).then(|| owner.kind.clone())
@@ -257,7 +257,7 @@ fn owners(object: &ObjectMeta) -> impl Iterator<Item = &OwnerReference> {
     object.owner_references.iter().flatten()
 }
 
-/// Whether everything in `desired` is in `live`, which may have more: what the API server filled in.
+/// Whether `live` contains everything in `desired`. It may have more, such as defaults set by the API server.
 fn covers(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(key, desired)| match live.get(key) {
@@ -374,13 +374,16 @@ mod tests {
         let claim = || owner("PersistentVolumeClaim", "data", "claim", None);
         let desired = meta(MANAGER, "id", vec![owner("KvCluster", "prod", "new", Some(true)), claim()]);
         let deleted = || owner("KvCluster", "prod", "old", Some(true));
-        assert!(is_left_behind(&meta(MANAGER, "id", vec![claim()]), &desired), "the controller is gone");
+        assert!(
+            is_left_behind(&meta(MANAGER, "id", vec![claim()]), &desired),
+            "the controller is deleted"
+        );
         assert!(
             is_left_behind(&meta(MANAGER, "id", vec![deleted(), claim()]), &desired),
             "it survives its controller"
         );
         for (other, case) in [
-            (meta(MANAGER, "id", vec![deleted()]), "it goes with its controller"),
+            (meta(MANAGER, "id", vec![deleted()]), "it is collected with its controller"),
             (meta(MANAGER, "other", vec![claim()]), "another cluster's"),
             (meta("someone", "id", vec![claim()]), "not the operator's"),
             (

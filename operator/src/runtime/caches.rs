@@ -1,16 +1,15 @@
-//! What the operator keeps in memory of the API server, once for all controllers: KvClusters, Tenants, the members' pods without what is
-//! not read, and of every other object only its metadata.
+//! Watch caches shared by all controllers: KvClusters, Tenants, trimmed pods and PVCs, and the metadata of the other managed objects.
 //!
-//! In: watches, one set for each namespace worked in, or one for all. Out: lookups by name and by cluster, and word of each change
-//! ([`super::triggers`]). Absent: Secrets, which are read when they are needed; decisions on a store that was never filled.
+//! There is one set of watches per watched namespace, or one for all namespaces. Changes are sent to [`super::triggers`]. Secrets are not
+//! cached: they are read on demand.
 
 mod claims;
-pub mod typed;
 mod nodes;
 pub mod packed;
 pub mod scope;
 pub mod stores;
 pub mod tenants;
+pub mod typed;
 mod unreadable;
 
 use std::sync::{Arc, atomic::Ordering};
@@ -28,9 +27,9 @@ use kvfleet_crds::{KvCluster, Tenant};
 use tokio::sync::watch;
 
 use self::{
-    typed::{TypedCache, WatchTask},
     scope::Scope,
     stores::Stores,
+    typed::{TypedCache, WatchTask},
 };
 use super::{key::Key, triggers::Triggers};
 
@@ -39,29 +38,29 @@ pub struct Caches {
     synced: watch::Receiver<bool>,
 }
 
-/// What keeps the stores current.
+/// The watches that keep the stores up to date.
 pub struct Watches {
     watches: Vec<WatchTask>,
     waiter: SyncWaiter,
 }
 
 impl Watches {
-    /// Watches for as long as it is polled.
+    /// Runs the watches until the future is dropped.
     pub async fn run(self) {
         let Watches { watches, waiter } = self;
         future::join(waiter.wait(), future::join_all(watches)).await;
     }
 }
 
-/// The one that waits for the stores. There is one of it: a kube-runtime store wakes only the last of several that wait for it, and the
-/// others would wait without end. Everything else waits in [`Caches::filled`], where each is woken.
+/// The only waiter on the stores. A kube-runtime store wakes only the last of several waiters, so the others would wait forever. All other
+/// code uses [`Caches::wait_for_sync`], which wakes every waiter.
 struct SyncWaiter {
     stores: Vec<BoxFuture<'static, ()>>,
     synced: watch::Sender<bool>,
 }
 
 impl SyncWaiter {
-    /// Resolves, and lets go those who wait in [`Caches::filled`], when every store that decisions are made on has been filled once.
+    /// Waits for the initial list of every required store, then wakes the callers of [`Caches::wait_for_sync`].
     async fn wait(self) {
         let SyncWaiter { stores, synced } = self;
         future::join_all(stores).await;
@@ -69,17 +68,17 @@ impl SyncWaiter {
     }
 }
 
-/// Resolves when a store has been filled once. It takes the store's only place to wait.
+/// Waits for a store's initial list. This occupies the store's only waker slot.
 #[expect(clippy::disallowed_methods, reason = "called once for each store: see `Filling`")]
 async fn wait_for_store<K>(store: Store<K>)
 where
     K: Resource<DynamicType = ()> + Clone + 'static,
 {
-    // An error says that the watch is gone, which ends the process elsewhere.
+    // An error means that the watch has ended, and `run` then stops the process.
     let _ = store.wait_until_ready().await;
 }
 
-/// Those that decisions are made on.
+/// Returns a sync future for each store that reconcile decisions depend on.
 fn required_stores(stores: &Stores) -> Vec<BoxFuture<'static, ()>> {
     let Stores {
         scope: _,
@@ -88,12 +87,12 @@ fn required_stores(stores: &Stores) -> Vec<BoxFuture<'static, ()>> {
         config_maps,
         stateful_sets,
         claims,
-        // Waited for by their controller, and by nothing else: a list of Tenants that does not come holds up no KvCluster.
+        // Only the Tenant controller waits for these, so a stalled Tenant list blocks no KvCluster.
         tenants: _,
         tenant_index: _,
-        // Only lets a primary hand over sooner than its eviction would.
+        // Only lets a primary transfer leadership before it is evicted.
         cordoned: _,
-        // Only spare a read of what is as wanted.
+        // These only save reads of objects that are up to date.
         service_accounts: _,
         services: _,
         disruption_budgets: _,
@@ -109,7 +108,7 @@ fn required_stores(stores: &Stores) -> Vec<BoxFuture<'static, ()>> {
 }
 
 impl Caches {
-    /// The stores, empty until the watches run.
+    /// Creates the stores, which stay empty until the watches run.
     pub fn open(client: &Client, scopes: Vec<Scope>, triggers: &Arc<Triggers>) -> (Self, Watches) {
         let (scopes, watches): (Vec<Stores>, Vec<_>) = scopes.into_iter().map(|scope| Stores::open(client, scope, triggers)).unzip();
         let (sender, synced) = watch::channel(false);
@@ -121,12 +120,12 @@ impl Caches {
         (Caches { scopes, synced }, Watches { watches, waiter })
     }
 
-    /// The KvClusters of each scope.
+    /// Returns the KvCluster cache of each scope.
     pub fn cluster_caches(&self) -> Vec<TypedCache<KvCluster>> {
         self.scopes.iter().map(|stores| stores.clusters.clone()).collect()
     }
 
-    /// The Tenants of each scope.
+    /// Returns the Tenant cache of each scope.
     pub fn tenant_caches(&self) -> Vec<TypedCache<Tenant>> {
         self.scopes.iter().map(|stores| stores.tenants.clone()).collect()
     }
@@ -146,13 +145,12 @@ impl Caches {
         })
     }
 
-    /// Whether the Tenants of a namespace are known: an empty store holds none either.
+    /// Whether the namespace's Tenants have been listed. Until then, an empty result does not mean that there are none.
     pub fn tenants_synced(&self, namespace: &str) -> bool {
         self.stores(namespace)
             .is_some_and(|stores| stores.tenants.listed.load(Ordering::Relaxed))
     }
 
-    /// Whether the operator works in a namespace.
     pub fn is_watched(&self, namespace: &str) -> bool {
         self.stores(namespace).is_some()
     }
@@ -161,12 +159,12 @@ impl Caches {
         self.stores(&tenant.0)?.tenants.get(tenant)
     }
 
-    /// The Tenants that name a cluster, in any namespace, whether or not it consents.
+    /// Returns the Tenants in any namespace that reference a cluster, whether or not the cluster allows them.
     pub fn tenants(&self, cluster: &Key) -> Vec<Arc<Tenant>> {
         self.tenants_named(cluster, None)
     }
 
-    /// Those of them that want a tenant name; with none, all.
+    /// Returns the cluster's Tenants that request this tenant name, or all of them for `None`.
     pub fn tenants_named(&self, cluster: &Key, name: Option<&str>) -> Vec<Arc<Tenant>> {
         let found = |stores: &Stores| stores.tenant_index.lock().of_cluster(cluster, name, |key| stores.tenants.get(key));
         self.scopes.iter().flat_map(found).collect()
@@ -183,30 +181,29 @@ impl Caches {
             .is_some_and(|stores| stores.tenant_index.lock().in_namespace(namespace).next().is_some())
     }
 
-    /// The pods of a cluster's members, by name.
+    /// Returns the pods of a cluster's members, sorted by name.
     pub fn pods(&self, cluster: &Key) -> Vec<Arc<Pod>> {
         self.stores(&cluster.0)
             .map_or_else(Vec::new, |stores| stores.pods.of_cluster(cluster))
     }
 
-    /// The metadata of a cluster's ConfigMaps.
     pub fn config_maps(&self, cluster: &Key) -> Vec<Arc<PartialObjectMeta<ConfigMap>>> {
         self.stores(&cluster.0)
             .map_or_else(Vec::new, |stores| stores.config_maps.of_cluster(cluster))
     }
 
-    /// A cluster's volume claims, without what is not read.
+    /// Returns a cluster's PVCs, trimmed to the fields that the operator reads.
     pub fn claims(&self, cluster: &Key) -> Vec<Arc<PersistentVolumeClaim>> {
         self.stores(&cluster.0)
             .map_or_else(Vec::new, |stores| stores.claims.of_cluster(cluster))
     }
 
-    /// Whether the operator has the right to see nodes.
+    /// Whether the operator has permission to watch nodes.
     pub fn watches_nodes(&self) -> bool {
         self.scopes.iter().any(|stores| stores.scope == Scope::All)
     }
 
-    /// Whether a node is cordoned; false where the operator may not see nodes.
+    /// Whether a node is cordoned. Always false if the operator may not watch nodes.
     pub fn is_cordoned(&self, node: &str) -> bool {
         self.scopes.iter().any(|stores| stores.cordoned.contains(node))
     }
@@ -215,7 +212,7 @@ impl Caches {
         self.stores(&key.0)?.stateful_sets.get(key)
     }
 
-    /// Whether objects of this kind have a version here.
+    /// Whether `version` supports this kind.
     pub fn is_cached_kind(kind: &str) -> bool {
         matches!(
             kind,
@@ -223,7 +220,7 @@ impl Caches {
         )
     }
 
-    /// The version of an object, if its kind is kept here and it is known.
+    /// Returns the resource version of a cached object.
     pub fn version(&self, kind: &str, object: &Key) -> Option<String> {
         let stores = self.stores(&object.0)?;
         match kind {
@@ -238,17 +235,17 @@ impl Caches {
         }
     }
 
-    /// Tells whether the stores have been filled once.
+    /// Returns a function that reports whether the stores have synced.
     pub fn sync_probe(&self) -> impl Fn() -> bool + Send + Sync + use<> {
         let synced = self.synced.clone();
         move || *synced.borrow()
     }
 
-    /// Resolves when the stores have been filled once: any number may wait. Controllers wait here before they start, so that no
-    /// reconciliation waits for a store or decides on one that is not filled.
+    /// Waits for the initial sync of the stores. Any number of tasks may wait. Controllers call this before they start, so that no
+    /// reconcile blocks on a store or acts on an unsynced one.
     pub async fn wait_for_sync(&self) {
         let mut synced = self.synced.clone();
-        // An error says that the one who fills is gone, which ends the process elsewhere.
+        // An error means that the watches have ended, and `run` then stops the process.
         let _ = synced.wait_for(|synced| *synced).await;
     }
 
@@ -265,7 +262,7 @@ mod tests {
 
     use super::*;
 
-    /// A kube-runtime store wakes the last of them alone.
+    /// A kube-runtime store would wake only the last waiter.
     #[tokio::test]
     async fn sync_wakes_all_waiters() {
         let (store, mut writer) = reflector::store::<KvCluster>();
@@ -288,6 +285,8 @@ mod tests {
         writer.apply_watcher_event(&watcher::Event::Init);
         writer.apply_watcher_event(&watcher::Event::InitDone);
         let all = async { while waiting.join_next().await.is_some() {} };
-        tokio::time::timeout(Duration::from_secs(10), all).await.expect("one was not woken");
+        tokio::time::timeout(Duration::from_secs(10), all)
+            .await
+            .expect("a waiter was not woken");
     }
 }

@@ -1,8 +1,8 @@
-//! Whose turn it is to ask a cluster's members: each cluster gets a few, so that the Tenants of one that answers slowly, or not at all,
-//! keep those of no other cluster waiting. A shard has a [`max_share`] of its cluster's turns, and a namespace a share of that.
+//! Limits the concurrent admin calls to each cluster, so that the Tenants of a slow or unreachable cluster do not delay those of others. A
+//! shard gets at most a [`max_share`] of its cluster's permits, and a namespace a share of that.
 //!
-//! In: Tenants that want to ask, and whether members answered. Out: a [`PermitResult`]; and word to those that wait, one namespace after the other.
-//! Absent: what is asked. A Tenant that waits holds none of the controller's places: it is looked at again when its turn comes.
+//! A Tenant without a permit does not occupy a controller worker. It is queued and triggered when a permit is free, round-robin by
+//! namespace.
 
 use std::{
     collections::HashMap,
@@ -11,37 +11,37 @@ use std::{
 };
 
 use crate::runtime::{
-    key::{Key, reference},
     fair_queue::{FairQueue, max_share},
+    key::{Key, reference},
     locked::Locked,
     triggers::Triggers,
 };
 
-/// How many Tenants of one cluster ask at a time: 11 at most of one shard, 8 of them of one namespace. Members answer within milliseconds,
-/// so this is some thousand Tenants a second.
+/// Permits per cluster. One shard gets at most 11, and one namespace 8 of those. Members respond within milliseconds, so this allows a few
+/// thousand Tenants per second.
 const MAX_IN_FLIGHT: usize = 16;
-/// How long no Tenant asks after a failure, and at most after many: then one asks for all.
+/// Initial and maximum backoff after a failed call. When it expires, one Tenant probes the target for all.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
-/// After so many failures in a row it is said that the shard cannot be asked; before, what was said stands.
+/// Number of consecutive failures after which the target is reported as unavailable. Until then, Tenants keep their status.
 const FAILURE_THRESHOLD: u32 = 2;
-/// A Tenant that waits is looked at again by itself after this, should its turn have been lost with another Tenant that went.
+/// A queued Tenant is reconciled again after this time, in case its wakeup went to a Tenant that has since been deleted.
 pub const REQUEUE_DELAY: Duration = Duration::from_secs(15);
 
-/// The turns of all clusters: in each queue at most one name for each Tenant.
+/// The permits and wait queues of all clusters. A Tenant has at most one entry in each queue.
 pub struct CallLimiter {
     clusters: Locked<HashMap<Key, ClusterCalls>>,
     triggers: Arc<Triggers>,
 }
 
-/// Whose answer a Tenant needs.
+/// The shards that a Tenant needs to call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CallTarget {
     Shard(u32),
-    /// That of every shard, as one does that is not placed yet.
+    /// Every shard, as for a Tenant that is not placed yet.
     All,
 }
 
-/// A turn that is taken, and by which Tenant.
+/// A call in flight: its target and the calling Tenant.
 type Call = (CallTarget, Arc<Key>);
 
 #[derive(Default)]
@@ -53,24 +53,24 @@ struct ClusterCalls {
 #[derive(Default)]
 struct Queue {
     waiting: FairQueue,
-    /// Of each that waits.
+    /// The enqueue time of each waiting Tenant.
     since: HashMap<Arc<Key>, Instant>,
     failures: u32,
-    /// Until when no Tenant asks, and what the last one was told.
+    /// The end of the backoff, and the error that caused it.
     paused: Option<(Instant, String)>,
 }
 
-/// Whether a Tenant may ask now.
+/// The result of a request for a permit.
 pub enum PermitResult {
-    /// It may, for as long as it holds this.
+    /// The Tenant may call the members while it holds the permit.
     Granted(CallPermit),
-    /// Others ask, or one has just failed. It is triggered in its turn, or looks again after this long.
+    /// No permit is free, or a call has just failed. The Tenant is triggered when a permit is free, or retries after this delay.
     Wait(Duration),
-    /// The members did not answer others, and why; they are asked again after this long.
+    /// Calls of other Tenants failed repeatedly. Holds the last error and the remaining backoff.
     Unavailable(String, Duration),
 }
 
-/// One turn. It ends when this is dropped.
+/// Permission to call a target. Released on drop.
 pub struct CallPermit {
     limiter: Arc<CallLimiter>,
     cluster: Key,
@@ -78,7 +78,7 @@ pub struct CallPermit {
 }
 
 impl CallLimiter {
-    /// Sends word through `triggers`.
+    /// Creates a limiter that wakes queued Tenants through `triggers`.
     pub fn new(triggers: Arc<Triggers>) -> Arc<Self> {
         Arc::new(CallLimiter {
             clusters: Locked::default(),
@@ -86,7 +86,7 @@ impl CallLimiter {
         })
     }
 
-    /// A turn for a Tenant, if there is one.
+    /// Tries to acquire a permit for a Tenant, and queues the Tenant if none is free.
     #[must_use]
     pub fn acquire(self: &Arc<Self>, cluster: &Key, target: CallTarget, tenant: Key, now: Instant) -> PermitResult {
         let mut clusters = self.clusters.lock();
@@ -117,7 +117,7 @@ impl CallLimiter {
         PermitResult::Wait(REQUEUE_DELAY)
     }
 
-    /// Members answered.
+    /// Ends the target's backoff and wakes the queued Tenants.
     pub fn record_success(&self, cluster: &Key, target: CallTarget) {
         let mut clusters = self.clusters.lock();
         let Some(cluster) = clusters.get_mut(cluster) else { return };
@@ -128,13 +128,13 @@ impl CallLimiter {
         }
     }
 
-    /// No member answered. Says how long no Tenant asks them now.
+    /// Records that no member responded, and returns the backoff.
     pub fn record_failure(&self, cluster: &Key, target: CallTarget, reason: &str, now: Instant) -> Duration {
         let mut clusters = self.clusters.lock();
         let queue = clusters.entry(cluster.clone()).or_default().queues.entry(target).or_default();
         let (min, max) = BACKOFF;
         let backoff = min.saturating_mul(1 << queue.failures.min(8)).min(max);
-        // Of several that asked at the same time the first to fail counts.
+        // Concurrent failures count once.
         if queue.paused.as_ref().is_none_or(|(until, _)| *until <= now) {
             queue.failures = queue.failures.saturating_add(1);
             queue.paused = Some((now + backoff, reason.to_owned()));
@@ -142,7 +142,7 @@ impl CallLimiter {
         backoff
     }
 
-    /// The cluster is gone or is another: those that wait look for themselves.
+    /// Wakes all queued Tenants of a cluster that was deleted or recreated, and drops its queues.
     pub fn remove(&self, cluster: &Key) {
         let mut clusters = self.clusters.lock();
         let Some(ClusterCalls { in_flight, queues }) = clusters.get_mut(cluster) else {
@@ -156,7 +156,7 @@ impl CallLimiter {
         }
     }
 
-    /// Has as many looked at as there are turns, first for the shard that holds the fewest.
+    /// Triggers one queued Tenant per free permit, starting with the shard that holds the fewest.
     fn wake(&self, cluster: &mut ClusterCalls) {
         let mut in_flight = cluster.in_flight.clone();
         let mut queues: Vec<_> = cluster.queues.iter_mut().collect();
@@ -174,20 +174,27 @@ impl CallLimiter {
 }
 
 impl Queue {
-    /// How many more may ask. One asks for all while it is not known whether members answer.
+    /// Returns the number of free permits. After a failure, only one call at a time is allowed until one succeeds.
     fn free(&self, in_flight: &[Call], target: CallTarget) -> usize {
         let held = holders(in_flight, target).count();
         let available = held + MAX_IN_FLIGHT.saturating_sub(in_flight.len());
-        let limit = if self.failures > 0 { available.min(1) } else { max_share(available) };
+        let limit = if self.failures > 0 {
+            available.min(1)
+        } else {
+            max_share(available)
+        };
         limit.saturating_sub(held)
     }
 }
 
 fn holders(in_flight: &[Call], target: CallTarget) -> impl Iterator<Item = &Key> {
-    in_flight.iter().filter(move |(other, _)| *other == target).map(|(_, tenant)| &**tenant)
+    in_flight
+        .iter()
+        .filter(move |(other, _)| *other == target)
+        .map(|(_, tenant)| &**tenant)
 }
 
-/// Whether a namespace may have one of the `free` turns.
+/// Whether a namespace may take one of the `free` permits.
 fn has_capacity(in_flight: &[Call], target: CallTarget, namespace: &str, free: usize) -> bool {
     let held = holders(in_flight, target).filter(|tenant| tenant.0 == namespace).count();
     held < max_share(held + free)
@@ -231,7 +238,7 @@ mod tests {
     fn granted(result: PermitResult) -> CallPermit {
         match result {
             PermitResult::Granted(permit) => permit,
-            PermitResult::Wait(_) | PermitResult::Unavailable(..) => panic!("no turn"),
+            PermitResult::Wait(_) | PermitResult::Unavailable(..) => panic!("no permit"),
         }
     }
 
@@ -247,13 +254,13 @@ mod tests {
             assert!(matches!(limiter.acquire(&slow, FIRST, tenant(name), now), PermitResult::Wait(_)));
         }
         let _other = granted(limiter.acquire(&cluster("other"), FIRST, tenant("z"), now));
-        assert!(triggers.try_recv().is_err(), "no turn has come");
+        assert!(triggers.try_recv().is_err(), "no permit was released");
         permits.pop();
         assert_eq!(triggers.try_recv().unwrap(), reference(&tenant("x")));
-        assert!(triggers.try_recv().is_err(), "one turn ended");
+        assert!(triggers.try_recv().is_err(), "only one permit was released");
         drop(permits);
         assert_eq!(triggers.try_recv().unwrap(), reference(&tenant("y")));
-        assert!(triggers.try_recv().is_err(), "each name once");
+        assert!(triggers.try_recv().is_err(), "each Tenant is triggered once");
     }
 
     #[test]
@@ -263,20 +270,20 @@ mod tests {
         let lost = cluster("lost");
         let _permit = granted(limiter.acquire(&lost, FIRST, tenant("a"), start));
         assert_eq!(limiter.record_failure(&lost, FIRST, "no quorum", start), SECOND);
-        // One failure may be a blip: what was said of the others stands.
+        // A single failure may be a blip, so the other Tenants keep their status.
         assert!(matches!(limiter.acquire(&lost, FIRST, tenant("b"), start), PermitResult::Wait(_)));
         drop(_permit);
         let later = start + SECOND;
         let permit = granted(limiter.acquire(&lost, FIRST, tenant("a"), later));
         assert!(
             matches!(limiter.acquire(&lost, FIRST, tenant("b"), later), PermitResult::Wait(_)),
-            "one asks for all"
+            "only one call probes the target"
         );
         assert_eq!(limiter.record_failure(&lost, FIRST, "no quorum", later), 2 * SECOND);
         drop(permit);
         while triggers.try_recv().is_ok() {}
         let PermitResult::Unavailable(reason, delay) = limiter.acquire(&lost, FIRST, tenant("b"), later) else {
-            panic!("two failures in a row are told");
+            panic!("two consecutive failures are reported");
         };
         assert_eq!((reason.as_str(), delay), ("no quorum", 2 * SECOND));
         let later = later + 2 * SECOND;
@@ -311,13 +318,16 @@ mod tests {
         assert_eq!(triggers.try_recv().unwrap(), reference(&tenant("x")));
         drop(permits);
         limiter.remove(&deleted);
-        assert!(limiter.clusters.lock().is_empty(), "nothing is kept of it");
+        assert!(limiter.clusters.lock().is_empty(), "the cluster's state is dropped");
     }
 
-    /// A hundred Tenants of a namespace want to ask; the turns that they get.
+    /// Requests permits for a hundred Tenants of one namespace, and returns those that are granted.
     fn flood(limiter: &Arc<CallLimiter>, target: CallTarget, namespace: &str) -> Vec<PermitResult> {
         let acquire = |number: u32| limiter.acquire(&cluster("prod"), target, (namespace.to_owned(), number.to_string()), Instant::now());
-        (0..100).map(acquire).filter(|result| matches!(result, PermitResult::Granted(_))).collect()
+        (0..100)
+            .map(acquire)
+            .filter(|result| matches!(result, PermitResult::Granted(_)))
+            .collect()
     }
 
     #[test]
@@ -339,13 +349,18 @@ mod tests {
         limiter.record_failure(&prod, bad, "no quorum", now + SECOND);
         assert_eq!(flood(&limiter, FIRST, "apps").len(), 3);
         limiter.record_success(&prod, FIRST);
-        assert!(matches!(limiter.acquire(&prod, bad, tenant("x"), now + SECOND), PermitResult::Unavailable(..)));
+        assert!(matches!(
+            limiter.acquire(&prod, bad, tenant("x"), now + SECOND),
+            PermitResult::Unavailable(..)
+        ));
     }
 
     #[test]
     fn shards_share_the_cluster_limit() {
         let (limiter, _triggers) = setup();
-        let held: Vec<_> = (0..16).flat_map(|shard| flood(&limiter, CallTarget::Shard(shard), "apps")).collect();
+        let held: Vec<_> = (0..16)
+            .flat_map(|shard| flood(&limiter, CallTarget::Shard(shard), "apps"))
+            .collect();
         assert_eq!(held.len(), MAX_IN_FLIGHT);
     }
 }

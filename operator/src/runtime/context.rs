@@ -1,6 +1,4 @@
-//! What all controllers share: the guarded client, the caches, the way to members, and events.
-//!
-//! In: the configuration and what `run` has opened. Out: [`Context`]. Absent: any decision.
+//! The [`Context`] shared by all controllers: the Lease-guarded client, caches, admin clients and event recorder.
 
 use std::{
     sync::Arc,
@@ -23,27 +21,22 @@ use super::{
 };
 use crate::{config::Config, error::Error};
 
-/// How long a pass waits for an event to be written. An event is news; the pass is what keeps the cluster.
+/// Short, because events are informational and must not hold up the reconcile.
 const EVENT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often what is kept of objects that are gone is dropped.
+/// Interval at which the state of deleted objects is dropped.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(60);
 
 pub struct Context {
-    /// Stops writing requests while the Lease is not held.
+    /// Rejects writes while the Lease is not held.
     pub client: Client,
-    /// What the operator was told.
     pub config: Config,
-    /// What is known of the API server's objects.
     pub caches: Caches,
-    /// Where word of changes is sent.
     pub triggers: Arc<Triggers>,
-    /// The ways to members.
     pub admins: AdminClients,
-    /// What [`super::apply`] knows to be as wanted.
+    /// The objects that [`super::apply`] knows to be up to date.
     pub applied: AppliedCache,
-    /// Whether every object is looked at.
     pub watchdog: Watchdog,
-    /// Whether what was read from Secrets still holds.
+    /// Tracks whether data read from Secrets is still current.
     pub secrets: Arc<SecretChanges>,
     pub metrics: Metrics,
     pub terminating: TerminatingNamespaces,
@@ -76,7 +69,7 @@ impl Context {
         }
     }
 
-    /// Tells what happened to an object, to those who ask `kubectl describe`. A lost event is logged, and changes nothing.
+    /// Publishes a Kubernetes event for an object. A failure is logged and otherwise ignored.
     pub async fn event<K>(&self, object: &K, type_: EventType, reason: &str, action: &str, note: String)
     where
         K: Resource<DynamicType = ()>,
@@ -95,12 +88,12 @@ impl Context {
         match written.map(|written| written.map_err(Error::kubernetes("write an event"))) {
             Ok(Ok(())) => {}
             Ok(Err(error)) if error.is_namespace_terminating() => self.terminating.record(object, &self.caches, Instant::now()),
-            Ok(Err(error)) => tracing::warn!(reason, error = %crate::error::chain(&error), "an event could not be written"),
-            Err(_) => tracing::warn!(reason, timeout = ?EVENT_TIMEOUT, "an event could not be written in time"),
+            Ok(Err(error)) => tracing::warn!(reason, error = %crate::error::chain(&error), "cannot write an event"),
+            Err(_) => tracing::warn!(reason, timeout = ?EVENT_TIMEOUT, "timed out writing an event"),
         }
     }
 
-    /// Forgets what is kept of objects that are gone, for as long as it is polled.
+    /// Periodically drops the state of deleted objects. Never returns.
     pub async fn prune_loop(self: Arc<Self>) {
         loop {
             tokio::time::sleep(PRUNE_INTERVAL).await;
@@ -122,7 +115,7 @@ mod tests {
     use super::*;
     use crate::runtime::{lease::guard::ClockReading, triggers};
 
-    /// An API server that never answers.
+    /// An API server that never responds.
     struct HangingServer;
 
     impl tower::Service<hyper::Request<Body>> for HangingServer {

@@ -1,7 +1,5 @@
-//! The wiring of a controller: from names of objects that have changed to looks at them, each in its time.
-//!
-//! In: a kind as it is kept, triggers, and a [`Reconciler`]. Out: looks, with what is remembered of the object, noted for the watchdog; a
-//! failed one is tried again by the policy of [`retry`]. Absent: what a look does.
+//! The controller loop. It queues the keys of changed objects and runs a [`Reconciler`] on each, with the object's in-memory state. Every
+//! reconcile is reported to the watchdog, and failures follow the [`retry`] policy.
 
 pub mod queue;
 
@@ -23,17 +21,17 @@ use super::{
     caches::typed::TypedCache,
     context::Context,
     key::{Key, key, reference},
-    object_state::{ObjectStates, ObjectState},
     metrics::controller::ControllerMetrics,
+    object_state::{ObjectState, ObjectStates},
     retry, terminating,
     watchdog::{CachedObject, ReconcileTracker},
 };
 use crate::error::{Error, chain};
 
-/// Timers that are due within this of each other wake the process once: at rest, waking costs as much as the work.
+/// Timers that expire within this window share one wakeup. When the operator is idle, a wakeup costs as much as the work itself.
 const TIMER_SLACK: Duration = Duration::from_millis(50);
 
-/// A kind whose status says which spec it speaks of.
+/// A custom resource whose status has an `observedGeneration`.
 pub trait Reconcilable: Resource<DynamicType = ()> + Clone + Send + Sync + 'static {
     fn observed_generation(&self) -> Option<i64>;
 }
@@ -50,27 +48,27 @@ impl Reconcilable for Tenant {
     }
 }
 
-/// What a controller does with an object of its kind.
+/// The reconcile logic for one kind.
 pub trait Reconciler: Send + Sync + 'static {
     const KIND: &'static str;
     type Object: Reconcilable;
-    /// What is remembered of an object between looks.
+    /// In-memory state kept for each object between reconciles.
     type State: Default + Send + 'static;
 
-    /// One look at an object, and when the next is due; none: when it changes.
+    /// Reconciles an object. Returns the requeue delay, or `None` to wait for the next change.
     fn reconcile(
         &self,
         object: &Arc<Self::Object>,
         state: &mut ObjectState<Self::State>,
     ) -> impl Future<Output = Result<Option<Duration>, Error>> + Send;
 
-    /// How long the pause after a failed look may be at most.
+    /// Upper bound of the retry delay after a failed reconcile.
     fn max_backoff(&self, _object: &Self::Object, _state: &Self::State) -> Duration {
         Duration::MAX
     }
 }
 
-/// What the looks at the objects of one kind share.
+/// State shared by all reconciles of one kind.
 struct Controller<R: Reconciler> {
     context: Arc<Context>,
     reconciler: R,
@@ -80,7 +78,7 @@ struct Controller<R: Reconciler> {
     metrics: ControllerMetrics,
 }
 
-/// Looks at objects for as long as it is polled; looks under way end when it is dropped. No look begins before the caches are filled.
+/// Runs the controller. No reconcile starts before the caches have synced. Dropping the future aborts the reconciles in progress.
 pub async fn run<R: Reconciler>(
     context: &Arc<Context>,
     reconciler: R,
@@ -92,7 +90,9 @@ pub async fn run<R: Reconciler>(
         context: context.clone(),
         reconciler,
         stores: scopes.iter().map(|cache| cache.store.clone()).collect(),
-        tracker: context.watchdog.register(R::KIND, object_lister(scopes, context.caches.sync_probe())),
+        tracker: context
+            .watchdog
+            .register(R::KIND, object_lister(scopes, context.caches.sync_probe())),
         states: ObjectStates::default(),
         metrics: context.metrics.controller(R::KIND, workers),
     });
@@ -115,7 +115,7 @@ pub async fn run<R: Reconciler>(
             () = &mut synced, if !is_synced => is_synced = true,
             () = tokio::time::sleep_until((timer.unwrap_or(now) + TIMER_SLACK).into()), if timer.is_some() => {}
             Some(joined) = running.join_next() => {
-                // A look has panicked, which ends the operator.
+                // A reconcile panicked, which stops the operator.
                 let Ok((key, requeue)) = joined else { return };
                 let now = Instant::now();
                 queue.done(key, requeue.and_then(|requeue| now.checked_add(requeue)), now);
@@ -132,7 +132,7 @@ pub async fn run<R: Reconciler>(
     }
 }
 
-/// Tells the watchdog which objects there are, once that is known.
+/// Returns a function that lists the cached objects for the watchdog, or `None` until the caches have synced.
 fn object_lister<K: Reconcilable>(scopes: Vec<TypedCache<K>>, has_synced: impl Fn() -> bool) -> impl Fn() -> Option<Vec<CachedObject>> {
     move || {
         let all_listed = scopes.iter().all(|cache| cache.listed.load(Ordering::Relaxed)) && has_synced();
@@ -157,7 +157,7 @@ impl<R: Reconciler> Controller<R> {
         }
     }
 
-    /// One look, and when the next is due. An object that went while it was waiting needs none.
+    /// Reconciles one object and returns its requeue delay. An object that was deleted while it was queued is skipped.
     async fn process(self: Arc<Self>, key: Key, cause: Cause) -> Option<Duration> {
         let object = self.get(&key)?;
         let start = Instant::now();
@@ -167,9 +167,9 @@ impl<R: Reconciler> Controller<R> {
             return Some(delay);
         }
         let mut state = self.states.take(&key, object.meta().uid.clone());
-        // What changed during a rest has had no look.
+        // Changes during the pause for a terminating namespace have not been reconciled.
         state.has_changed = cause != Cause::Timer || self.context.terminating.contains(&*object);
-        // Boxed, as its steps are: a future that holds all of them would be copied as a whole at each spawn.
+        // Boxed, like its steps: a future that contained them all inline would be copied in full on each spawn.
         let requeue = match Box::pin(self.reconciler.reconcile(&object, &mut state)).await {
             Ok(requeue) => {
                 state.failures = 0;
@@ -190,14 +190,19 @@ impl<R: Reconciler> Controller<R> {
         requeue
     }
 
-    /// Tells of a look that failed, and says when to try again.
+    /// Logs a failed reconcile and returns the retry delay.
     fn handle_error(&self, object: &R::Object, error: &Error, state: &ObjectState<R::State>) -> Duration {
         let (context, key) = (&self.context, key(object));
         if error.is_namespace_terminating() {
             context.terminating.record(object, &context.caches, Instant::now());
         }
         if context.terminating.contains(object) && object.meta().deletion_timestamp.is_none() {
-            tracing::debug!(namespace = key.0, name = key.1, error = chain(error), "goes with its namespace");
+            tracing::debug!(
+                namespace = key.0,
+                name = key.1,
+                error = chain(error),
+                "will be deleted with its namespace"
+            );
             return terminating::PAUSE;
         }
         retry::log(R::KIND, &key, error, state.failures);

@@ -1,8 +1,7 @@
-//! Events of `events.k8s.io/v1`, for those who ask `kubectl describe`.
+//! Recorder for `events.k8s.io/v1` events. An event that repeats within six minutes increments the count of the existing one.
 //!
-//! In: what happened to an object. Out: an event, or a higher count on the one that said the same within six minutes. Absent:
-//! kube-runtime's recorder, whose series ignore the note: the second event of a reason would repeat the first one's words, and one whose
-//! object is gone from the API server would be lost.
+//! kube-runtime's recorder is not used, because its series ignore the note: a second event with the same reason would repeat the first
+//! one's text. It also loses an event if the Event object of its series has been deleted.
 
 use std::{
     collections::HashMap,
@@ -28,33 +27,32 @@ use serde_json::json;
 use super::locked::Locked;
 use crate::hash;
 
-/// How long the same words count as one series.
+/// Identical events within this time of each other form one series.
 const SERIES_WINDOW: Duration = Duration::from_secs(360);
-/// How many series are remembered, some 150 bytes each. Of more, the one that was quiet longest is forgotten: it begins again.
+/// Each series takes about 150 bytes. Above the limit the least recently updated one is evicted, and its next event starts a new series.
 const MAX_SERIES: usize = 1_000;
-/// The API server takes no longer note, bytes.
+/// The API server limits a note to 1 kB.
 const MAX_NOTE_BYTES: usize = 1_000;
-/// Room for the suffix in a name of at most 253 bytes.
+/// Leaves space for the suffix in a name of at most 253 bytes.
 const MAX_NAME_BYTES: usize = 200;
 
 #[derive(Clone, Debug)]
 pub struct EventData {
-    /// To which object.
     pub regarding: ObjectReference,
-    /// Whether a person should look.
     pub type_: EventType,
-    /// In one word, for programs.
+    /// A single machine-readable word.
     pub reason: String,
-    /// What the operator was doing.
+    /// The operation that the operator was performing.
     pub action: String,
-    /// In a sentence, for people.
+    /// A human-readable description.
     pub note: String,
 }
 
 pub struct Recorder {
     client: Client,
     instance: String,
-    /// By [`series_key`]. Never held while an event is written: the same words said twice at once are two events, and no write delays another one.
+    /// Keyed by [`series_key`]. The lock is not held during a write, so no write delays another. Two identical concurrent events may
+    /// therefore both be created.
     series: Locked<HashMap<String, Series>>,
 }
 
@@ -66,7 +64,7 @@ struct Series {
 }
 
 impl Recorder {
-    /// For the replica `instance`.
+    /// Creates a recorder that reports as the replica `instance`.
     pub fn new(client: Client, instance: String) -> Self {
         Recorder {
             client,
@@ -75,10 +73,7 @@ impl Recorder {
         }
     }
 
-    /// Writes an event.
-    ///
-    /// # Errors
-    /// When the API server does not take it.
+    /// Creates an event, or increments the count of its series.
     pub async fn publish(&self, mut data: EventData) -> Result<(), kube::Error> {
         truncate(&mut data.note, MAX_NOTE_BYTES);
         let key = series_key(&data);
@@ -101,7 +96,7 @@ impl Recorder {
                     self.remember(key, existing);
                     return Ok(());
                 }
-                // Events live an hour at most, and anyone may delete them: it is told again from the beginning.
+                // Events expire after an hour, and anyone may delete them. Start a new series.
                 Err(kube::Error::Api(status)) if status.code == 404 => {}
                 Err(error) => return Err(error),
             }
@@ -124,7 +119,7 @@ impl Recorder {
     }
 }
 
-/// What makes two events the same: the object, and all that is said of it.
+/// Identifies a series by the object and all fields of the event.
 fn series_key(data: &EventData) -> String {
     hash::short(format!("{data:?}").as_bytes())
 }
@@ -156,7 +151,7 @@ fn event(data: EventData, instance: &str) -> Event {
     }
 }
 
-/// Drops what is over, and the quietest where there are too many.
+/// Enforces the size limit by dropping expired series, then the least recently updated ones.
 fn evict(series: &mut HashMap<String, Series>) {
     if series.len() <= MAX_SERIES {
         return;
@@ -169,7 +164,7 @@ fn evict(series: &mut HashMap<String, Series>) {
     }
 }
 
-/// To at most `most` bytes, at the end of a character.
+/// Truncates at a character boundary.
 fn truncate(text: &mut String, max_bytes: usize) {
     text.truncate(text.floor_char_boundary(max_bytes));
 }

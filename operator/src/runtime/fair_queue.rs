@@ -1,13 +1,12 @@
-//! A line of objects that wait, in which namespaces take turns.
-//!
-//! In: names, each with the moment since which it waits. Out: the oldest of the next namespace, so that a namespace with ten thousand
-//! objects is served as often as one with a single object. Absent: anything kept per namespace: the order of one set does it all.
+//! A queue that serves namespaces round-robin, and the oldest entry first within each. A namespace with ten thousand objects is served as
+//! often as one with a single object. One ordered set holds all entries, with no per-namespace state.
 
 use std::{cmp::Ordering, collections::BTreeSet, sync::Arc, time::Instant};
 
 use super::key::Key;
 
-/// How many places one party may hold, of those that the others have `left`. Taking turns is not enough where a place can be held for long.
+/// Returns the number of slots that one client may hold, out of those not held by others. Round-robin alone is not fair when a slot can be
+/// held for a long time.
 pub fn max_share(available: usize) -> usize {
     available - available / 3
 }
@@ -22,7 +21,7 @@ pub struct FairQueue {
 #[derive(Clone, Default, PartialEq, Eq)]
 struct Entry {
     key: Arc<Key>,
-    /// None stands for the end of the key's namespace, and is never in the set.
+    /// `None` marks the end of the key's namespace. Such an entry is only a range bound and is never stored.
     since: Option<Instant>,
 }
 
@@ -39,7 +38,7 @@ impl FairQueue {
         self.entries.len()
     }
 
-    /// Takes the oldest of the next namespace that `has_room`.
+    /// Removes the oldest entry of the next namespace for which `has_capacity` is true.
     pub fn pop(&mut self, has_capacity: impl Fn(&str) -> bool) -> Option<(Arc<Key>, Instant)> {
         let after = |end: &Entry| self.entries.range(end..).next().or_else(|| self.entries.first());
         let first = after(&self.cursor)?;

@@ -1,4 +1,4 @@
-//! An object's namespace and name: by these everything is kept that is kept of it.
+//! An object's namespace and name, used as the key of all caches and queues.
 
 use kube::{Resource, ResourceExt, runtime::reflector::ObjectRef};
 
@@ -8,7 +8,7 @@ pub fn key<K: Resource>(object: &K) -> Key {
     (object.namespace().unwrap_or_default(), object.name_any())
 }
 
-/// The object of these, as kube-runtime names it.
+/// Converts a key to a kube-runtime object reference.
 pub fn reference<K: Resource<DynamicType = ()>>(key: &Key) -> ObjectRef<K> {
     ObjectRef::new(&key.1).within(&key.0)
 }

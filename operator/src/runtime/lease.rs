@@ -1,8 +1,7 @@
-//! Which replica of the operator is active: a Lease of `coordination.k8s.io`, held by one replica at a time.
+//! Leader election among operator replicas, using a `coordination.k8s.io` Lease. Each term has a [`LeaseGuard`], which every write checks.
 //!
-//! In: a client and the Lease's name. Out: a [`LeaseGuard`] for each term, which every writing request asks. Clocks of different machines
-//! are never compared: a standby takes over when it has seen the Lease unchanged for its whole duration by its own monotonic clock.
-//! Absent: any watch, for which the chart gives no right; a standby polls.
+//! Clocks of different machines are never compared: a standby takes over once the Lease has been unchanged for its full duration on the
+//! standby's own monotonic clock. A standby polls, because the chart grants no permission to watch Leases.
 
 pub mod epoch;
 pub mod guard;
@@ -16,20 +15,21 @@ use k8s_openapi::{
 };
 use kube::{Api, Client, api::PostParams};
 
-use self::guard::{LeaseGuard, ClockReading};
+use self::guard::{ClockReading, LeaseGuard};
 use crate::{
     config::{Config, LEASE_SECONDS},
     error::chain,
 };
 
-/// How often the holder renews within the Lease's duration.
+/// Number of renewals per Lease duration.
 const RENEWALS_PER_LEASE: u32 = 6;
-/// How often within it a standby looks, and the holder tries again after a failure. A handover takes the duration and two of these.
+/// Number of standby polls, or of retries after a failed renewal, per Lease duration. A failover takes the duration plus two poll
+/// intervals.
 const POLLS_PER_LEASE: u32 = 24;
-/// For how long after the Lease has run out its holder still tries to renew it before it drops its caches.
+/// Time after expiry during which the holder keeps trying to renew the Lease before it drops its caches.
 const RENEW_GRACE: Duration = Duration::from_secs(20);
 
-/// Why the Lease is held no longer.
+/// The reason why the Lease was lost.
 #[derive(Debug, thiserror::Error)]
 pub enum LeaseError {
     #[error("the lease was taken by {holder}")]
@@ -38,7 +38,7 @@ pub enum LeaseError {
     Expired,
 }
 
-/// The Lease, seen from one replica.
+/// Acquires, renews and releases the Lease for this replica.
 pub struct LeaderElector {
     api: Api<Lease>,
     name: String,
@@ -47,25 +47,25 @@ pub struct LeaderElector {
     other: Option<OtherHolder>,
 }
 
-/// Another replica's hold on the Lease.
+/// Another replica that holds the Lease.
 #[derive(Debug)]
 struct OtherHolder {
     identity: String,
-    /// None: the Lease was deleted.
+    /// `None` if the Lease was deleted.
     version: Option<String>,
-    /// When this version was first seen.
+    /// The time at which this version was first observed.
     since: Instant,
     duration: Duration,
 }
 
 enum Attempt {
-    /// Held, by a request sent at this moment.
+    /// Acquired or renewed by a request that was sent at this time.
     Held(ClockReading),
     HeldBy(String),
 }
 
 impl LeaderElector {
-    /// `client` must not be guarded.
+    /// `client` must not be guarded by the Lease.
     pub fn new(client: Client, config: &Config) -> Self {
         LeaderElector {
             api: Api::namespaced(client, &config.namespace),
@@ -76,7 +76,8 @@ impl LeaderElector {
         }
     }
 
-    /// Resolves when the Lease is held: at once when no replica has it. Calls `answered` whenever the API server has answered.
+    /// Waits until this replica holds the Lease, which is immediate if it is free. Calls `on_response` after each attempt that the API
+    /// server responded to.
     pub async fn acquire(&mut self, on_response: impl Fn()) -> LeaseGuard {
         let mut logged = None;
         loop {
@@ -96,8 +97,8 @@ impl LeaderElector {
         }
     }
 
-    /// Renews until the Lease is lost. While renewals fail the guard stops writes, but the term goes on for a while if no other replica
-    /// takes the Lease: listing everything again is the last thing that an overloaded API server needs.
+    /// Renews the Lease until it is lost. While renewals fail, the guard blocks writes, but the term continues for a grace period unless
+    /// another replica takes the Lease. This avoids relisting everything from an overloaded API server.
     pub async fn renew_loop(&mut self, guard: &LeaseGuard) -> LeaseError {
         let (mut delay, mut renewed) = (self.duration / RENEWALS_PER_LEASE, Instant::now());
         loop {
@@ -121,7 +122,7 @@ impl LeaderElector {
         }
     }
 
-    /// Gives the Lease up, so that a standby takes it at its next look.
+    /// Releases the Lease, so that a standby acquires it on its next poll.
     pub async fn release(&self) {
         let released = async {
             let mut lease = self.api.get(&self.name).await?;
@@ -133,14 +134,14 @@ impl LeaderElector {
             Ok::<_, kube::Error>(())
         };
         if let Err(error) = released.await {
-            tracing::warn!(lease = self.name, error = %chain(&error), "cannot release the lease: a standby waits until it runs out");
+            tracing::warn!(lease = self.name, error = %chain(&error), "cannot release the lease: a standby must wait until it expires");
         }
     }
 
-    /// Takes or renews the Lease; otherwise says who has it.
+    /// Acquires or renews the Lease, or returns its current holder.
     async fn try_acquire(&mut self, term: Option<&LeaseGuard>) -> Result<Attempt, kube::Error> {
         let stored = self.api.get_opt(&self.name).await?;
-        // Counted from after the answer: the rival may have renewed while the question was on its way.
+        // Take the time after the response: the other holder may have renewed while the request was in flight.
         self.other = other_holder(self.other.take(), stored.as_ref(), &self.identity, Instant::now());
         if let Some(other) = self.other.as_ref().filter(|other| other.since.elapsed() < other.duration) {
             return Ok(Attempt::HeldBy(other.identity.clone()));
@@ -150,7 +151,7 @@ impl LeaderElector {
         let old = lease.spec.take().unwrap_or_default();
         let is_mine = old.holder_identity.as_ref() == Some(&self.identity);
         if !is_mine && term.is_some_and(|guard| guard.check().is_err()) {
-            // Another replica may have come and gone, and what this term remembers may be wrong.
+            // Another replica may have held the Lease in between, so this term's state may be stale.
             return Ok(Attempt::HeldBy("another replica".to_owned()));
         }
         let now = MicroTime(Timestamp::now());
@@ -163,9 +164,9 @@ impl LeaderElector {
             lease_transitions: Some(old.lease_transitions.map_or(0, |count| count.saturating_add(i32::from(!is_mine)))),
             ..LeaseSpec::default()
         });
-        // Counted from before the request: the API server may have stored the renewal long before its answer came.
+        // Take the time before the request: the API server may store the renewal long before its response arrives.
         let sent_at = ClockReading::now();
-        // The version that was read goes along: of two replicas that try at once, one is refused.
+        // The write includes the resource version, so one of two concurrent replicas gets a conflict.
         let written = match exists {
             true => self.api.replace(&self.name, &PostParams::default(), &lease).await,
             false => self.api.create(&PostParams::default(), &lease).await,
@@ -181,18 +182,21 @@ impl LeaderElector {
     }
 }
 
-/// The other replica that may be writing, by the Lease as it is now and by what was seen before.
+/// Returns the other replica that may be writing, based on the current Lease and the previous observation.
 fn other_holder(before: Option<OtherHolder>, lease: Option<&Lease>, own_identity: &str, now: Instant) -> Option<OtherHolder> {
     let version = lease.and_then(|lease| lease.metadata.resource_version.clone());
     let unchanged = before.as_ref().filter(|before| before.version == version);
     let since = unchanged.map_or(now, |before| before.since);
     let Some(lease) = lease else {
-        // The holder of a deleted Lease goes on writing, and makes it again.
+        // The holder of a deleted Lease keeps writing, and recreates it.
         return before.map(|before| OtherHolder { version, since, ..before });
     };
     let spec = lease.spec.as_ref()?;
-    let identity = spec.holder_identity.clone().filter(|holder| !holder.is_empty() && holder != own_identity)?;
-    // The holder writes by its own duration, which may be longer than this replica's.
+    let identity = spec
+        .holder_identity
+        .clone()
+        .filter(|holder| !holder.is_empty() && holder != own_identity)?;
+    // The holder uses its own Lease duration, which may be longer than this replica's.
     let seconds = u64::from(spec.lease_duration_seconds.unwrap_or_default().unsigned_abs());
     Some(OtherHolder {
         identity,

@@ -1,4 +1,4 @@
-//! What several tasks change, one at a time. A panic of one does not keep it from the others: all of it can be found out again.
+//! A mutex that ignores poisoning. This is safe because all state that it protects can be rebuilt.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,6 +1,4 @@
-//! The operator's metrics. Where operators written with controller-runtime have a name for one, it has that name, so their dashboards fit.
-//!
-//! In: counts from clients and controllers, collectors, and the watchdog's report. Out: the text of a scrape. Absent: the port.
+//! The operator's Prometheus metrics. They use controller-runtime's names where those exist, so that existing dashboards work.
 
 pub mod conditions;
 pub mod controller;
@@ -16,19 +14,19 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use self::controller::{ControllerMetrics, ControllerFamilies};
+use self::controller::{ControllerFamilies, ControllerMetrics};
 use super::{locked::Locked, watchdog::WatchdogReport};
 
 type Labels = Vec<(&'static str, String)>;
 
-/// Clones share them.
+/// A handle to the registries, shared by all clones.
 #[derive(Clone)]
 pub struct Metrics(Arc<Shared>);
 
 struct Shared {
-    /// What lasts as long as the process.
+    /// Metrics that last as long as the process.
     registry: Registry,
-    /// What only the active replica knows.
+    /// Collectors that exist only while this replica is active.
     term: Locked<Registry>,
     requests: Family<Labels, Counter>,
     controllers: ControllerFamilies,
@@ -50,7 +48,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Adds what is read at each scrape, until the Lease is lost.
+    /// Registers a collector that is read on each scrape until the Lease is lost.
     pub fn add_collector(&self, collector: Box<dyn Collector>) {
         self.0.term.lock().register_collector(collector);
     }
@@ -64,7 +62,7 @@ impl Metrics {
         self.0.controllers.for_kind(kind, workers)
     }
 
-    /// `status` none: there was no answer.
+    /// `status` is `None` if there was no response.
     pub fn count_request(&self, method: &Method, status: Option<StatusCode>) {
         let code = status.as_ref().map_or("<error>", StatusCode::as_str);
         let labels = vec![("code", code.to_owned()), ("method", method.to_string())];
@@ -99,13 +97,13 @@ fn report_registry(report: &WatchdogReport, lease: &str) -> Registry {
     let mut registry = Registry::default();
     registry.register("leader_election_master_status", "1 while this replica holds the lease", leader);
     let operator = registry.sub_registry_with_prefix("kvfleet_operator");
-    operator.register("objects", "Objects that there are", objects);
+    operator.register("objects", "Objects in the cache", objects);
     operator.register(
         "objects_late",
-        "Objects that were not looked at in time; above 0 something is wrong",
+        "Objects that were not reconciled in time; any value above 0 indicates a problem",
         late,
     );
-    operator.register("latest_seconds", "By how much the latest object is late, 0 while none is", max_late);
+    operator.register("latest_seconds", "Delay of the most overdue object, 0 if none is late", max_late);
     registry
 }
 

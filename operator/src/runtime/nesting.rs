@@ -1,7 +1,7 @@
-//! Keeps the API server's answers within the 128 levels that `serde_json` reads.
+//! Blanks deeply nested JSON in API server responses, to stay within the 128-level limit of `serde_json`.
 //!
-//! In: an answer. Out: the same, with everything nested too deeply blanked. Any writer of an object can nest its `managedFields` deeper,
-//! and one such object would fail the list and the watch of its whole kind.
+//! Any writer of an object can nest its `managedFields` deeper than that, and one such object would break the list and watch of its whole
+//! kind.
 
 use http_body_util::BodyExt;
 use hyper::Response;
@@ -10,7 +10,7 @@ use kube::client::DynBody;
 /// Objects and arrays at this level are emptied. No field that the operator reads is nearly as deep.
 const MAX_DEPTH: usize = 64;
 
-/// Works chunk by chunk, so also on a watch.
+/// Processes the body chunk by chunk, so it also works on a watch.
 pub fn limit_depth(response: Response<Box<DynBody>>) -> Response<Box<DynBody>> {
     let mut scanner = Scanner::default();
     response

@@ -1,49 +1,49 @@
-//! What is remembered of objects between two looks. All of it can be found out again.
-//!
-//! In: an object's name and uid. Out: its own [`ObjectState`], a new one for another object of the same name. Absent: what is to be remembered,
-//! which each controller decides.
+//! In-memory state of each object between reconciles. All of it can be rebuilt. An object that is recreated under the same name gets a
+//! fresh [`ObjectState`].
 
 use std::collections::HashMap;
 
 use super::{key::Key, locked::Locked};
 
-/// So many memories are kept before it is asked for the first time whose objects are gone.
+/// Entries of deleted objects are not pruned until there are more entries than this.
 const PRUNE_THRESHOLD: usize = 16;
 
-/// What is remembered of one object.
 #[derive(Debug, Default)]
 pub struct ObjectState<N> {
     uid: Option<String>,
-    /// Whether a watch has told of a change since the last look began. Otherwise only time has passed.
+    /// Whether a watch has reported a change since the last reconcile started. If false, only a timer has expired.
     pub has_changed: bool,
-    /// Looks that failed, in a row.
+    /// Number of consecutive failed reconciles.
     pub failures: u32,
-    /// What its controller notes.
+    /// Controller-specific state.
     pub data: N,
 }
 
-/// Those of all objects of one kind.
+/// The states of all objects of one kind.
 pub struct ObjectStates<N> {
     entries: Locked<HashMap<Key, ObjectState<N>>>,
 }
 
 impl<N> Default for ObjectStates<N> {
     fn default() -> Self {
-        ObjectStates { entries: Locked::default() }
+        ObjectStates {
+            entries: Locked::default(),
+        }
     }
 }
 
 impl<N: Default> ObjectStates<N> {
-    /// Takes it out, and a new one where there is none. A controller looks at an object once at a time, so no other look misses it.
+    /// Removes and returns an object's state, or a fresh one. An object is never reconciled concurrently, so no other task needs the entry.
     #[must_use]
     pub fn take(&self, key: &Key, uid: Option<String>) -> ObjectState<N> {
         let mut entries = self.entries.lock();
-        entries.remove(key)
-            .filter(|state| state.uid == uid)
-            .unwrap_or_else(|| ObjectState { uid, ..ObjectState::default() })
+        entries.remove(key).filter(|state| state.uid == uid).unwrap_or_else(|| ObjectState {
+            uid,
+            ..ObjectState::default()
+        })
     }
 
-    /// Puts it back. Of objects that `is_there` denies nothing is kept: they are looked for as soon as they may be half of all.
+    /// Stores the state again. Prunes the entries of deleted objects once they may be half of all entries.
     pub fn put(&self, key: Key, state: ObjectState<N>, objects: usize, exists: impl Fn(&Key) -> bool) {
         let mut entries = self.entries.lock();
         entries.insert(key, state);

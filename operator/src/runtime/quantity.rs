@@ -1,4 +1,4 @@
-//! Whether two quantities of Kubernetes are equal: the API server stores `1024Mi` as `1Gi`, and `0.5` as `500m`.
+//! Compares Kubernetes quantities by value. The API server normalizes them: it stores `1024Mi` as `1Gi`, and `0.5` as `500m`.
 
 use serde_json::Value;
 

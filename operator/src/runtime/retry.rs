@@ -1,17 +1,15 @@
-//! When a look that failed is tried again, and what is logged of it: one policy for all controllers.
-//!
-//! In: the kind of the error, and how often the object has failed in a row. Out: a pause, a log line. Absent: status, which each controller
-//! writes itself.
+//! The retry and logging policy for failed reconciles, shared by all controllers. It depends on the error kind and the number of
+//! consecutive failures.
 
 use std::time::Duration;
 
 use super::key::Key;
 use crate::error::{Error, ErrorKind, chain};
 
-/// What passes by itself is worth more than a line for those who debug only after this many failures in a row.
+/// Number of consecutive failures for which a retryable error is logged only at debug level, and a conflict is retried without backoff.
 const QUIET_FAILURES: u32 = 5;
 
-/// When to try again.
+/// Returns the delay before the next attempt.
 pub fn backoff(error: &Error, failures: u32) -> Duration {
     match error.kind() {
         ErrorKind::Conflict if failures < QUIET_FAILURES => Duration::from_millis(50),
@@ -24,7 +22,7 @@ pub fn backoff(error: &Error, failures: u32) -> Duration {
 }
 
 pub fn log(kind: &str, key: &Key, error: &Error, failures: u32) {
-    // Trouble that lasts is told ever more rarely: status has it all the time.
+    // Log a persistent error with decreasing frequency. The status always shows it.
     if failures > QUIET_FAILURES && !failures.is_power_of_two() {
         return;
     }
@@ -32,9 +30,13 @@ pub fn log(kind: &str, key: &Key, error: &Error, failures: u32) {
     let error_kind = error.kind();
     let error = chain(error);
     match error_kind {
-        ErrorKind::Permanent => tracing::warn!(kind, namespace, name, error, "a person has to act"),
-        ErrorKind::Conflict | ErrorKind::Transient if failures < QUIET_FAILURES => tracing::debug!(kind, namespace, name, error, "tries again"),
-        ErrorKind::Pending if failures < QUIET_FAILURES => tracing::debug!(kind, namespace, name, error, "waits"),
-        ErrorKind::Conflict | ErrorKind::Transient | ErrorKind::Pending => tracing::warn!(kind, namespace, name, failures, error, "not reconciled yet"),
+        ErrorKind::Permanent => tracing::warn!(kind, namespace, name, error, "user action required"),
+        ErrorKind::Conflict | ErrorKind::Transient if failures < QUIET_FAILURES => {
+            tracing::debug!(kind, namespace, name, error, "retrying")
+        }
+        ErrorKind::Pending if failures < QUIET_FAILURES => tracing::debug!(kind, namespace, name, error, "waiting"),
+        ErrorKind::Conflict | ErrorKind::Transient | ErrorKind::Pending => {
+            tracing::warn!(kind, namespace, name, failures, error, "not reconciled yet")
+        }
     }
 }

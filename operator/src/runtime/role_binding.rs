@@ -1,4 +1,4 @@
-//! The RoleBinding that lets the operator work with Secrets in one namespace: one for its Tenants, one for its KvClusters.
+//! The RoleBindings that give the operator access to the Secrets of a namespace: one for its Tenants and one for its KvClusters.
 
 use k8s_openapi::{
     api::rbac::v1::{RoleBinding, RoleRef, Subject},
@@ -14,10 +14,7 @@ use serde_json::json;
 use super::{apply::apply, context::Context};
 use crate::{config::Config, error::Error};
 
-/// Applies the binding, and then adds [`LABEL_ADMITTED`], which the chart's policies forbid the operator to set at creation.
-///
-/// # Errors
-/// As [`apply`].
+/// Applies the binding and then adds [`LABEL_ADMITTED`], which the chart's policies forbid the operator to set at creation.
 pub async fn apply_binding(context: &Context, binding: RoleBinding) -> Result<(), Error> {
     let (namespace, name) = (binding.namespace().unwrap_or_default(), binding.name_any());
     apply(context, binding).await?;
@@ -31,7 +28,7 @@ pub async fn apply_binding(context: &Context, binding: RoleBinding) -> Result<()
     Ok(())
 }
 
-/// Bound to the operator's own account and to no other: the chart's admission policies refuse anything else.
+/// Builds a binding whose only subject is the operator's account. The chart's admission policies reject any other subject.
 pub fn role_binding(name: &str, namespace: &str, owners: Option<Vec<OwnerReference>>, config: &Config) -> RoleBinding {
     RoleBinding {
         metadata: ObjectMeta {

@@ -1,6 +1,5 @@
-//! Whether what was read from a cluster's Secrets still holds, so that they are not read again and again.
-//!
-//! In: word from [`super::secret_watch`]. Out: that answer, and the namespaces to watch. Absent: the Secrets.
+//! Tracks whether data read from a cluster's Secrets is still current, to avoid repeated reads. [`super::secret_watch`] reports the
+//! changes.
 
 use std::{
     collections::HashMap,
@@ -11,27 +10,27 @@ use tokio::sync::Notify;
 
 use super::{key::Key, locked::Locked};
 
-/// Even what has not changed is read again after this: certificates age.
+/// Even an unchanged Secret is read again after this time, because certificates expire.
 const MAX_AGE: Duration = Duration::from_secs(3_600);
 
 #[derive(Default)]
 pub struct SecretChanges {
     namespaces: Locked<HashMap<String, WatchState>>,
-    /// Those of them whose watch has yet to be opened.
+    /// Namespaces whose watch has not been started yet.
     pending: Locked<Vec<String>>,
     wake: Notify,
 }
 
 #[derive(Default)]
 struct WatchState {
-    /// Since when the watch has missed nothing; none before its first list.
+    /// The time since which the watch has missed no event. `None` before its first list.
     since: Option<Instant>,
-    /// By cluster, when one of its Secrets changed last, if that was within [`MAX_AGE`].
+    /// For each cluster, the time of the last change to one of its Secrets, if within [`MAX_AGE`].
     changed: HashMap<String, Instant>,
 }
 
 impl SecretChanges {
-    /// Has the Secrets of a namespace watched. Call it once the operator has the right to.
+    /// Requests a watch of a namespace's Secrets. Call it once the operator has permission to read them.
     pub fn watch(&self, namespace: &str) {
         let mut namespaces = self.namespaces.lock();
         if !namespaces.contains_key(namespace) {
@@ -41,7 +40,7 @@ impl SecretChanges {
         }
     }
 
-    /// Whether a read that began at `read` still holds. Where no watch vouches for it, it holds for `unwatched`.
+    /// Whether a read that started at `read_at` is still current. A read that no watch covers is valid for `unwatched_ttl`.
     pub fn is_current(&self, (namespace, cluster): &Key, read_at: Instant, unwatched_ttl: Duration) -> bool {
         match self.namespaces.lock().get(namespace) {
             Some(state) if state.changed.get(cluster).is_some_and(|changed| *changed >= read_at) => false,
@@ -63,7 +62,7 @@ impl SecretChanges {
         }
     }
 
-    /// The watch vouches for nothing that was read until now.
+    /// Marks all earlier reads as not covered by the watch.
     pub(super) fn reset(&self, namespace: &str) {
         if let Some(state) = self.namespaces.lock().get_mut(namespace) {
             state.since = Some(Instant::now());

@@ -1,7 +1,7 @@
-//! Watches the Secrets that the operator has made, so that one which is deleted or edited is seen without a read.
+//! Watches the Secrets that the operator created, and triggers their owners when one is edited or deleted.
 //!
-//! In: namespaces as they come to hold a KvCluster or a Tenant, because the operator may see Secrets nowhere else. Out: their owners, to be
-//! looked at. One watch serves both kinds, since each costs a connection. Absent: data: only metadata is sent, and none of it is kept.
+//! Only namespaces with a KvCluster or a Tenant are watched, because the operator may not read Secrets in any other. One watch serves both
+//! kinds, since each watch costs a connection. Only metadata is received, and none of it is cached.
 
 mod stagger;
 
@@ -20,16 +20,16 @@ use super::{
     watch,
 };
 
-/// What is told of the Secrets of Tenants.
+/// Receives the watch events for Tenants' credentials Secrets.
 pub trait CredentialsHandler: Sync {
-    /// Any of them may have changed or gone while it was not watched.
+    /// Called after each list. Any Secret may have been changed or deleted while it was not watched.
     fn listed(&self, namespace: &str);
     fn changed(&self, namespace: &str, secret: &PartialObjectMeta<Secret>);
-    /// The right to watch them is missing.
+    /// Called when the operator lacks permission to watch the namespace.
     fn forbidden(&self, namespace: &str) -> impl Future<Output = ()> + Send;
 }
 
-/// Watches for as long as it is polled.
+/// Runs the watches until the future is dropped.
 pub async fn run(context: &Context, handler: &impl CredentialsHandler) {
     let client = stagger::wrap(context.client.clone(), context.secrets.clone());
     let mut watches = FuturesUnordered::new();
@@ -59,12 +59,12 @@ async fn watch_namespace(context: &Context, client: Client, handler: &impl Crede
                 Some(cluster) => trigger(context, &cluster),
                 None => handler.changed(&namespace, &secret),
             },
-            // The right has gone with the last of them.
+            // The RoleBinding was removed with the last Tenant or KvCluster of the namespace.
             Err(_) if !context.caches.has_tenants_in(&namespace) && context.caches.clusters(&namespace).is_empty() => break,
-            // Among others while a new RoleBinding has not reached the authorizer.
+            // For example, a new RoleBinding has not reached the authorizer yet.
             Err(error) => {
                 context.secrets.reset(&namespace);
-                tracing::debug!(namespace, error = %crate::error::chain(&error), "the watch of Secrets is begun again");
+                tracing::debug!(namespace, error = %crate::error::chain(&error), "restarting the watch of Secrets");
                 if is_forbidden(&error) && context.caches.has_tenants_in(&namespace) {
                     Box::pin(handler.forbidden(&namespace)).await;
                 }
@@ -74,7 +74,7 @@ async fn watch_namespace(context: &Context, client: Client, handler: &impl Crede
     context.secrets.remove(&namespace);
 }
 
-/// The KvCluster whose Secret this is: by its controller or, where an edit took that away, by its labels.
+/// Returns the KvCluster that owns a Secret: by its controller reference or, if an edit removed that, by its labels.
 fn cluster_of(secret: &PartialObjectMeta<Secret>) -> Option<Key> {
     let name = match secret.owner_references().iter().find(|owner| owner.controller == Some(true)) {
         Some(owner) => (owner.kind == "KvCluster").then_some(&owner.name),

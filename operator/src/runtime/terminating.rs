@@ -1,7 +1,6 @@
-//! Namespaces that are being deleted: nothing can be made there, not even an event, and their objects are about to go.
+//! Tracks namespaces that are being deleted. Nothing can be created in them, not even an event, and their objects are about to be removed.
 //!
-//! In: refusals of the API server. Out: whether an object is in such a namespace. Absent: a watch of namespaces, to which an operator with
-//! `watchNamespaces` has no right.
+//! They are detected from the API server's rejections, because an operator with `watchNamespaces` may not watch namespaces.
 
 use std::{
     collections::HashMap,
@@ -13,9 +12,10 @@ use kube::{Resource, ResourceExt};
 
 use super::{caches::Caches, locked::Locked};
 
-/// How long objects are left alone after the first refusal. Those that outlast it are followed again, and retried at this pace.
+/// Time for which reconciles are paused after the first rejection. Objects that still exist afterwards are reconciled again, and retried at
+/// this interval.
 pub const PAUSE: Duration = Duration::from_secs(15);
-/// A namespace that takes longer is found out again.
+/// A namespace that takes longer to terminate is detected again.
 const ENTRY_TTL: Duration = Duration::from_secs(600);
 
 #[derive(Default)]
@@ -25,12 +25,12 @@ pub struct TerminatingNamespaces {
 
 struct Rejection {
     at: Instant,
-    /// When its newest object was made. A later one is in a new namespace of the same name.
+    /// The creation time of the namespace's newest object. A later object belongs to a new namespace with the same name.
     newest: Option<Time>,
 }
 
 impl TerminatingNamespaces {
-    /// The API server has said that the namespace of this object is being deleted.
+    /// Records that the API server reported this object's namespace as terminating.
     pub fn record(&self, object: &impl Resource, caches: &Caches, at: Instant) {
         if self.contains(object) {
             return;
@@ -39,7 +39,7 @@ impl TerminatingNamespaces {
         let clusters = caches.clusters(&namespace).into_iter().map(|cluster| cluster.creation_timestamp());
         let tenants = caches.tenants_in(&namespace).into_iter().map(|tenant| tenant.creation_timestamp());
         let newest = clusters.chain(tenants).fold(object.creation_timestamp(), Ord::max);
-        tracing::info!(namespace, "is being deleted: nothing can be made there any more");
+        tracing::info!(namespace, "the namespace is being deleted: no objects can be created in it");
         self.namespaces.lock().insert(namespace, Rejection { at, newest });
     }
 
@@ -47,7 +47,8 @@ impl TerminatingNamespaces {
         self.since(object).is_some()
     }
 
-    /// How much longer an object is left alone. One that is deleted is not: the namespace waits for its finalizer.
+    /// Returns the time until an object is reconciled again. An object that is being deleted is not paused, because the namespace waits for
+    /// its finalizer.
     pub fn remaining_pause(&self, object: &impl Resource, now: Instant) -> Option<Duration> {
         let since = self.since(object).filter(|_| object.meta().deletion_timestamp.is_none())?;
         (since + PAUSE).checked_duration_since(now)

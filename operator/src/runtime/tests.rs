@@ -1,4 +1,4 @@
-//! A context for tests, whose API server is a function.
+//! A test context with a fake API server.
 
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use serde_json::Value;
 use super::{
     caches::{Caches, scope::Scope},
     context::Context,
-    lease::guard::{LeaseGuard, ClockReading},
+    lease::guard::{ClockReading, LeaseGuard},
     metrics::Metrics,
     triggers,
     watchdog::Watchdog,
 };
 
-/// `answer` gives the code and the body for a path. The caches stay empty.
+/// `handler` returns the status code and body for a path. The caches stay empty.
 pub(crate) fn context(handler: impl Fn(&str) -> (u16, Value) + Send + 'static) -> Arc<Context> {
     let server = tower::service_fn(move |request: hyper::Request<Body>| {
         let (code, body) = handler(request.uri().path());

@@ -1,7 +1,5 @@
-//! Word of what has changed, on its way to the controllers.
-//!
-//! In: names of objects that are to be looked at, and what concerns all Tenants of a cluster. Out: a queue of names for each kind and
-//! scope, and one of [`ClusterChange`]s. Absent: the objects: a controller keeps one of each name, and looks it up when its turn comes.
+//! Channels that carry change notifications to the controllers: one of object references per kind and scope, and one of [`ClusterChange`]s.
+//! A controller deduplicates the references, and reads each object from the cache when it dequeues it.
 
 use std::sync::Arc;
 
@@ -11,38 +9,34 @@ use kvfleet_crds::{KvCluster, Tenant};
 
 use super::{caches::scope::Scope, key::Key};
 
-/// The names of one kind, by scope.
+/// One sender per scope.
 type Senders<K> = Vec<(Scope, UnboundedSender<ObjectRef<K>>)>;
-/// A queue of names for each scope.
+/// One receiver per scope.
 pub type Queues<K> = Vec<UnboundedReceiver<ObjectRef<K>>>;
 
-/// What concerns all Tenants of a cluster.
+/// A change that affects all Tenants of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterChange {
-    /// The KvCluster has come, changed or gone.
+    /// The KvCluster was created, changed or deleted.
     Cluster(Key),
-    /// One of its Tenants has gone.
+    /// One of the cluster's Tenants was deleted.
     TenantDeleted(Key),
 }
 
-/// Where word is sent.
+/// The sending ends of the channels.
 pub struct Triggers {
     clusters: Senders<KvCluster>,
     tenants: Senders<Tenant>,
     changes: UnboundedSender<ClusterChange>,
 }
 
-/// Where it arrives.
 pub struct TriggerReceivers {
-    /// KvClusters to be looked at.
     pub clusters: Queues<KvCluster>,
-    /// Tenants to be looked at.
     pub tenants: Queues<Tenant>,
-    /// What concerns all Tenants of a cluster.
     pub changes: UnboundedReceiver<ClusterChange>,
 }
 
-/// Both ends, with the queues in the order of the scopes.
+/// Creates the channels. The receivers are in the order of `scopes`.
 pub fn open(scopes: &[Scope]) -> (Arc<Triggers>, TriggerReceivers) {
     let (clusters, cluster_queues) = queues(scopes);
     let (tenants, tenant_queues) = queues(scopes);
@@ -77,9 +71,8 @@ impl Triggers {
         send(&self.tenants, tenant);
     }
 
-    /// Tells what concerns all Tenants of a cluster.
     pub fn change(&self, change: ClusterChange) {
-        // A closed queue says that the controller is ending, here and below.
+        // A closed channel means that the controller is shutting down. `send` ignores it for the same reason.
         let _ = self.changes.unbounded_send(change);
     }
 }

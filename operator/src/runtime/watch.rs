@@ -1,6 +1,4 @@
-//! How every watch is opened, so that it is current again within 30 s of any trouble's end.
-//!
-//! In: an API and a selector. Out: its events. Absent: stores.
+//! Timeout and backoff settings for all watches, chosen so that a watch is current again within 30 s after an outage ends.
 
 use std::{
     fmt::Debug,
@@ -20,9 +18,9 @@ use serde::de::DeserializeOwned;
 
 use crate::error::chain;
 
-/// The API server ends a watch after this, and it is resumed without a list. One that is silent 5 s longer has a dead connection.
+/// The API server ends a watch after this time, and it resumes without a relist. A watch that is silent for 5 s longer is treated as dead.
 const WATCH_TIMEOUT_SECONDS: u32 = 20;
-/// A page is in memory untrimmed, as text and as objects.
+/// Small, because a page is held in memory untrimmed, both as text and as objects.
 const PAGE_SIZE: u32 = 100;
 const MIN_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
@@ -31,7 +29,7 @@ pub fn config() -> watcher::Config {
     watcher::Config::default().timeout(WATCH_TIMEOUT_SECONDS).page_size(PAGE_SIZE)
 }
 
-/// Never ends. After an error it pauses and goes on.
+/// Returns an endless stream of events that backs off and resumes after an error.
 pub fn events<K>(api: Api<K>, config: watcher::Config) -> impl Stream<Item = watcher::Result<Event<K>>> + Send
 where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
@@ -40,10 +38,10 @@ where
 }
 
 pub fn log_error<K: Resource<DynamicType = ()>>(error: &watcher::Error) {
-    tracing::warn!(kind = %K::kind(&()), error = %chain(error), "a watch broke and is begun again");
+    tracing::warn!(kind = %K::kind(&()), error = %chain(error), "a watch failed and is being restarted");
 }
 
-/// The last pause, and when it began.
+/// The last delay and its start time.
 struct WatchBackoff(Option<(Duration, Instant)>);
 
 impl Iterator for WatchBackoff {
@@ -58,6 +56,6 @@ impl Iterator for WatchBackoff {
 }
 
 impl Backoff for WatchBackoff {
-    /// Only time resets it: a list that fails also begins with an event, which counts as a success.
+    /// Only elapsed time resets the backoff. A failing list also starts with an event, which would count as a success.
     fn reset(&mut self) {}
 }

@@ -1,9 +1,8 @@
-//! Whether every object is looked at in time. A watch that went deaf, a reconciliation that hangs, a controller that never started: each
-//! leaves an object alone without an error anywhere, and its status goes on saying what was true once.
+//! Detects objects that are not reconciled in time, and builds a [`WatchdogReport`] for `/readyz`, `/metrics` and the log. A stalled watch,
+//! a hung reconcile or a controller that never started would otherwise leave a stale status without any error.
 //!
-//! In: the objects that there are, and the beginning and end of each look. Out: a [`WatchdogReport`] for `/readyz`, `/metrics` and the log. Absent:
-//! members: a look that found nothing good is a look, so the report does not depend on any of them; and any cure. The liveness probe does
-//! not ask here: what made one object late may make it late again after a restart, and the others are served meanwhile.
+//! A failed reconcile still counts, so the report does not depend on the health of members. The liveness probe ignores the report: an
+//! object may be late again after a restart, and the other objects are still being served.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -13,21 +12,20 @@ use std::{
 
 use super::{key::Key, locked::Locked};
 
-/// How long after it was due a look is late. Longer than the longest honest look, in which every member of a group is asked in vain.
+/// An object is late when it is overdue by more than this. It exceeds the longest normal reconcile, in which the calls to every member of a
+/// group time out.
 pub const LATE_AFTER: Duration = Duration::from_secs(60);
-/// How often the objects that there are are compared with the looks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
-/// How many late objects are named; the rest is counted.
+/// Number of late objects that a report names. The rest are only counted.
 const MAX_LISTED: usize = 5;
 
-/// An object that there is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CachedObject {
     pub key: Key,
     pub generation: i64,
 }
 
-/// All controllers' looks. Clones share them.
+/// Tracks the reconciles of all controllers. Clones share the state.
 #[derive(Clone, Default)]
 pub struct Watchdog {
     shared: Arc<Locked<Shared>>,
@@ -35,12 +33,12 @@ pub struct Watchdog {
 
 #[derive(Default)]
 struct Shared {
-    /// Since when this replica is the active one.
+    /// The time at which this replica became active.
     active: Option<Instant>,
     trackers: Vec<Arc<ReconcileTracker>>,
 }
 
-/// The looks of one controller. One entry for each object that there is, some hundred bytes.
+/// Tracks the reconciles of one controller, with a few hundred bytes per existing object.
 pub struct ReconcileTracker {
     kind: &'static str,
     list: Box<dyn Fn() -> Option<Vec<CachedObject>> + Send + Sync>,
@@ -52,55 +50,57 @@ struct State {
     objects: HashMap<Key, Progress>,
 }
 
-/// What is known of the looks at one object.
+/// The reconcile progress of one object.
 #[derive(Clone, Debug, Default)]
 struct Progress {
-    /// The generation that was looked at last; none before the first look.
+    /// The generation of the last reconcile, or `None` before the first.
     generation: Option<i64>,
-    /// Since when it is being looked at.
+    /// The start of the reconcile in progress.
     running: Option<Instant>,
-    /// When it is to be looked at again; none: when it changes.
+    /// The due time of the next reconcile, or `None` if it waits for a change.
     due: Option<Instant>,
-    /// Since when there is a generation that was not looked at.
+    /// The time at which an unreconciled generation was first observed.
     changed: Option<Instant>,
 }
 
-/// What there is to tell.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WatchdogReport {
-    /// Whether this replica is the active one. A standby looks at nothing and owes nothing.
+    /// Whether this replica is active. A standby reconciles nothing, so nothing can be late.
     pub active: bool,
     pub kinds: Vec<KindReport>,
-    /// The latest first, at most five, `KvCluster apps/prod (70 s)`.
+    /// Up to five objects, most overdue first, in the form `KvCluster apps/prod (70 s)`.
     pub late_objects: Vec<String>,
 }
 
-/// The objects of one kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KindReport {
     pub kind: &'static str,
     pub objects: usize,
-    /// How many of them are late.
+    /// Number of late objects.
     pub late: usize,
-    /// By how much the latest is, seconds after it was due.
+    /// Seconds since the most overdue object was due.
     pub max_late_seconds: u64,
-    /// Whether the API server's list has not come in time, so that nothing is known.
+    /// Whether the initial list has not arrived in time, so that the objects are unknown.
     pub list_overdue: bool,
 }
 
 impl Watchdog {
-    /// From now on objects are to be looked at.
+    /// Starts monitoring when this replica becomes active.
     pub fn activate(&self, now: Instant) {
         self.shared.lock().active = Some(now);
     }
 
-    /// From now on nothing is owed.
+    /// Stops monitoring and drops all trackers.
     pub fn stand_by(&self) {
         *self.shared.lock() = Shared::default();
     }
 
-    /// The looks of one more controller. `known` answers with what there is; none until every list has come that a look needs.
-    pub fn register(&self, kind: &'static str, list: impl Fn() -> Option<Vec<CachedObject>> + Send + Sync + 'static) -> Arc<ReconcileTracker> {
+    /// Registers a controller. `list` returns the existing objects, or `None` until all caches that a reconcile needs have synced.
+    pub fn register(
+        &self,
+        kind: &'static str,
+        list: impl Fn() -> Option<Vec<CachedObject>> + Send + Sync + 'static,
+    ) -> Arc<ReconcileTracker> {
         let tracker = Arc::new(ReconcileTracker {
             kind,
             list: Box::new(list),
@@ -110,7 +110,6 @@ impl Watchdog {
         tracker
     }
 
-    /// What there is to tell.
     pub fn report(&self, now: Instant) -> WatchdogReport {
         let (active, trackers) = {
             let shared = self.shared.lock();
@@ -129,7 +128,7 @@ impl Watchdog {
         }
     }
 
-    /// Compares and tells, for as long as it is polled. A line when something becomes late, again each minute, and one when nothing is.
+    /// Checks periodically and never returns. Logs when a problem appears, every minute while it lasts, and when it clears.
     pub async fn run(&self) {
         let mut logged_at: Option<Instant> = None;
         loop {
@@ -145,7 +144,7 @@ impl Watchdog {
                     logged_at = Some(now);
                 }
                 (None, Some(_)) => {
-                    tracing::info!("every object is looked at in time again");
+                    tracing::info!("all objects are reconciled in time again");
                     logged_at = None;
                 }
                 (Some(_), Some(_)) | (None, None) => {}
@@ -155,11 +154,11 @@ impl Watchdog {
 }
 
 impl WatchdogReport {
-    /// What a person should know; none while all is well.
+    /// Describes the current problems, or returns `None` if there are none.
     pub fn problem(&self) -> Option<String> {
         let list_overdue = self.kinds.iter().filter(|kind| kind.list_overdue).map(|kind| {
             let kind = kind.kind;
-            format!("the list of every {kind} has not come from the API server: look for refused watches in this log")
+            format!("the {kind} list has not arrived from the API server: check this log for rejected watches")
         });
         let late: usize = self.kinds.iter().map(|kind| kind.late).sum();
         let mut problems: Vec<String> = list_overdue.collect();
@@ -167,7 +166,7 @@ impl WatchdogReport {
             let rest = late - self.late_objects.len();
             let rest = if rest > 0 { format!(" and {rest} more") } else { String::new() };
             problems.push(format!(
-                "not looked at in time: {}{rest}: if this stays, delete the operator's pod and report it with this log",
+                "not reconciled in time: {}{rest}: if this persists, delete the operator's pod and report it with this log",
                 self.late_objects.join(", ")
             ));
         }
@@ -176,7 +175,6 @@ impl WatchdogReport {
 }
 
 impl ReconcileTracker {
-    /// A look begins.
     pub fn begin(&self, key: Key, generation: i64, now: Instant) {
         *self.state.lock().objects.entry(key).or_default() = Progress {
             generation: Some(generation),
@@ -186,7 +184,7 @@ impl ReconcileTracker {
         };
     }
 
-    /// It has ended; `again` says when the next one is due, none: when the object changes.
+    /// Records the end of a reconcile. With no `requeue_after`, the next one is due when the object changes.
     pub fn end(&self, key: &Key, requeue_after: Option<Duration>, now: Instant) {
         let mut state = self.state.lock();
         if let Some(progress) = state.objects.get_mut(key) {
@@ -195,7 +193,7 @@ impl ReconcileTracker {
         }
     }
 
-    /// Compares with what there is, and adds what is late.
+    /// Checks all existing objects, and appends the late ones to `late`.
     fn assess(&self, active: Instant, now: Instant, late: &mut Vec<(Duration, String)>) -> KindReport {
         let cached = (self.list)();
         let list_overdue = cached.is_none() && now.duration_since(active) > LATE_AFTER;
@@ -233,7 +231,7 @@ impl Progress {
         }
     }
 
-    /// By how much it is late, if it is.
+    /// Returns the time since the object was due, if it is late.
     fn overdue_by(&self, now: Instant) -> Option<Duration> {
         let since = [self.running, self.due, self.changed].into_iter().flatten().min()?;
         let delay = now.saturating_duration_since(since);
@@ -318,21 +316,21 @@ mod tests {
     #[test]
     fn missed_timer_missed_change_and_hang_are_late() {
         let fixture = fixture(objects(&["a"], 1));
-        // Due 15 s after the look.
+        // Due 15 s after the reconcile.
         fixture.reconcile("a", 1, 0, Some(15 * SECOND));
         assert_eq!(fixture.problem(75), None);
         assert!(fixture.problem(76).is_some());
-        // Never due again: late only once it has changed.
+        // Not requeued, so late only after a change.
         fixture.reconcile("a", 1, 80, None);
         assert_eq!(fixture.problem(10_000), None);
         *fixture.cache.lock().unwrap() = objects(&["a"], 2);
-        assert_eq!(fixture.problem(10_001), None, "the change was seen now");
+        assert_eq!(fixture.problem(10_001), None, "the change was only just observed");
         assert!(fixture.problem(10_062).is_some());
-        // Being looked at is no excuse.
+        // A hung reconcile is late too.
         fixture.tracker.begin(key("a"), 2, fixture.start + 20_000 * SECOND);
         assert_eq!(fixture.problem(20_060), None);
         assert!(fixture.problem(20_061).unwrap().contains("apps/a"));
-        // What is gone owes nothing.
+        // A deleted object is never late.
         fixture.cache.lock().unwrap().clear();
         assert_eq!(fixture.problem(20_062), None);
     }
@@ -347,7 +345,7 @@ mod tests {
         assert_eq!(watchdog.report(start + 1_000 * SECOND), WatchdogReport::default());
         watchdog.activate(start);
         assert_eq!(watchdog.report(start + 60 * SECOND).problem(), None);
-        assert!(watchdog.report(start + 61 * SECOND).problem().unwrap().contains("every Tenant"));
+        assert!(watchdog.report(start + 61 * SECOND).problem().unwrap().contains("Tenant list"));
         listed.store(true, Ordering::Relaxed);
         assert_eq!(watchdog.report(start + 61 * SECOND).problem(), None);
     }

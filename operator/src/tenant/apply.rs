@@ -1,11 +1,9 @@
-//! Brings a Tenant's objects to what is wanted: first the right to work with Secrets in its namespace, then the Secret; last goes a Secret
-//! that the Tenant no longer names.
-//!
-//! In: the tenant as placed. Out: [`CredentialsState`]. Absent: anyone else's Secret, which is never written over nor deleted.
+//! Applies a Tenant's Kubernetes objects in order: the RoleBinding for Secrets in its namespace, the credentials Secret, and the deletion
+//! of a Secret that the spec no longer names. A Secret of another owner is never overwritten or deleted.
 
 pub mod adoption;
-pub mod binding;
 pub mod balancer;
+pub mod binding;
 pub mod objects;
 pub mod placement;
 pub mod rotation;
@@ -24,10 +22,10 @@ use serde_json::json;
 
 use super::{
     names::TenantNames,
-    state::CachedSecret,
-    observe::{input::ReconcileInput, fetch::TenantObservation},
+    observe::{fetch::TenantObservation, input::ReconcileInput},
     shared::SharedState,
-    status::outcome::{Acceptance, CredentialsState, ApplyOutcome},
+    state::CachedSecret,
+    status::outcome::{Acceptance, ApplyOutcome, CredentialsState},
 };
 use crate::{
     error::{Error, chain},
@@ -40,7 +38,7 @@ use crate::{
 use adoption::adopt_secret;
 use objects::{SecretInput, secret};
 
-/// Writes the credentials of a tenant that has its place, also where only an earlier generation was taken. A pause lets nothing through.
+/// Writes the credentials of a placed tenant, even if only an earlier generation was accepted. Writes nothing while the cluster is paused.
 pub async fn apply(observed: &TenantObservation<'_>, outcome: &mut ApplyOutcome, cached: &mut CachedSecret) {
     let ReconcileInput { shared, tenant, names, .. } = observed.input;
     if shared.dirty_secrets.lock().remove(&key(&**tenant)) {
@@ -74,11 +72,16 @@ pub async fn apply(observed: &TenantObservation<'_>, outcome: &mut ApplyOutcome,
     }
 }
 
-/// No token can be made now. Status still must not speak of a Secret that is gone.
-async fn check_exists(context: &Context, tenant: &Tenant, names: &TenantNames, cached: &mut CachedSecret) -> Result<CredentialsState, Error> {
+/// Checks that the Secret still exists when no token can be issued, so that status does not report a deleted Secret.
+async fn check_exists(
+    context: &Context,
+    tenant: &Tenant,
+    names: &TenantNames,
+    cached: &mut CachedSecret,
+) -> Result<CredentialsState, Error> {
     if owned_uid(context, tenant, &names.secret).await?.is_none() {
         let message = format!(
-            "the Secret {} is gone: it is written again once the Tenant is accepted",
+            "the Secret {} was deleted: it is recreated once the Tenant is accepted",
             names.secret
         );
         return Ok(CredentialsState::Pending(message));
@@ -97,7 +100,7 @@ async fn write(
     let ReconcileInput { shared, tenant, names, .. } = input;
     let name = names.secret.as_str();
     let Some(cluster_id) = cluster.status.as_ref().and_then(|status| status.cluster_id.as_deref()) else {
-        return Ok(CredentialsState::Pending("the cluster has no identity yet".to_owned()));
+        return Ok(CredentialsState::Pending("the cluster has no id yet".to_owned()));
     };
     let signer = match shared.signers.get(cluster).await {
         Ok(signer) => signer,
@@ -130,15 +133,15 @@ async fn write(
         Ok(()) => {}
         Err(Error::NotOwned { .. }) => {
             return Ok(CredentialsState::NotOwned(format!(
-                "the Secret {name} exists and is not this Tenant's, so it is left alone: delete or rename it, or set credentials.secretName \
-                 to another name"
+                "the Secret {name} exists and is not owned by this Tenant: delete or rename it, or set credentials.secretName to \
+                 another name"
             )));
         }
-        // That of a Tenant of the same name which was deleted a moment ago.
+        // The Secret belongs to a recently deleted Tenant of the same name.
         Err(error @ Error::BeingCollected { .. }) => return Ok(CredentialsState::Pending(chain(&error))),
         Err(error) => return Err(error),
     }
-    // The name that status still has is one that an earlier spec gave.
+    // Status still holds the Secret name of an earlier spec.
     let previous = tenant.status.as_ref().and_then(|status| status.credentials_secret.as_deref());
     if let Some(previous) = previous.filter(|previous| *previous != name) {
         input.confirm().await?;
@@ -148,16 +151,12 @@ async fn write(
     Ok(CredentialsState::Written)
 }
 
-/// Deletes a Tenant's Secret.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
 pub async fn remove_secret(shared: &SharedState, tenant: &Tenant, names: &TenantNames) -> Result<(), Error> {
     let work = remove(&shared.context, tenant, &names.secret);
     shared.bindings.with(&names.namespace, work).await
 }
 
-/// The uid of a Secret, if it is this Tenant's.
+/// Returns the uid of the Secret, if this Tenant controls it.
 async fn owned_uid(context: &Context, tenant: &Tenant, name: &str) -> Result<Option<String>, Error> {
     let (namespace, _) = key(tenant);
     let api: Api<Secret> = Api::namespaced(context.client.clone(), &namespace);
@@ -173,7 +172,7 @@ async fn owned_uid(context: &Context, tenant: &Tenant, name: &str) -> Result<Opt
     Ok(live.uid().filter(|_| is_owned))
 }
 
-/// If it is this Tenant's.
+/// Deletes the Secret, if this Tenant controls it.
 async fn remove(context: &Context, tenant: &Tenant, name: &str) -> Result<(), Error> {
     let Some(uid) = owned_uid(context, tenant, name).await? else {
         return Ok(());
@@ -186,7 +185,7 @@ async fn remove(context: &Context, tenant: &Tenant, name: &str) -> Result<(), Er
     });
     match api.delete(name, &parameters).await {
         Ok(_) => {
-            tracing::info!(namespace, name, "deleted a Secret that is no longer wanted");
+            tracing::info!(namespace, name, "deleted an obsolete Secret");
             Ok(())
         }
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),

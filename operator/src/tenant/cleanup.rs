@@ -1,7 +1,7 @@
-//! The end of a Tenant that carries the finalizer: its data and its credentials go before it does.
+//! Finalizes a deleted Tenant: deletes its data and credentials, then removes the finalizer.
 //!
-//! In: a Tenant that is being deleted. Out: nothing of it is left, then the finalizer is lifted. It looks at less than a reconciliation
-//! does, so that a spec which is refused can still be deleted. Absent: Tenants without the finalizer, which [`super::resync::survey`] releases.
+//! Cleanup skips validation, so that a Tenant with a rejected spec can still be deleted. Tenants without the finalizer are released by the
+//! periodic resync.
 
 pub mod finalizer;
 pub mod orphan;
@@ -16,18 +16,15 @@ use super::{
     apply::remove_secret,
     names::TenantNames,
     observe::{
-        input::ReconcileInput,
         fetch::{Lookup, fetch},
+        input::ReconcileInput,
     },
     shared::SharedState,
     status::write_deleting,
 };
 use crate::error::Error;
 
-/// Takes one step towards the end, and says when the next is due; none: there is none.
-///
-/// # Errors
-/// [`Error::Kubernetes`]; [`Error::Member`]; [`Error::Stale`]
+/// Runs one cleanup step. Returns the requeue delay, if a retry is needed.
 pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Error> {
     let (shared, tenant, names) = (input.shared, &*input.tenant, &input.names);
     if !finalizer::is_present(tenant) {
@@ -47,14 +44,14 @@ pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Er
         .as_deref()
         .filter(|cluster| cluster.metadata.deletion_timestamp.is_none());
     match (cluster, &observed.lookup) {
-        // The way out when the cluster cannot be asked: the policy was changed, and the survey releases the tenant.
+        // Changing the policy to `Retain` unblocks deletion when the cluster is unreachable. The resync then releases the tenant.
         _ if tenant.spec.deletion_policy == DeletionPolicy::Retain => {}
         (None, _) => {
             input.confirm().await?;
             warn_data_not_deleted(shared, tenant).await;
         }
         (Some(cluster), _) if !may_hold_data(cluster, tenant) => _ = input.confirm().await?,
-        // Nothing is released or destroyed during a pause, and the finalizer stays until it ends, which is watched.
+        // Nothing is released or destroyed during a pause. The finalizer stays until a watch reports that the pause has ended.
         (Some(cluster), _) if cluster.spec.maintenance.paused => {
             report_waiting("the KvCluster is paused (maintenance.paused)").await?;
             return Ok(None);
@@ -65,7 +62,7 @@ pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Er
         }
         (Some(_), Lookup::Busy { requeue }) => return Ok(Some(*requeue)),
         (Some(_), Lookup::Reached { members, .. }) => {
-            // Also when nothing was found: a shard that the cache lacks may hold the data.
+            // Confirm even if nothing was found, because a shard that the cache lacks may hold the data.
             let confirmation = input.confirm().await?;
             if let Some(stored) = observed.lookup.stored().filter(|stored| owns_data(stored, names)) {
                 members.destroy(stored, confirmation).await?;
@@ -73,9 +70,9 @@ pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Er
         }
     }
     let context = &shared.context;
-    // A namespace that goes takes the right on Secrets first, and the Secret itself with it. Waiting for the right would keep the
-    // finalizer, and with it the namespace, permanently. With `watchNamespaces` the right is the chart's, and only its absence is seen.
-    // With `--cascade=orphan` the Secret stays.
+    // A terminating namespace deletes the RoleBinding first, and later the Secret itself. Waiting for the permission would block the
+    // finalizer, and thus the namespace, forever. With `watchNamespaces` the chart owns the binding, so a denial is the only sign. With
+    // `--cascade=orphan` the Secret is kept.
     let is_orphaning = tenant.finalizers().iter().any(|finalizer| finalizer == "orphan");
     if !context.terminating.contains(tenant) && !is_orphaning {
         match remove_secret(shared, tenant, names).await {
@@ -89,16 +86,16 @@ pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Er
     Ok(None)
 }
 
-/// Also what a predecessor of the same namespace and name left, which this Tenant would have adopted.
+/// Includes the data of a predecessor with the same namespace and name, which this Tenant would have adopted.
 fn owns_data(stored: &TenantStatus, names: &TenantNames) -> bool {
     stored.config.owner == names.owner
 }
 
-/// Its data goes, or stays, with the volumes of the cluster.
+/// Emits a warning event: the tenant's data is deleted or retained together with the cluster's volumes.
 async fn warn_data_not_deleted(shared: &SharedState, tenant: &Tenant) {
     if tenant.status.as_ref().is_some_and(|status| status.shard.is_some()) {
-        let note =
-            "the KvCluster went first, so the tenant's data was not deleted: if its volume claims were retained, delete them to destroy it";
+        let note = "the KvCluster was deleted first, so the tenant's data was not deleted: if its volume claims were retained, delete them to \
+             destroy it";
         shared
             .context
             .event(tenant, EventType::Warning, "DataNotDeleted", "Delete", note.to_owned())
@@ -106,7 +103,7 @@ async fn warn_data_not_deleted(shared: &SharedState, tenant: &Tenant) {
     }
 }
 
-/// A cluster that was never formed holds nothing.
+/// A cluster that was never formed holds no data.
 fn may_hold_data(cluster: &KvCluster, tenant: &Tenant) -> bool {
     let is_formed = cluster
         .status

@@ -1,4 +1,4 @@
-//! What the tests of this folder are made of.
+//! Fixtures for the Tenant controller's unit tests.
 
 use kvfleet_api::{
     tenant::{TenantConfig, TenantLimits, TenantState, TenantStatus},
@@ -6,7 +6,7 @@ use kvfleet_api::{
 };
 use kvfleet_crds::Tenant;
 
-/// A Tenant of the KvCluster `prod`, with what else its metadata and its spec say.
+/// Returns a Tenant of the KvCluster `prod`, with extra metadata and spec fields.
 pub(super) fn tenant(metadata: &str, spec: &str) -> Tenant {
     let text = format!(
         "{{apiVersion: kvfleet.dev/v1alpha1, kind: Tenant, metadata: {{namespace: apps, {metadata}}}, \
@@ -15,7 +15,7 @@ pub(super) fn tenant(metadata: &str, spec: &str) -> Tenant {
     serde_yaml::from_str(&text).unwrap()
 }
 
-/// What the log holds for the Tenant `apps/acme`.
+/// Returns the tenant that the members store for the Tenant `apps/acme`.
 pub(super) fn stored_tenant() -> TenantStatus {
     TenantStatus {
         name: "acme".to_owned(),

@@ -1,6 +1,4 @@
-//! The names that a Tenant goes by, each decided here and once for each look.
-//!
-//! In: a Tenant. Out: [`TenantNames`]. Absent: whether the tenant's name is free, which the cluster's log says.
+//! Names derived from a Tenant, computed once per reconcile.
 
 use kube::ResourceExt;
 use kvfleet_api::tenant::TenantStatus;
@@ -19,7 +17,7 @@ pub struct TenantNames {
     /// The namespace of the Tenant and its Secret.
     pub namespace: String,
     pub cluster: Key,
-    /// `<namespace>/<name>` of the Tenant: the owner that the cluster's log knows.
+    /// `<namespace>/<name>` of the Tenant, which the members store as the owner.
     pub owner: String,
     /// The tenant's name in URLs and in the log.
     pub tenant: String,
@@ -44,13 +42,13 @@ impl TenantNames {
     }
 }
 
-/// `<namespace>/<name>` of a Tenant.
+/// Returns `<namespace>/<name>` of a Tenant.
 pub fn owner(tenant: &Tenant) -> String {
     let (namespace, name) = key(tenant);
     format!("{namespace}/{name}")
 }
 
-/// Whether the members hold `stored` for this Tenant: under its own uid, or under that of a predecessor whose tokens it has inherited.
+/// Returns whether `stored` belongs to this Tenant, by its own uid or by that of a predecessor whose tokens it has inherited.
 pub fn is_own(tenant: &Tenant, stored: &TenantStatus) -> bool {
     let uid = Some(&stored.config.uid);
     let predecessor = tenant.status.as_ref().and_then(|status| status.predecessor_uid.as_ref());

@@ -1,7 +1,7 @@
 //! Reads the inputs of a Tenant reconcile from the caches, the API server and the members.
 
-pub mod input;
+pub mod applied;
 pub mod consent;
 pub mod fetch;
+pub mod input;
 pub mod members;
-pub mod applied;

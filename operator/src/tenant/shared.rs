@@ -1,42 +1,38 @@
-//! What the reconciliations of all Tenants share. Everything here can be lost: it is found out again.
+//! State shared by all Tenant reconciles. It is only a cache, and is rebuilt after a restart.
 
 use std::{collections::HashSet, sync::Arc};
 
 use super::{
-    apply::{binding::RoleBindings, balancer::Balancers, signers::SignerCache},
+    apply::{balancer::Balancers, binding::RoleBindings, signers::SignerCache},
     observe::{
+        applied::{AppliedCache, RevisionWaiters},
         consent::ConsentChecker,
-        applied::{RevisionWaiters, AppliedCache},
     },
     status::stats::StatsCache,
 };
 use crate::runtime::{
+    call_limiter::CallLimiter,
     context::Context,
     key::{Key, reference},
     locked::Locked,
-    call_limiter::CallLimiter,
 };
 
 pub struct SharedState {
     pub context: Arc<Context>,
-    /// Whose turn it is to ask a cluster's members.
+    /// Limits concurrent calls to each cluster's members.
     pub limiter: Arc<CallLimiter>,
-    /// What members have applied.
     pub applied: AppliedCache,
-    /// Who waits for members to apply something.
     pub waiters: RevisionWaiters,
-    /// Where the operator may work with Secrets.
     pub bindings: RoleBindings,
     pub signers: SignerCache,
     pub consents: ConsentChecker,
     pub balancers: Balancers,
     pub stats: StatsCache,
-    /// Tenants whose Secret may have changed since their last look. No other Secret is read.
+    /// Tenants whose Secret may have changed since their last reconcile. Other Secrets are not read again.
     pub dirty_secrets: Locked<HashSet<Key>>,
 }
 
 impl SharedState {
-    /// Nothing found out yet.
     pub fn new(context: Arc<Context>) -> Self {
         SharedState {
             limiter: CallLimiter::new(context.triggers.clone()),
@@ -52,7 +48,7 @@ impl SharedState {
         }
     }
 
-    /// Has a Tenant looked at, and its Secret read.
+    /// Requeues a Tenant and makes its next reconcile read the Secret.
     pub fn invalidate_secret(&self, tenant: &Key) {
         if self.context.caches.tenant(tenant).is_some() {
             self.dirty_secrets.lock().insert(tenant.clone());
@@ -60,7 +56,7 @@ impl SharedState {
         }
     }
 
-    /// Forgets a cluster that is gone or is another.
+    /// Drops the state of a cluster that was deleted or replaced.
     pub fn forget(&self, cluster: &Key) {
         self.waiters.retain(cluster, |_, _| false);
         self.applied.forget(cluster);

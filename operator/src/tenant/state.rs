@@ -1,22 +1,22 @@
-//! What is remembered of a Tenant between looks. It decides only which requests are made, and when.
+//! Per-Tenant state kept between reconciles. It affects only which requests are made, and when.
 
 use std::time::{Duration, Instant};
 
 use kvfleet_crds::Tenant;
 
-/// The least time between two writes of a Tenant's usage.
+/// Minimum interval between two writes of a Tenant's usage.
 const MIN_USAGE_INTERVAL: Duration = Duration::from_secs(30);
-/// How long the watch may take to bring back what was written. After a restore of etcd it never does.
+/// Maximum wait for the watch to deliver the controller's own status write. After an etcd restore it never arrives.
 const CACHE_SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub struct ReconcileState {
     pub usage_written: Option<Instant>,
-    /// The resource version that the last write of status made, and when.
+    /// Resource version and time of the last status write.
     pub status_written: Option<(u64, Instant)>,
-    /// What is known of the Secret since its watch last reported a change.
+    /// State of the Secret, reset whenever its watch reports a change.
     pub secret: CachedSecret,
-    /// Whether the caches differed from the API server at the last look.
+    /// Whether the caches differed from the API server in the last reconcile.
     pub caches_lag: bool,
 }
 
@@ -25,21 +25,23 @@ pub enum CachedSecret {
     #[default]
     Unknown,
     Exists,
-    /// It is the one with this hash.
+    /// The Secret's content has this hash.
     Hash(String),
 }
 
 impl ReconcileState {
-    /// How long usage must not be written.
+    /// Returns the time until usage may be written again.
     pub fn usage_cooldown(&self, now: Instant) -> Option<Duration> {
         MIN_USAGE_INTERVAL.checked_sub(now.saturating_duration_since(self.usage_written?))
     }
 
-    /// How long to wait at most, when the cache lacks the status that was written: a look now would write and announce it twice.
+    /// Returns the remaining time to wait if the cache lacks the last status write. Reconciling now would repeat that write and its events.
     pub fn cache_sync_delay(&self, tenant: &Tenant, now: Instant) -> Option<Duration> {
         let (written, written_at) = self.status_written?;
         let is_older = version(tenant)? < written;
-        CACHE_SYNC_TIMEOUT.checked_sub(now.saturating_duration_since(written_at)).filter(|_| is_older)
+        CACHE_SYNC_TIMEOUT
+            .checked_sub(now.saturating_duration_since(written_at))
+            .filter(|_| is_older)
     }
 }
 

@@ -1,11 +1,11 @@
-//! What a Tenant's status says, and who is told when it changes.
+//! Builds and writes a Tenant's status and events.
 //!
-//! In: what a reconciliation found. Out: status, one pure function per condition, written only when it differs; an event when the Tenant
-//! becomes ready, or is held back by something that a person can change. Absent: figures that move with traffic: usage goes in steps.
+//! Each condition is a pure function of the reconcile's report, and status is written only if it differs. Usage is rounded to steps, so
+//! that traffic does not cause constant writes. An event is emitted when the Tenant becomes ready or needs user action.
 
-pub mod stats;
 pub mod metrics;
 pub mod outcome;
+pub mod stats;
 pub mod token_events;
 
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ use kube::{
     api::{Patch, PatchParams},
     runtime::events::EventType,
 };
-use kvfleet_api::tenant as placed;
+use kvfleet_api::tenant as api;
 use kvfleet_crds::{
     Tenant, TenantStatus,
     conditions::{ConditionStatus, ConditionType, Observation, Reason, find, transition},
@@ -38,16 +38,13 @@ use crate::{
     error::{Error, ErrorKind},
     runtime::{context::Context, object_state::ObjectState},
 };
-use outcome::{Acceptance, CredentialsState, ApplyOutcome, ConfigProgress, StatusReport};
+use outcome::{Acceptance, ApplyOutcome, ConfigProgress, CredentialsState, StatusReport};
 
-/// After this many failures in a row, some 300 ms, status tells of what the next try may yet mend: a RoleBinding that has not reached the
-/// authorizer, an object that has changed since it was read.
+/// Consecutive failures, about 300 ms in total, before status reports an error that a retry may fix, such as a RoleBinding that has not
+/// reached the authorizer or an update conflict.
 const SILENT_RETRIES: u32 = 2;
 
-/// Writes what was found, if it is new, and tells those who ask.
-///
-/// # Errors
-/// What stopped the look; [`Error::Kubernetes`].
+/// Writes the status if it has changed, and emits events. Then returns the error that stopped the reconcile, if any.
 pub async fn report(
     context: &Context,
     tenant: &Tenant,
@@ -63,14 +60,14 @@ pub async fn report(
     } = outcome;
     if over_quota {
         let note = match tenant.spec.eviction {
-            Eviction::Reject => "the quota is below what is in use: nothing is deleted, but no write that grows the tenant is let in",
-            Eviction::LeastRecentlyUsed => "the quota is below what is in use: the least recently used records are evicted",
+            Eviction::Reject => "the quota is below the current usage: nothing is deleted, but writes that increase usage are rejected",
+            Eviction::LeastRecentlyUsed => "the quota is below the current usage: the least recently used records are evicted",
         };
         context
             .event(tenant, EventType::Warning, "QuotaBelowUse", "Reconcile", note.to_owned())
             .await;
     }
-    // What is over with the next try, a moment later, is no news.
+    // Do not report an error that an immediate retry may clear.
     let is_transient = |error: &Error| error.kind() != ErrorKind::Permanent && state.failures < SILENT_RETRIES;
     if !failure.as_ref().is_some_and(is_transient) {
         write(context, tenant, names, &mut report, &mut state.data).await?;
@@ -81,7 +78,13 @@ pub async fn report(
     Ok(report)
 }
 
-async fn write(context: &Context, tenant: &Tenant, names: &TenantNames, report: &mut StatusReport, state: &mut ReconcileState) -> Result<(), Error> {
+async fn write(
+    context: &Context,
+    tenant: &Tenant,
+    names: &TenantNames,
+    report: &mut StatusReport,
+    state: &mut ReconcileState,
+) -> Result<(), Error> {
     let old = tenant.status.clone().unwrap_or_default();
     let mut new = status(tenant, names, report, &Time(Timestamp::now()));
     report.requeue = [report.requeue, throttle_usage(&old, &mut new, state, Instant::now())]
@@ -107,7 +110,8 @@ async fn write(context: &Context, tenant: &Tenant, names: &TenantNames, report: 
     Ok(())
 }
 
-/// Keeps the old usage while its last write is recent, and says for how long. A percentage is never kept beside another quota.
+/// Keeps the old usage if it was written recently, and returns the remaining cooldown. A quota change bypasses this, so that the percentage
+/// always matches the quota.
 fn throttle_usage(old: &TenantStatus, new: &mut TenantStatus, state: &ReconcileState, now: Instant) -> Option<Duration> {
     let cooldown = state
         .usage_cooldown(now)
@@ -116,16 +120,13 @@ fn throttle_usage(old: &TenantStatus, new: &mut TenantStatus, state: &ReconcileS
     Some(cooldown)
 }
 
-/// Says that a Tenant is being deleted and what it waits for.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Reports in status that the Tenant's deletion is blocked, and why.
 pub async fn write_deleting(context: &Context, tenant: &Tenant, cause: &str) -> Result<(), Error> {
     let old = tenant.status.clone().unwrap_or_default();
     if find(&old.conditions, ConditionType::READY).is_some_and(|ready| ready.reason == Reason::DELETING.as_str()) {
         return Ok(());
     }
-    let message = format!("being deleted; its data cannot be reached now, and this follows by itself: {cause}");
+    let message = format!("being deleted; its data is unreachable, and deletion resumes automatically: {cause}");
     let observations = vec![Observation::new(ConditionType::READY, false, Reason::DELETING, message)];
     let mut new = old.clone();
     new.observed_generation = tenant.metadata.generation;
@@ -133,7 +134,7 @@ pub async fn write_deleting(context: &Context, tenant: &Tenant, cause: &str) -> 
     store(context, tenant, &new).await.map(drop)
 }
 
-/// Under the version that was read: a status carries on parts of the one before, and a cache that lags would drop them.
+/// Writes status conditionally on the resource version. A status carries over parts of the previous one, which a stale cache would drop.
 async fn store(context: &Context, tenant: &Tenant, status: &TenantStatus) -> Result<Tenant, Error> {
     let name = tenant.name_any();
     let api: Api<Tenant> = Api::namespaced(context.client.clone(), &tenant.namespace().unwrap_or_default());
@@ -178,13 +179,13 @@ fn status(tenant: &Tenant, names: &TenantNames, report: &StatusReport, now: &Tim
         credentials: report.token.clone().or(old.credentials),
         credentials_secret: match &report.credentials {
             CredentialsState::Written | CredentialsState::Overdue => Some(names.secret.clone()),
-            // Still the one that was written last: if the spec names another, this one is to be removed.
+            // Keep the name that was written last, so that the Secret is deleted if the spec names another.
             CredentialsState::Pending(_) | CredentialsState::NotOwned(_) | CredentialsState::Failed(_) => old.credentials_secret,
         },
     }
 }
 
-/// A cluster that cannot be asked is tried again and again, and every try may fail in another way: the first one is said, once.
+/// Keeps the first message while the cluster is unavailable. Each retry may fail differently, which would rewrite status every time.
 fn keep_first_unavailable_message(old: &[Condition], new: &mut [Condition]) {
     let unavailable = Reason::CLUSTER_UNAVAILABLE.as_str();
     for condition in new.iter_mut().filter(|condition| condition.reason == unavailable) {
@@ -258,30 +259,31 @@ fn ready(report: &StatusReport) -> Observation {
 }
 
 fn unavailable(cause: &str) -> String {
-    format!("the cluster cannot be asked now; this follows by itself: {cause}")
+    format!("the cluster is unavailable; retrying automatically: {cause}")
 }
 
 fn hibernated() -> String {
-    "maintenance.hibernated of the KvCluster is true: the data is kept, and is served again when that is false".to_owned()
+    "maintenance.hibernated of the KvCluster is true: the data is kept, and is served again once it is set to false".to_owned()
 }
 
 fn paused() -> String {
-    "maintenance.paused of the KvCluster is true: what was in force stays so, and this Tenant follows when the pause ends".to_owned()
+    "maintenance.paused of the KvCluster is true: the current configuration stays in force, and changes are applied when the pause ends"
+        .to_owned()
 }
 
 fn not_applied(cause: &str) -> String {
-    format!("not everything of this Tenant is applied, and it is tried again: {cause}")
+    format!("the Tenant is not fully applied; retrying: {cause}")
 }
 
-fn quota(stored: &placed::TenantStatus) -> ResolvedQuota {
+fn quota(stored: &api::TenantStatus) -> ResolvedQuota {
     ResolvedQuota {
         storage: Quantity::from(stored.config.limits.quota_storage),
         keys: stored.config.limits.quota_keys,
     }
 }
 
-/// In steps of 1% of the quota, rounded down. Without a quota to speak of, a step is one.
-fn usage(stored: &placed::TenantStatus) -> TenantUsage {
+/// Rounds usage down to steps of 1% of the quota. The minimum step is one.
+fn usage(stored: &api::TenantStatus) -> TenantUsage {
     let limits = &stored.config.limits;
     let floor = |used: u64, quota: u64| {
         let step = (quota / 100).max(1);
@@ -295,12 +297,12 @@ fn usage(stored: &placed::TenantStatus) -> TenantUsage {
     }
 }
 
-/// Whether what is in use has moved by a step since status was written.
-pub fn has_usage_changed(tenant: &Tenant, stored: &placed::TenantStatus) -> bool {
+/// Returns whether the rounded usage differs from that in status.
+pub fn has_usage_changed(tenant: &Tenant, stored: &api::TenantStatus) -> bool {
     tenant.status.as_ref().and_then(|status| status.usage.as_ref()) != Some(&usage(stored))
 }
 
-/// What is told: that the Tenant is ready, or that it waits for a person. Passing states are not worth an event.
+/// Returns an event if the Tenant has become ready or needs user action. Transient states produce none.
 fn event(old: &TenantStatus, new: &TenantStatus) -> Option<(EventType, String, String)> {
     let ready_state =
         |status: &TenantStatus| find(&status.conditions, ConditionType::READY).map(|ready| (ready.status.clone(), ready.reason.clone()));

@@ -1,7 +1,7 @@
-//! Whether the cluster takes the tenant, and with what.
+//! Validates a Tenant against its cluster and the other Tenants that claim the same name.
 //!
-//! In: the Tenant, its cluster and the Tenants that want the same name. Out: [`ValidatedTenant`], the only thing that the later steps know of the
-//! spec, or a [`TenantRejection`]. Absent: what only the log can say: whether the name is free.
+//! The result is a [`ValidatedTenant`] for the placement step, or a [`TenantRejection`]. Only the cluster's log can finally decide whether
+//! a name is free.
 
 pub mod rejection;
 pub mod resolve;
@@ -24,25 +24,25 @@ pub struct ValidatedTenant {
     pub uid: String,
     pub generation: u64,
     pub cluster_generation: u64,
-    /// What members must enforce.
+    /// The limits that members must enforce.
     pub limits: TenantLimits,
 }
 
-/// Whose the tenant's name is, by what the cluster's log holds.
+/// The owner of a tenant name, according to the cluster's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameOwner<'a> {
-    /// The log could not be asked.
+    /// The members could not be queried.
     Unknown,
     /// The log has no tenant of this name.
     Free,
-    /// It is this Tenant's, or was that of the one of the same namespace and name before it, whose data it takes up.
+    /// This Tenant, or a predecessor with the same namespace and name whose data it adopts.
     Own,
-    /// It is another Tenant's, which has it or had it: `<namespace>/<name>`.
+    /// Another Tenant, possibly deleted, as `<namespace>/<name>`.
     Other(&'a str),
 }
 
-/// Whether the cluster takes the tenant. `rivals` are other Tenants of the cluster with the same name, which count only while the log says
-/// that it is free: what is recorded there was decided once, and does not change with who waits.
+/// Decides whether the cluster accepts the tenant. `competitors` are its other Tenants that claim the same name. They matter only while the
+/// name is free, because a stored owner is final.
 ///
 /// # Errors
 /// A [`TenantRejection`]: [`Reason::CLUSTER_NOT_FOUND`], [`Reason::CLUSTER_DELETED`], [`Reason::EXCEEDS_CEILING`],
@@ -59,7 +59,8 @@ pub fn validate(
         return Err(TenantRejection {
             reason: Reason::CLUSTER_NOT_FOUND,
             message: format!(
-                "there is no KvCluster {cluster_name} in namespace {namespace}: create it, and this Tenant follows by itself; clusterRef cannot change"
+                "there is no KvCluster {cluster_name} in namespace {namespace}: create it, and this Tenant is reconciled automatically; \
+                 clusterRef cannot change"
             ),
         });
     };
@@ -79,7 +80,7 @@ pub fn validate(
     Ok(with_limits(tenant, cluster, limits))
 }
 
-/// What is placed for a Tenant that gets these limits.
+/// Builds the validated tenant with the given limits.
 pub fn with_limits(tenant: &Tenant, cluster: &KvCluster, limits: TenantLimits) -> ValidatedTenant {
     let generation = |number: Option<i64>| number.and_then(|number| u64::try_from(number).ok()).unwrap_or_default();
     ValidatedTenant {
@@ -91,8 +92,14 @@ pub fn with_limits(tenant: &Tenant, cluster: &KvCluster, limits: TenantLimits) -
     }
 }
 
-/// Who has the name or goes first, if it is another.
-fn name_conflict(tenant: &Tenant, name: &str, cluster: &KvCluster, competitors: &[Arc<Tenant>], name_owner: NameOwner<'_>) -> Option<String> {
+/// Returns a rejection message if another Tenant owns the name or has priority.
+fn name_conflict(
+    tenant: &Tenant,
+    name: &str,
+    cluster: &KvCluster,
+    competitors: &[Arc<Tenant>],
+    name_owner: NameOwner<'_>,
+) -> Option<String> {
     match name_owner {
         NameOwner::Unknown | NameOwner::Own => None,
         NameOwner::Other(other) => Some(format!(
@@ -102,14 +109,14 @@ fn name_conflict(tenant: &Tenant, name: &str, cluster: &KvCluster, competitors: 
         NameOwner::Free => {
             let first = competitors.iter().find(|competitor| has_priority(competitor, tenant, cluster))?;
             Some(format!(
-                "{} wants the tenant name {name} too, and is older: choose another tenantName in a new Tenant",
+                "{} also claims the tenant name {name}, and is older: choose another tenantName in a new Tenant",
                 describe(&owner(first), tenant)
             ))
         }
     }
 }
 
-/// Who else uses the cluster is not told across namespaces.
+/// Describes the owner of a name without revealing Tenants of other namespaces.
 fn describe(owner: &str, reader: &Tenant) -> String {
     match owner.split('/').next() == reader.metadata.namespace.as_deref() {
         true => format!("the Tenant {owner}"),
@@ -117,10 +124,12 @@ fn describe(owner: &str, reader: &Tenant) -> String {
     }
 }
 
-/// Of two that both wait, the older, then the one with the smaller uid. One that the cluster would not take stands in no other's way.
+/// The older Tenant has priority, then the one with the smaller uid. A Tenant that the cluster would reject blocks no other.
 fn has_priority(competitor: &Tenant, tenant: &Tenant, cluster: &KvCluster) -> bool {
     let age = |tenant: &Tenant| (tenant.creation_timestamp(), tenant.uid());
-    competitor.metadata.deletion_timestamp.is_none() && age(competitor) < age(tenant) && resolve(&competitor.spec, &cluster.spec.tenancy).is_ok()
+    competitor.metadata.deletion_timestamp.is_none()
+        && age(competitor) < age(tenant)
+        && resolve(&competitor.spec, &cluster.spec.tenancy).is_ok()
 }
 
 #[cfg(test)]
@@ -185,7 +194,7 @@ mod tests {
             (tenant("other", "u3", EARLY, "tenantName: acme"), true),
             (tenant("other", "u1", LATE, "tenantName: acme"), true),
             (tenant("other", "u3", LATE, "tenantName: acme"), false),
-            // The cluster would not take it, so it would keep the name from all others.
+            // The cluster would reject this one, so it must not block the name.
             (tenant("other", "u1", EARLY, "tenantName: acme, quota: {keys: 11}"), false),
         ] {
             let competitors = [Arc::new(competitor)];
@@ -206,12 +215,18 @@ mod tests {
 
     #[test]
     fn a_tenant_of_another_namespace_is_not_named() {
-        let rejection = verdict(&tenant("x", "u1", LATE, ""), Some(&cluster("", "")), &[], NameOwner::Other("merger/x")).unwrap_err();
+        let rejection = verdict(
+            &tenant("x", "u1", LATE, ""),
+            Some(&cluster("", "")),
+            &[],
+            NameOwner::Other("merger/x"),
+        )
+        .unwrap_err();
         assert_eq!(rejection.reason, Reason::TENANT_NAME_TAKEN);
         assert!(!rejection.message.contains("merger"), "{}", rejection.message);
     }
 
-    /// x was deleted and its data kept; y wants its name and waits; x is made again, and is the younger of the two.
+    /// `x` was deleted with its data retained, and `y` waits for its name. `x` is then recreated, so it is the younger of the two.
     #[test]
     fn stored_owner_wins_over_an_older_tenant() {
         let cluster = cluster("", "");

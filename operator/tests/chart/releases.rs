@@ -1,4 +1,4 @@
-//! The chart values and the example manifests of every release in `compat/releases` work with this version.
+//! Tests that the chart values and example manifests of every release in `compat/releases` work with this version.
 
 use std::{fs, path::Path, process::Command};
 
@@ -22,11 +22,11 @@ fn versions() -> Result<Vec<String>> {
     let list = fs::read_to_string(format!("{ROOT}/compat/releases"))?;
     let lines = list.lines().filter(|line| !line.starts_with('#'));
     let versions: Vec<String> = lines.filter_map(|line| line.split(' ').next()).map(str::to_owned).collect();
-    ensure!(!versions.is_empty(), "compat/releases names no release");
+    ensure!(!versions.is_empty(), "compat/releases lists no release");
     Ok(versions)
 }
 
-/// The chart and the examples of a release, from the git history.
+/// Extracts the chart and the examples of a release from the git history.
 pub fn source(version: &str) -> Result<TempDir> {
     let source = tempfile::tempdir()?;
     let mut script = Command::new(format!("{ROOT}/dev/source-before"));
@@ -50,9 +50,9 @@ async fn released_values_render_the_same_from_file_and_reused() -> Result<()> {
         let defaults = fs::read(format!("{CHART}/defaults/{version}.yaml"))?;
         ensure!(
             defaults == fs::read(&values)?,
-            "the chart's defaults/{version}.yaml is not that release's"
+            "the chart's defaults/{version}.yaml differs from the values of that release"
         );
-        // `--reuse-values` puts the release's defaults in the place of the chart's.
+        // `--reuse-values` replaces the chart's defaults with those of the installed release.
         let reuse_chart = source.path().join("reusing");
         ensure!(Command::new("cp").arg("-R").arg(CHART).arg(&reuse_chart).status()?.success());
         fs::copy(&values, reuse_chart.join("values.yaml"))?;
@@ -92,7 +92,7 @@ async fn installed_release_upgrades_with_reused_values() -> Result<()> {
             env.namespace
         );
         helm(&["install", "reused", &chart, &overrides, "--no-hooks"])?;
-        // The second upgrade starts from what the first has stored.
+        // The second upgrade reuses the values that the first one stored.
         for _ in 0..2 {
             helm(&["upgrade", "reused", CHART, "--reuse-values", "--no-hooks"])?;
             let installed = objects(&helm(&["get", "manifest", "reused"])?)?;
@@ -124,7 +124,8 @@ async fn released_examples_are_stored_intact_and_accepted() -> Result<()> {
     Ok(())
 }
 
-/// No pod runs here, so an accepted KvCluster waits for its members, and an accepted Tenant for its cluster.
+/// Applies an example and checks that it is accepted. No pods run here, so an accepted KvCluster waits for its members, and an accepted
+/// Tenant waits for its cluster.
 async fn apply(example: &Path) -> Result<()> {
     let env = TestEnv::new("examples").await?;
     let operator = env.start_operator();
@@ -151,7 +152,7 @@ async fn apply(example: &Path) -> Result<()> {
                 json!(env.wait_for(&name, "waiting", |tenant| tenant.is_some_and(is_waiting)).await?)
             }
         };
-        // The operator's types leave defaults out, which the API server puts back.
+        // The operator's types omit defaults when they are serialized. A dry run makes the API server fill them in.
         let round_trip = json!({ "apiVersion": read["apiVersion"], "kind": read["kind"], "metadata": { "name": format!("{name}-read") }, "spec": read["spec"] });
         let parameters = PostParams {
             dry_run: true,
@@ -183,7 +184,7 @@ async fn create_strictly(env: &TestEnv, object: &DynamicObject) -> Result<Value>
         .data)
 }
 
-/// Whether every field of `written` has the same value in `stored`. A quantity may be a number or a string.
+/// Returns whether every field of `written` has the same value in `stored`. A quantity may be a number or a string.
 fn contains_fields(stored: &Value, written: &Value) -> bool {
     match (stored, written) {
         (_, Value::Object(fields)) => fields.iter().all(|(name, field)| contains_fields(&stored[name], field)),

@@ -1,4 +1,4 @@
-//! What the controllers rely on, and only a real API server can show.
+//! Tests of the controller runtime that need a real API server.
 
 use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -29,7 +29,7 @@ use crate::env::{TIMEOUT, TestEnv};
 #[tokio::test]
 async fn object_created_between_read_and_apply_is_not_taken_over() -> Result<()> {
     let env = TestEnv::new("runtime").await?;
-    // Every read comes too early to see the object.
+    // Every read returns 404, as if the object were created just after it.
     let hide_objects = FilterLayer::new(|mut request: hyper::Request<Body>| {
         if request.method().is_safe() {
             *request.uri_mut() = format!("{}-absent", request.uri().path()).parse()?;
@@ -64,7 +64,7 @@ async fn undecodable_cluster_is_reported_and_blocks_no_other() -> Result<()> {
     let env = TestEnv::new("runtime").await?;
     let odd = json!({ "metadata": { "name": "odd" }, "spec": { "storage": { "size": "1Gi" } } });
     env.create::<KvCluster>(odd).await?;
-    // The schema, which other tests share, takes a number here that the operator's type does not.
+    // Other tests share the schema, so use a number that it already accepts and the operator's type cannot hold.
     let raw: Api<DynamicObject> = Api::namespaced_with(env.client.clone(), &env.namespace, &ApiResource::erase::<KvCluster>(&()));
     let tenants = |count: u64| Patch::Merge(json!({ "status": { "tenants": count } }));
     raw.patch_status("odd", &PatchParams::default(), &tenants(1 << 40)).await?;
@@ -88,13 +88,14 @@ async fn deleted_certificate_is_detected_by_watch() -> Result<()> {
     let mut env = TestEnv::new("runtime").await?;
     let operator = env.start_operator();
     env.create_forming_cluster(json!({})).await?;
-    // Sooner than Secrets are read without a watch. Twice: the watch's first list may cover the first time.
+    // The timeout is shorter than the periodic read of Secrets, so only the watch can meet it. Delete twice, because the watch's initial
+    // list may detect the first deletion.
     env.timeout = TIMEOUT / 2;
     for _ in 0..2 {
         let uid = env.api::<Secret>().get("prod-peer-tls").await?.uid();
         env.delete::<Secret>("prod-peer-tls").await?;
         let is_new = |secret: Option<&Secret>| secret.is_some_and(|secret| secret.uid() != uid);
-        env.wait_for("prod-peer-tls", "made again", is_new).await?;
+        env.wait_for("prod-peer-tls", "recreated", is_new).await?;
     }
     operator.stop().await
 }

@@ -1,4 +1,5 @@
-//! Which volumes the operator takes for the cluster's own, and which image it gives the pods. No pod runs here: status says what it would.
+//! Tests which PVCs the operator adopts and which image it gives the pods. No pods run here, so the tests write the status that running
+//! members would produce.
 
 use kube::api::{Patch, PatchParams};
 use serde_json::Value;
@@ -10,7 +11,8 @@ use super::{
 
 const OLD_IMAGE: &str = "example.org/kvnode:0.9.0";
 
-/// A place whose KvCluster an operator with this tag of the members' image has taken up and left, and the cluster's id.
+/// Runs an operator with the default image tag `tag` until a new KvCluster is `Forming`, then stops it. Returns the environment and the
+/// cluster id.
 pub async fn env_with_forming_cluster(tag: &str, spec: Value) -> Result<(TestEnv, String)> {
     let env = TestEnv::new("cluster").await?;
     let operator = env.start_operator_with_tag(tag);
@@ -20,27 +22,26 @@ pub async fn env_with_forming_cluster(tag: &str, spec: Value) -> Result<(TestEnv
 }
 
 impl TestEnv {
-    /// An operator that comes with this tag of the members' image.
     fn start_operator_with_tag(&self, tag: &str) -> OperatorHandle {
         let mut config = self.config();
         config.node_image_tag = tag.to_owned();
         self.start_operator_with(config)
     }
 
-    /// Status says that the group runs, and its members this image.
+    /// Records in status that the group is formed and that its members run `image`.
     async fn mark_formed(&self, id: &str, image: Option<&str>) -> Result<KvCluster> {
         let shard = json!({ "index": 0, "formation": "Formed", "image": image });
         self.edit_status("prod", json!({ "clusterId": id, "shards": [shard] })).await
     }
 
-    /// A claim of this cluster that holds data of its group.
+    /// Creates a PVC that is marked as holding data of the cluster `id`.
     async fn create_formed_claim(&self, name: &str, id: &str) -> Result<PersistentVolumeClaim> {
         self.create_claim(name, claim_labels(id)).await?;
         let formed = json!({ "metadata": { "annotations": { "kvfleet.dev/formed": "true" } } });
         self.edit(name, formed).await
     }
 
-    /// Without a controller the claim's finalizer would keep it.
+    /// Deletes a PVC. Its finalizers are removed first, because no controller runs that would remove them.
     async fn delete_claim(&self, name: &str) -> Result<()> {
         let no_finalizers = json!({ "metadata": { "finalizers": null } });
         self.edit::<PersistentVolumeClaim>(name, no_finalizers).await?;
@@ -54,8 +55,8 @@ impl TestEnv {
         Ok(found.unwrap())
     }
 
-    /// Binds the first claim to the KvCluster as `whenDeleted: Delete` does, and waits for an operator that is stopped for this reason to let it
-    /// go.
+    /// Makes the KvCluster own the first PVC, as `whenDeleted: Delete` does, and checks that an operator that is blocked for `reason` still
+    /// removes the owner reference.
     async fn assert_claim_released(&self, id: &str, type_: ConditionType, reason: &str) -> Result<()> {
         let owned = json!({
             "apiVersion": "v1", "kind": "PersistentVolumeClaim",
@@ -71,10 +72,10 @@ impl TestEnv {
         let operator = self.start_operator();
         self.wait_for_cluster(type_, reason, &[]).await?;
         let is_released = |claim: Option<&PersistentVolumeClaim>| claim.is_some_and(|claim| !is_owned(claim));
-        let kept = self.wait_for("data-prod-s0-0", "let go", is_released).await?.unwrap();
+        let kept = self.wait_for("data-prod-s0-0", "released", is_released).await?.unwrap();
         ensure!(
             kept.annotations().contains_key("kvfleet.dev/formed"),
-            "{reason}: it still holds data"
+            "{reason}: the claim must stay marked as formed"
         );
         operator.stop().await
     }
@@ -93,7 +94,7 @@ fn is_owned(claim: &PersistentVolumeClaim) -> bool {
     !claim.owner_references().is_empty()
 }
 
-/// Volumes of an earlier cluster of this name are neither taken up nor touched.
+/// PVCs of an earlier cluster with the same name are neither adopted nor modified.
 /// covers row 58
 #[tokio::test]
 async fn memory_cluster_creates_and_adopts_no_claims() -> Result<()> {
@@ -101,19 +102,22 @@ async fn memory_cluster_creates_and_adopts_no_claims() -> Result<()> {
     env.create_formed_claim("data-prod-s0-0", "another").await?;
     let operator = env.start_operator();
     let cluster = env.create_forming_cluster(json!({ "storage": { "engine": "memory" } })).await?;
-    ensure!(cluster.status.as_ref().unwrap().cluster_id == cluster.uid(), "it is a new one");
+    ensure!(
+        cluster.status.as_ref().unwrap().cluster_id == cluster.uid(),
+        "the cluster must get a new id"
+    );
     let set = env.api::<StatefulSet>().get("prod-s0").await?.spec.unwrap();
     ensure!(set.volume_claim_templates.is_none_or(|templates| templates.is_empty()));
     let volumes = set.template.spec.unwrap().volumes.unwrap_or_default();
     ensure!(volumes.iter().any(|volume| volume.empty_dir.is_some()), "{volumes:?}");
-    // What comes back now is of a later pass.
+    // The Service is recreated by a later reconcile, so the first one has finished.
     env.assert_recreated("prod-peers").await?;
     let claim = env.api::<PersistentVolumeClaim>().get("data-prod-s0-0").await?;
     ensure!(!is_owned(&claim) && claim.labels().get("kvfleet.dev/cluster-id").is_some_and(|id| id == "another"));
     operator.stop().await
 }
 
-/// Its group has three members, and the KvCluster asks for one: all three may be needed for a majority.
+/// The group has three members and the KvCluster specifies one. All three may be needed to reach a majority.
 #[tokio::test]
 async fn recreated_cluster_with_fewer_replicas_starts_a_pod_per_volume() -> Result<()> {
     let env = TestEnv::new("cluster").await?;
@@ -128,7 +132,7 @@ async fn recreated_cluster_with_fewer_replicas_starts_a_pod_per_volume() -> Resu
     operator.stop().await
 }
 
-/// `whenDeleted: Delete` binds the cluster's own claims to it, and no copy that carries their labels.
+/// `whenDeleted: Delete` makes the KvCluster own its PVCs, but not copies that carry the same labels.
 #[tokio::test]
 async fn copy_of_a_claim_is_not_adopted() -> Result<()> {
     let spec = json!({ "storage": { "retention": { "whenDeleted": "Delete" } } });
@@ -140,7 +144,7 @@ async fn copy_of_a_claim_is_not_adopted() -> Result<()> {
     for name in own.iter().chain(&copies) {
         env.create_claim(name, claim_labels(&id)).await?;
     }
-    // One of another cluster under a name that no pod mounts stops nothing.
+    // A PVC of another cluster blocks nothing if no pod would mount it.
     env.create_claim("backup-1", claim_labels("another")).await?;
     env.mark_formed(&id, None).await?;
     let operator = env.start_operator();
@@ -148,20 +152,20 @@ async fn copy_of_a_claim_is_not_adopted() -> Result<()> {
         let is_adopted = |claim: Option<&PersistentVolumeClaim>| claim.is_some_and(is_owned);
         env.wait_for(name, "owned", is_adopted).await?;
     }
-    // What comes back now is of a later pass than the one that saw to the claims.
+    // The Service is recreated by a later reconcile than the one that adopted the PVCs.
     env.assert_recreated("prod-peers").await?;
     for name in copies.iter().chain(&["backup-1"]) {
         let copy = env.api::<PersistentVolumeClaim>().get(name).await?;
         ensure!(
             !is_owned(&copy) && copy.annotations().is_empty(),
-            "{name} was taken: {:?}",
+            "{name} was adopted: {:?}",
             copy.metadata
         );
     }
     operator.stop().await
 }
 
-/// The claim of a pod to come carries no label, so no cache shows it: the StatefulSet would mount it.
+/// The PVC has the name that a future pod would mount, but no labels, so it is in no cache.
 #[tokio::test]
 async fn foreign_claim_blocks_only_scale_out() -> Result<()> {
     let (env, id) = env_with_forming_cluster("1.0.0", json!({})).await?;
@@ -173,10 +177,10 @@ async fn foreign_claim_blocks_only_scale_out() -> Result<()> {
     let fragments = ["data-prod-s0-3", "keeps 3 pods"];
     env.wait_for_cluster(ConditionType::DEGRADED, "ForeignVolumes", &fragments).await?;
     let edited = |service: Option<&Service>| service.is_some_and(|service| service.annotations().contains_key("edited"));
-    env.wait_for("prod", "edited: the rest of the spec waits too", edited).await?;
+    env.wait_for("prod", "annotated despite the foreign claim", edited).await?;
     ensure!(
         replicas(&env.api::<StatefulSet>().get("prod-s0").await?) == Some(3),
-        "the set must not grow"
+        "the StatefulSet must not scale out"
     );
     let foreign = env.api::<PersistentVolumeClaim>().get("data-prod-s0-3").await?;
     ensure!(!is_owned(&foreign) && foreign.annotations().is_empty());
@@ -186,8 +190,8 @@ async fn foreign_claim_blocks_only_scale_out() -> Result<()> {
     operator.stop().await
 }
 
-/// A person who is told to delete the KvCluster and to keep the data sets `Retain` first; neither a lost Secret nor another's volume nor a pause
-/// may keep the volumes bound to it.
+/// A user who wants to delete the KvCluster and keep its data sets `Retain` first. A lost Secret, a foreign volume or a pause must not
+/// leave the PVCs owned by the KvCluster.
 #[tokio::test]
 async fn retained_claims_are_released_while_degraded_or_paused() -> Result<()> {
     let (env, id) = env_with_forming_cluster("1.0.0", json!({})).await?;
@@ -203,7 +207,7 @@ async fn retained_claims_are_released_while_degraded_or_paused() -> Result<()> {
     env.assert_claim_released(&id, ConditionType::PROGRESSING, "Paused").await
 }
 
-/// Two volumes of three are the group's majority: the third one, another owner's, keeps no pod from coming but its own.
+/// Two of three volumes are a majority, so a foreign third PVC blocks only its own pod.
 #[tokio::test]
 async fn deleted_statefulset_is_recreated_for_claims_with_data() -> Result<()> {
     let (env, id) = env_with_forming_cluster("1.0.0", json!({})).await?;
@@ -213,7 +217,7 @@ async fn deleted_statefulset_is_recreated_for_claims_with_data() -> Result<()> {
     env.create_claim("data-prod-s0-2", json!({})).await?;
     env.delete::<StatefulSet>("prod-s0").await?;
     let operator = env.start_operator();
-    env.wait_for_statefulset("the pods of the data", |set| replicas(set) == Some(2))
+    env.wait_for_statefulset("one pod per claim with data", |set| replicas(set) == Some(2))
         .await?;
     env.wait_for_cluster(ConditionType::DEGRADED, "ForeignVolumes", &[]).await?;
     operator.stop().await
@@ -229,26 +233,26 @@ async fn default_image_that_never_ran_is_replaced_by_new_default() -> Result<()>
         .await?;
     operator.stop().await?;
     let operator = env.start_operator();
-    env.wait_for_statefulset("the image of the chart", has_image("example.org/kvnode:1.0.0"))
+    env.wait_for_statefulset("the new default image", has_image("example.org/kvnode:1.0.0"))
         .await?;
     operator.stop().await
 }
 
-/// Neither a newer operator nor the loss of the StatefulSet changes the image that members run.
+/// Neither an operator upgrade nor the loss of the StatefulSet changes the image that the members run.
 #[tokio::test]
 async fn running_image_survives_statefulset_deletion() -> Result<()> {
     let (env, id) = env_with_forming_cluster("0.9.0", json!({})).await?;
     env.mark_formed(&id, Some(OLD_IMAGE)).await?;
     let operator = env.start_operator();
     let old_uid = env
-        .wait_for_statefulset("the image that runs", |set| image(set) == Some(OLD_IMAGE))
+        .wait_for_statefulset("the running image", |set| image(set) == Some(OLD_IMAGE))
         .await?
         .uid();
     env.delete::<StatefulSet>("prod-s0").await?;
-    let recreated = env.wait_for_statefulset("been made again", |set| set.uid() != old_uid).await?;
+    let recreated = env.wait_for_statefulset("recreated", |set| set.uid() != old_uid).await?;
     ensure!(image(&recreated) == Some(OLD_IMAGE), "{:?}", image(&recreated));
 
-    // A wrong image is set and taken back.
+    // Set a wrong image, then revert it.
     for (image_spec, expected) in [(json!({ "tag": "nope" }), "example.org/kvnode:nope"), (json!(null), OLD_IMAGE)] {
         env.edit::<KvCluster>("prod", json!({ "spec": { "image": image_spec } })).await?;
         env.wait_for_statefulset(expected, |set| image(set) == Some(expected)).await?;

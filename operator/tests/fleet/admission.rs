@@ -1,4 +1,4 @@
-//! Changes that admission makes to pods and StatefulSets are not read back as intent.
+//! Tests that the operator does not mistake an admission webhook's changes to pods and StatefulSets for the desired state.
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -17,7 +17,7 @@ async fn assert_undisturbed(run: &TestRun<'_>) -> Result<()> {
     ensure!(pod.text("/spec/containers/0/image").starts_with(MIRROR), "the webhook did not run");
     ensure!(run.state.borrow().starts == 3, "a member was restarted");
     let image = run.state.borrow().cluster().text("/status/shards/0/image").to_owned();
-    ensure!(image == "example.org/kvnode:1.0.0", "status names {image}");
+    ensure!(image == "status reports the image {image}", "status names {image}");
     for reason in ["UpgradeAvailable", "EditReverted"] {
         let events = run.events(reason).await?;
         ensure!(events.is_empty(), "{events:#?}");
@@ -37,7 +37,7 @@ async fn mutating_webhook_restarts_no_member() -> Result<()> {
         assert_undisturbed(run).await?;
     }
 
-    // The pods of an earlier operator do not name their image.
+    // Pods created by an earlier operator release have no image annotation.
     fleet.operator.kill();
     for run in &runs {
         for pod in ["prod-s0-0", "prod-s0-1", "prod-s0-2"] {

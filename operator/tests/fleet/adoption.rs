@@ -1,4 +1,5 @@
-//! Orphaned and restored objects are adopted, and data, group and tokens stay (docs/operations/restore.md).
+//! Tests that orphaned and restored objects are adopted, and that the data, the Raft group and the tokens survive
+//! (docs/operations/restore.md).
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join;
@@ -32,7 +33,7 @@ async fn start_cluster(fleet: &Fleet, number: u64) -> Result<(TestRun<'_>, Fixed
     Ok((run, point))
 }
 
-/// The values that must survive: the cluster id, the member ids, the keys, the token, and what members check it against.
+/// Returns the values that must survive: the cluster id, the member ids, the keys, the token, and the fields that members check it against.
 fn identity(run: &TestRun<'_>) -> Result<Value> {
     let secrets = [CREDENTIALS, "prod-ca", "prod-jwt"].map(|name| run.get(SECRET, name).map(|secret| secret["data"].clone()));
     let secrets = secrets.into_iter().collect::<Result<Vec<_>>>()?;
@@ -50,7 +51,8 @@ async fn orphan(run: &TestRun<'_>, kind: ObjectKind, name: &str) -> Result<()> {
         .rest
         .call("DELETE", &kind.path(&run.namespace, name), &options)
         .await?;
-    run.wait_for("it is gone", &|state| state.get(kind, name).is_none()).await
+    run.wait_for("the object is deleted", &|state| state.get(kind, name).is_none())
+        .await
 }
 
 async fn wait_for_event(run: &TestRun<'_>, reason: &str) -> Result<()> {
@@ -88,7 +90,7 @@ async fn orphans_are_adopted_without_restart_and_only_by_their_owner() -> Result
     ensure!(run.state.borrow().starts == 3, "a member was restarted");
     wait_for_event(&run, "TokenAdopted").await?;
 
-    // An inherited token is revoked like any other.
+    // An adopted token can be revoked like any other.
     let revoke = json!({ "spec": { "credentials": { "minGeneration": 2 } } });
     run.edit(TENANT, "acme", &revoke).await?;
     wait_for_stored(&run, "acme", "/config/credentialGeneration", json!(2)).await?;
@@ -154,7 +156,7 @@ async fn delete_and_restore(fleet: &Fleet, number: u64, order: &[ObjectKind]) ->
     run.wait_for_fixed_point(converged, &point).await?;
     ensure!(identity(&run)? == before, "the ids, the keys or the token have changed");
 
-    // The restore's field manager must not keep a field alive.
+    // The field manager of the restore must not prevent the removal of a field.
     run.edit_cluster(json!({ "service": { "annotations": null } })).await?;
     let is_removed = |service: &Value| service.at("/metadata/annotations/example.org~1note").is_null();
     run.wait_for("the annotation is removed", &|state| state.all(SERVICE).all(is_removed))
@@ -173,7 +175,7 @@ async fn delete_everything(run: &TestRun<'_>) -> Result<()> {
     run.wait_for("the namespace is empty", &is_empty).await
 }
 
-/// Creates the object with the fields that a backup tool keeps. A claim gets the data of the one that was backed up.
+/// Creates the object with only the fields that a backup tool keeps. A restored PVC gets the data of the original.
 async fn restore(run: &TestRun<'_>, kind: ObjectKind, saved: &Value) -> Result<()> {
     let mut object = saved.clone();
     (object["apiVersion"], object["kind"]) = (json!(kind.version), json!(kind.name));
@@ -199,7 +201,7 @@ async fn restore(run: &TestRun<'_>, kind: ObjectKind, saved: &Value) -> Result<(
     Ok(())
 }
 
-/// The labels that let a restore through must not give the operator's token the Secrets of a namespace without a Tenant.
+/// The labels that exempt restored objects must not give the operator's token access to the Secrets of a namespace without a Tenant.
 #[tokio::test]
 async fn operator_cannot_label_a_role_binding_as_restored() -> Result<()> {
     let fleet = Fleet::start(ApiRoute::Proxied).await?;

@@ -1,4 +1,4 @@
-//! An API server that fails, lags, and is away.
+//! Tests the operator against an API server that fails, lags or is unavailable.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ fn random_faults_lead_to_the_same_fixed_point() -> Result<()> {
     with_baseline(async {
         let (fleet, runs) = (Fleet::start(ApiRoute::Proxied).await?, env_or("KVFLEET_RUNS", 4));
         fleet.proxy.faults.lock().unwrap().rng = Some(seeded_rng());
-        // One that fails stops no other: failures are rare, and a second attempt takes as long.
+        // A failed run does not stop the others: failures are rare, and a second attempt would take just as long.
         let failed = stream::iter(0..usize::try_from(runs)?)
             .map(|number| run_scenario(&fleet, number))
             .buffer_unordered(CONCURRENCY)
@@ -32,14 +32,14 @@ fn random_faults_lead_to_the_same_fixed_point() -> Result<()> {
             .count()
             .await;
         let injected = fleet.proxy.faults.lock().unwrap().injected.clone();
-        println!("{runs} runs under {injected:?}");
+        println!("{runs} runs with faults {injected:?}");
         ensure!(failed == 0, "{failed} runs failed");
-        ensure!(!injected.is_empty(), "there was no fault");
+        ensure!(!injected.is_empty(), "no fault was injected");
         Ok(())
     })
 }
 
-/// The operator starts with the lists of a new cluster of three, which has five members by now.
+/// The operator starts from stale lists that show a new cluster of three members, although it has grown to five.
 #[tokio::test]
 async fn cache_from_before_scale_out_stops_no_voter() -> Result<()> {
     let fleet = Fleet::start(ApiRoute::Proxied).await?;
@@ -65,7 +65,7 @@ async fn cache_from_before_scale_out_stops_no_voter() -> Result<()> {
     Ok(())
 }
 
-/// No member can be asked, so what the status has lost does not come back.
+/// The cluster is hibernated, so status fields that the operator dropped could not be recovered from the members.
 #[tokio::test]
 async fn cache_from_before_placement_keeps_tenant_status() -> Result<()> {
     let fleet = Fleet::start(ApiRoute::Proxied).await?;
@@ -83,7 +83,7 @@ async fn cache_from_before_placement_keeps_tenant_status() -> Result<()> {
     fleet.proxy.faults.lock().unwrap().forced = vec![Fault::StaleList, Fault::Delay];
     fleet.operator.start();
     run.edit(TENANT, "acme", &json!({ "spec": { "quota": { "keys": 7 } } })).await?;
-    run.wait_for("the edit is seen", &|state| {
+    run.wait_for("the edit is observed", &|state| {
         state.all(TENANT).all(|tenant| tenant["status"]["observedGeneration"] == 2)
     })
     .await?;
@@ -106,12 +106,12 @@ async fn operator_catches_up_after_outage_without_restarts() -> Result<()> {
     run.edit_cluster(json!({ "logging": { "level": "warn" } })).await?;
     run.delete(TENANT, "leaving").await?;
     run.create_tenant("coming", "Retain").await?;
-    // Even the short form outlasts the Lease.
+    // Even the default outage outlasts the Lease.
     let outage = Duration::from_secs(env_or("KVFLEET_OUTAGE_SECONDS", 15));
     tokio::time::sleep(outage).await;
     ensure!(
         !run.state.borrow().stored_tenant("coming").is_object(),
-        "the operator was not cut off"
+        "the operator was not disconnected"
     );
     fleet.proxy.is_down.send_replace(false);
 
@@ -121,7 +121,7 @@ async fn operator_catches_up_after_outage_without_restarts() -> Result<()> {
     ensure!(run.state.borrow().starts == starts, "a member was restarted");
     ensure!(
         !enforces_limits() || recovered_at.elapsed() <= Duration::from_secs(30),
-        "the bar is 30 s"
+        "convergence took more than 30 s"
     );
     Ok(())
 }

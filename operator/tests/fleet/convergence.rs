@@ -1,4 +1,4 @@
-//! What holds of a namespace that has converged, by its specs alone.
+//! Checks that a namespace has converged, using only the specs of its resources.
 
 use anyhow::{Context, Result, ensure};
 
@@ -10,7 +10,7 @@ use crate::{
     },
 };
 
-/// The error is the first thing that is missing.
+/// Returns the first mismatch between the specs and the observed state as an error.
 pub fn converged(state: &SimState) -> Result<()> {
     let cluster = state.cluster();
     ensure!(cluster.is_ready(), "the KvCluster is not Ready");
@@ -20,16 +20,16 @@ pub fn converged(state: &SimState) -> Result<()> {
     let service = state.get(SERVICE, PROD).context("there is no Service")?;
     ensure!(
         service["spec"]["type"] == cluster["spec"]["service"]["type"],
-        "the Service has another type"
+        "the Service has the wrong type"
     );
     ensure!(
         cluster["spec"]["networkPolicy"]["enabled"] == state.get(NETWORK_POLICY, PROD).is_some(),
-        "networkPolicy.enabled is not obeyed"
+        "networkPolicy.enabled is not applied"
     );
     for object in [SERVICE, STS, POD, PVC].into_iter().flat_map(|kind| state.all(kind)) {
         ensure!(
             object.at("/metadata/labels/team") == cluster.at("/spec/inheritedMetadata/labels/team"),
-            "{} inherits other labels",
+            "{} has the wrong inherited labels",
             object.name()
         );
     }
@@ -47,12 +47,12 @@ pub fn converged(state: &SimState) -> Result<()> {
 fn check_members(state: &SimState) -> Result<()> {
     let cluster = state.cluster();
     let member_count = state.groups.values().map(|group| group.members.len()).sum::<usize>();
-    ensure!(state.all(POD).count() == member_count, "there are not {member_count} pods");
+    ensure!(state.all(POD).count() == member_count, "expected {member_count} pods");
     let memory = cluster.at("/spec/resources/requests/memory");
     for pod in state.all(POD).filter(|_| !memory.is_null()) {
         ensure!(
             pod.at("/spec/containers/0/resources/requests/memory") == memory,
-            "{} requests other memory",
+            "{} has the wrong memory request",
             pod.name()
         );
     }
@@ -60,12 +60,12 @@ fn check_members(state: &SimState) -> Result<()> {
     for set in state.all(STS) {
         ensure!(
             set["spec"]["replicas"] == cluster["spec"]["replicas"],
-            "{} has another size",
+            "{} has the wrong replica count",
             set.name()
         );
     }
     if cluster.text("/spec/storage/retention/whenScaled") == "Delete" {
-        ensure!(state.all(PVC).count() == member_count, "there are not {member_count} claims");
+        ensure!(state.all(PVC).count() == member_count, "expected {member_count} claims");
     }
     for (index, group) in &state.groups {
         let status = cluster.at(&format!("/status/shards/{index}"));
@@ -75,7 +75,7 @@ fn check_members(state: &SimState) -> Result<()> {
                 status.items("/members").any(|status| status.number("/id") == *id),
                 "status lacks the id of {name}"
             );
-            ensure!((status["primary"] == *name) == is_leader, "status names another primary");
+            ensure!((status["primary"] == *name) == is_leader, "status reports the wrong primary");
             let is_labelled = state
                 .get(POD, name)
                 .map(|pod| pod["metadata"]["labels"]["kvfleet.dev/role"] == "primary");
@@ -108,7 +108,7 @@ fn check_tenants(state: &SimState) -> Result<()> {
     let secrets = state.all(SECRET).filter(|secret| !secret["data"]["token"].is_null());
     ensure!(
         secrets.count() == state.all(TENANT).count(),
-        "there is not one token for each Tenant"
+        "expected exactly one token per Tenant"
     );
     for (name, stored) in state.groups.values().flat_map(|group| &group.tenants) {
         ensure!(

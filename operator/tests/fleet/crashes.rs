@@ -1,4 +1,4 @@
-//! The operator is killed before and after its writes, in every workflow.
+//! Kills the operator before and after its writes, in every workflow.
 
 use std::{collections::BTreeSet, time::Instant};
 
@@ -33,7 +33,7 @@ async fn crash_at_random_writes(fleet: &Fleet, one_in: u64) -> Result<()> {
     Ok(())
 }
 
-/// One life after the other: each process gets to one write, so lives side by side would starve each other.
+/// Runs the scenarios sequentially. Each operator process reaches only one write, so concurrent scenarios would starve each other.
 async fn crash_at_every_write(fleet: &Fleet) -> Result<()> {
     let mut visited = BTreeSet::new();
     for (scenario, workflows) in SCENARIOS.into_iter().enumerate() {

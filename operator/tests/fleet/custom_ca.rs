@@ -1,4 +1,4 @@
-//! CAs that users bring, created with `openssl`.
+//! Tests user-provided CAs, created with `openssl`.
 
 use std::{path::Path, process::Command, time::Duration};
 
@@ -19,7 +19,7 @@ use crate::{
 
 const PKCS8: &str = "genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256";
 const PKCS1: &str = "genrsa -traditional";
-/// With a block of EC parameters before the key.
+/// Writes an EC parameters block before the key.
 const SEC1: &str = "ecparam -genkey -name prime256v1";
 const DOMAIN_SUBJECT: &str = "-subj /DC=com/DC=example/CN=root";
 const NAME_CONSTRAINED: &str = "-subj /CN=root -addext nameConstraints=critical,permitted;DNS:example.com";
@@ -99,7 +99,7 @@ async fn ca_is_rolled_out_only_if_it_works() -> Result<()> {
         (PKCS8, NAME_CONSTRAINED, "NameConstraintViolation"),
         ("genrsa -aes128 -passout pass:secret", DOMAIN_SUBJECT, "is encrypted"),
         ("ecparam -genkey -name secp521r1", DOMAIN_SUBJECT, "unsupported type"),
-        (PKCS8, "-subj /CN=root -addext keyUsage=digitalSignature", "is no CA"),
+        (PKCS8, "-subj /CN=root -addext keyUsage=digitalSignature", "is not a CA"),
         (
             PKCS8,
             "-subj /CN=root -addext nameConstraints=permitted;URI:.example.com",
@@ -109,7 +109,10 @@ async fn ca_is_rolled_out_only_if_it_works() -> Result<()> {
         write_pair(&run, "prod-ca", &create_ca(key_command, options)?).await?;
         run.wait_for(cause, &|state| state.cluster().at("/status/conditions").to_string().contains(cause))
             .await?;
-        ensure!(run.get(SECRET, "prod-peer-tls")?["data"] == before, "{cause}: it was rolled out");
+        ensure!(
+            run.get(SECRET, "prod-peer-tls")?["data"] == before,
+            "{cause}: the CA was rolled out"
+        );
     }
     for key_command in [PKCS1, SEC1] {
         let ca = create_ca(key_command, DOMAIN_SUBJECT)?;
@@ -121,17 +124,17 @@ async fn ca_is_rolled_out_only_if_it_works() -> Result<()> {
     Ok(())
 }
 
-/// Waits without failing on violations: while TLS is broken, members do not trust each other.
+/// Waits for `predicate` and discards violations, because members do not trust each other while TLS is broken.
 async fn wait_for_mounted(run: &TestRun<'_>, predicate: impl Fn(&SimState) -> bool) -> Result<()> {
     let mut changes = run.state.subscribe();
     let seconds = crate::params::env_or("KVFLEET_PATIENCE_SECONDS", 300);
     let result = tokio::time::timeout(Duration::from_secs(seconds), changes.wait_for(predicate)).await;
-    drop(result.context("the members do not get the expected certificates")??);
+    drop(result.context("the members did not mount the expected certificates")??);
     run.state.send_modify(|state| state.violations.clear());
     Ok(())
 }
 
-/// Writes the Secrets as an operator without the handshake test left them. Returns the old CA, which stays in `prod-ca`.
+/// Writes the TLS Secrets as an operator without the handshake test would leave them. Returns the old CA, which stays in `prod-ca`.
 async fn roll_out_bad_ca(run: &TestRun<'_>, bundle_after: fn(&str, &str) -> String) -> Result<Pair> {
     let stored = run.get(SECRET, "prod-ca")?;
     let [certificate, key] = ["tls.crt", "tls.key"].map(|key| file(&stored["data"], key));
@@ -162,9 +165,9 @@ async fn old_ca_recovers_cluster_from_bad_ca() -> Result<()> {
     fleet.operator.kill();
     let old = [
         roll_out_bad_ca(&runs[0], |old, bad| format!("{old}{bad}")).await?,
-        // An earlier operator moved the old CA to the end when it was put back.
+        // An earlier operator release moved the old CA to the end of the bundle when the user restored it.
         roll_out_bad_ca(&runs[1], |old, bad| format!("{bad}{old}")).await?,
-        // The rotation has finished over connections that were open.
+        // The rotation completed over connections that were already open.
         roll_out_bad_ca(&runs[2], |_, bad| bad.to_owned()).await?,
     ];
     fleet.operator.start();

@@ -1,4 +1,5 @@
-//! All that is in a namespace and on its members, without what differs from run to run: ids, times, keys, addresses, who leads.
+//! Normalized snapshot of a namespace and its members, for comparing runs. It omits what varies between runs: ids, times, keys, addresses
+//! and the leader.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +11,10 @@ use crate::{
     simulator::state::SimState,
 };
 
-/// Of these only their presence counts.
+/// Fields that are compared only by presence.
 const VOLATILE_FIELDS: [&str; 4] = ["clusterIP", "clusterIPs", "controller-revision-hash", "trustRotatedAt"];
 
-/// One line for each value.
+/// A snapshot, with one line per value.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct FixedPoint(BTreeSet<String>);
 
@@ -34,7 +35,7 @@ impl FixedPoint {
                 flatten(&path, &fields, &mut lines);
                 for field in ["/metadata/annotations", "/data"] {
                     let entries = object.at(field).as_object().into_iter().flatten();
-                    // Only pods that were slow to mount a Secret get this one.
+                    // Only pods that were slow to mount a Secret get this annotation.
                     let entries = entries.filter(|(key, _)| *key != "kvfleet.dev/tls-refresh");
                     lines.extend(entries.map(|(key, _)| format!("{path}{field}/{key}")));
                 }
@@ -77,7 +78,7 @@ impl FixedPoint {
             expected.0.difference(&self.0).take(8).collect(),
             self.0.difference(&expected.0).take(8).collect(),
         );
-        ensure!(self == expected, "another fixed point: it lacks {missing:#?} and has {extra:#?}");
+        ensure!(self == expected, "the fixed point differs: missing {missing:#?}, extra {extra:#?}");
         Ok(())
     }
 }
@@ -103,7 +104,7 @@ fn flatten(path: &str, value: &Value, lines: &mut Vec<String>) {
     }
 }
 
-/// Hashes and uids are runs of at least 16 hexadecimal digits and hyphens.
+/// Masks hashes and UIDs: runs of at least 16 hexadecimal digits and hyphens.
 fn without_hashes(line: &str) -> String {
     let runs = line.split(|letter: char| !letter.is_ascii_hexdigit() && letter != '-');
     runs.filter(|run| run.len() >= 16)

@@ -1,4 +1,4 @@
-//! Assembles one test's control plane, world, proxy and operator.
+//! Assembles the control plane, simulator, proxy and operator of one test.
 
 use std::sync::Arc;
 
@@ -15,10 +15,10 @@ use crate::{
     simulator::Simulator,
 };
 
-/// How the operator reaches the API server.
+/// The operator's route to the API server.
 #[derive(PartialEq, Eq)]
 pub enum ApiRoute {
-    /// Over TLS, as in a cluster: for figures.
+    /// Over TLS, as in a real cluster. Used for measurements.
     Direct,
     Proxied,
 }

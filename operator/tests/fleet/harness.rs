@@ -1,4 +1,4 @@
-//! What runs around the operator: the control plane, the proxy before it, and what starts and kills the process.
+//! Infrastructure around the operator under test: the control plane, a fault-injecting proxy, a webhook and process control.
 
 pub mod control_plane;
 pub mod crash_points;

@@ -1,7 +1,9 @@
-//! The operator's program, with the chart's rights, against a real control plane; pods and members are played (docs/proof.md).
+//! Tests the operator binary, with the chart's RBAC permissions, against a real control plane and simulated pods and members
+//! (docs/proof.md).
 //!
-//! [`harness`] is what runs around the operator, [`simulator`] is what is played. A [`run`] is one namespace in which a test acts, and [`convergence`]
-//! and [`fixed_point`] judge it. Each test starts a control plane of its own, because the operator watches all namespaces.
+//! [`harness`] runs the control plane, the proxy and the operator process. [`simulator`] provides the kubelet, storage and members. A
+//! [`run`] is the namespace in which a test acts, and [`convergence`] and [`fixed_point`] check its state. Each test starts its own control
+//! plane, because the operator watches all namespaces.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 

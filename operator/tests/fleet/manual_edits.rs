@@ -1,4 +1,4 @@
-//! What the operator has made is deleted or changed by hand, and comes back as it was.
+//! Tests that the operator restores its objects after they are manually deleted or edited.
 
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
@@ -12,24 +12,24 @@ use crate::{
     simulator::state::SimState,
 };
 
-/// "spoilt", in Base64.
+/// Invalid Secret data, in Base64.
 const GARBAGE: &str = "c3BvaWx0";
 const DELETED: Value = Value::Null;
 
-/// The first object of the kind whose name begins so, and a merge patch.
+/// A kind, a name prefix and a merge patch. The patch is applied to the first matching object.
 type Edit = (ObjectKind, &'static str, Value);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PodImpact {
     Unaffected,
-    /// Kubernetes acts on the edit before the operator can.
+    /// Kubernetes acts on the edit before the operator can revert it.
     MayRestart,
 }
 
 async fn assert_reverted(fleet: &Fleet, number: u64, pods: PodImpact, edits: Vec<Edit>) -> Result<()> {
     let run = TestRun::with_tenant(fleet, number).await?;
     if pods == PodImpact::MayRestart {
-        // A StatefulSet that is scaled up by hand creates claims, which would be retained.
+        // Scaling a StatefulSet up manually creates PVCs, which would otherwise be retained.
         run.edit_cluster(json!({ "storage": { "retention": { "whenScaled": "Delete" } } }))
             .await?;
     }
@@ -53,7 +53,7 @@ async fn assert_reverted(fleet: &Fleet, number: u64, pods: PodImpact, edits: Vec
                 false => run.edit(kind, &name, &change).await?,
             }
             let is_repaired = |state: &SimState| state.all(SECRET).all(|secret| !secret["data"].to_string().contains(GARBAGE));
-            run.wait_for("no Secret is spoilt", &is_repaired).await?;
+            run.wait_for("no Secret is corrupt", &is_repaired).await?;
             if pods == PodImpact::MayRestart {
                 run.fixed_point(converged).await?;
             }
@@ -151,7 +151,7 @@ async fn reverted_edit_emits_an_event() -> Result<()> {
     let run = TestRun::new(&fleet, 0).await?;
     run.create_cluster().await?;
     run.wait_until(&converged).await?;
-    // The operator's own changes are no edits. A larger size makes it delete the StatefulSet.
+    // The operator's own changes must not count as manual edits. A larger size makes it delete the StatefulSet.
     run.edit_cluster(json!({ "storage": { "size": "2Gi" }, "service": { "type": "NodePort" }, "replication": { "maxBatch": 7 } }))
         .await?;
     run.fixed_point(converged).await?;
@@ -204,7 +204,7 @@ async fn reverted_edit_emits_an_event() -> Result<()> {
     Ok(())
 }
 
-/// The operator may not write to an object without its labels, so it says what to put back.
+/// The operator may not write to an object without its labels, so status gives the command that restores them.
 #[tokio::test]
 async fn pod_or_claim_without_labels_is_reported() -> Result<()> {
     let fleet = Fleet::start(ApiRoute::Proxied).await?;

@@ -1,4 +1,4 @@
-//! Nodes that are deleted under their pods. No garbage collector of pods runs here: what goes, the operator has deleted.
+//! Tests pods whose Node is deleted. No pod garbage collector runs here, so only the operator deletes pods.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -18,7 +18,8 @@ async fn pod_is_force_deleted_only_if_unresponsive_and_node_is_deleted() -> Resu
     run.create_cluster().await?;
     run.edit_cluster(json!({ "replicas": 5 })).await?;
     run.fixed_point(converged).await?;
-    // The last is silent without a node. The others come before it in the plan: one is silent on node-0, one answers without a node.
+    // Only the last pod is both unresponsive and without a Node. The plan considers the others first: one is unresponsive on node-0, the
+    // other responds but has no Node.
     let [unresponsive, responsive, lost] = ["prod-s0-0", "prod-s0-1", "prod-s0-2"].map(|name| run.get(POD, name).unwrap());
     for node in ["node-1", "node-2"] {
         let path = format!("/api/v1/nodes/{node}");
@@ -32,10 +33,12 @@ async fn pod_is_force_deleted_only_if_unresponsive_and_node_is_deleted() -> Resu
     });
     let is_ready = |pod: &Value| pod.at("/status/containerStatuses/0/ready") == true;
     let exists = |state: &SimState, pod: &Value| state.current(POD, pod).is_some();
-    run.wait_for("the pod without a node is gone", &|state| !exists(state, &lost))
+    run.wait_for("the pod without a Node is deleted", &|state| !exists(state, &lost))
         .await?;
-    run.wait_for("its successor serves", &|state| state.get(POD, lost.name()).is_some_and(is_ready))
-        .await?;
+    run.wait_for("its replacement is ready", &|state| {
+        state.get(POD, lost.name()).is_some_and(is_ready)
+    })
+    .await?;
     run.wait_for_event("NodeGone", "node.kubernetes.io/out-of-service").await?;
     for pod in [&unresponsive, &responsive] {
         ensure!(exists(&run.state.borrow(), pod), "{} was deleted", pod.name());

@@ -1,4 +1,4 @@
-//! Kubernetes objects as JSON, and calls of the API server. Not the operator's types: a mistake in those must not hide itself.
+//! Kubernetes objects as plain JSON, and a minimal API client. The operator's types are avoided so that a bug in them cannot hide itself.
 
 use hyper::Request;
 use serde_json::Value;
@@ -60,7 +60,7 @@ fn collection_path(version: &str, kind: &str, namespace: &str) -> String {
     }
 }
 
-/// Reads by JSON pointer. What is missing is null, empty or 0.
+/// Accessors by JSON pointer. A missing value reads as null, empty or 0.
 pub trait JsonExt {
     fn at(&self, pointer: &str) -> &Value;
 
@@ -68,7 +68,7 @@ pub trait JsonExt {
         self.at(pointer).as_str().unwrap_or_default()
     }
 
-    /// Also one in a string, as ids and labels have it.
+    /// Also parses a number in a string, as in ids and labels.
     fn number(&self, pointer: &str) -> u64 {
         self.at(pointer)
             .as_u64()
@@ -96,7 +96,7 @@ pub trait JsonExt {
         !self.at("/metadata/deletionTimestamp").is_null()
     }
 
-    /// As `kubectl wait` reads it: a condition of an earlier generation does not count.
+    /// Checks `Ready` as `kubectl wait` does: a condition of an earlier generation does not count.
     fn is_ready(&self) -> bool {
         self.items("/status/conditions").any(|condition| {
             condition["type"] == "Ready" && condition["status"] == "True" && condition["observedGeneration"] == self.generation()
@@ -123,7 +123,7 @@ impl RestClient {
         self.send(method, path, content_type, body).await
     }
 
-    /// A server-side apply under the operator's field manager.
+    /// Performs a server-side apply with the operator's field manager.
     pub async fn apply_as_operator(&self, path: &str, object: &Value) -> kube::Result<Value> {
         let path = format!("{path}?fieldManager=kvfleet-operator&force=true");
         self.send("PATCH", &path, "application/apply-patch+yaml", object).await

@@ -1,4 +1,4 @@
-//! `kvfleet-operator plan -f`, run as a user runs it.
+//! Tests `kvfleet-operator plan -f` by running the binary.
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -12,7 +12,7 @@ use crate::{
     simulator::state::PROD,
 };
 
-/// Whether it succeeded, and all that it printed.
+/// Runs `plan`. Returns whether it succeeded, and its stdout and stderr.
 async fn plan(run: &TestRun<'_>, spec: &str) -> Result<(bool, String)> {
     let (mut command, manifest) = (command(&run.fleet.plane.file("kubeconfig")), run.fleet.plane.file("edit.yaml"));
     std::fs::write(
@@ -40,9 +40,9 @@ async fn plan_prints_steps_without_applying_them() -> Result<()> {
         (
             "{replicas: 5, storage: {size: 1Gi}, image: {tag: 1.0.1}}",
             true,
-            "hands over its leadership",
+            "transferring leadership",
         ),
-        // A field that is left out goes back to its default.
+        // An omitted field reverts to its default.
         ("{storage: {size: 1Gi}}", true, "writing the StatefulSet: 3 pods"),
         ("{replicas: 2, storage: {size: 1Gi}}", false, "spec.replicas"),
         ("{replicas: 5, storage: {size: 1Gi, sise: 2Gi}}", false, "spec.storage.sise"),

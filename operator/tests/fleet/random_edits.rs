@@ -1,5 +1,5 @@
-//! Random edits of both resources. Each is reached, refused at admission by a message that names the field, or told in status and healed
-//! by reverting it. The world judges every Ready on the way.
+//! Applies random edits to a KvCluster and a Tenant. Each edit is applied, rejected at admission with a message that names the field, or
+//! reported in status and fixed by reverting it. The simulator verifies every `Ready` condition along the way.
 
 use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
@@ -20,13 +20,13 @@ const CONCURRENCY: u64 = 6;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     Applied,
-    /// With this word in the message.
+    /// Admission rejects the edit with a message that contains this text.
     Rejected(&'static str),
-    /// It cannot work, and a condition has these words.
+    /// The edit is admitted but cannot work, and a condition's message contains this text.
     Reported(&'static str),
 }
 
-/// A field of the spec, and its new value.
+/// A JSON pointer into the spec, and the new value.
 type Change = (&'static str, Value);
 
 fn one_of(rng: &mut Rng, values: Value) -> Value {
@@ -106,16 +106,16 @@ async fn apply_random_edit(run: &TestRun<'_>, rng: &mut Rng) -> Result<Outcome> 
         changes.push(change);
         outcome = expected;
     }
-    // These only grow.
+    // These fields cannot be decreased.
     let revertible = changes.iter().filter(|(field, _)| !["/storage/size", "/shards"].contains(field));
     let revert = patch(revertible.map(|(field, _)| (*field, before["spec"].at(field).clone())));
     let edit = patch(changes);
     let steps = async {
         match (run.edit(kind, name, &edit).await, outcome) {
             (Ok(()), Outcome::Applied) => {}
-            (Ok(()), Outcome::Rejected(_)) => bail!("it was admitted"),
+            (Ok(()), Outcome::Rejected(_)) => bail!("the edit was admitted"),
             (Ok(()), Outcome::Reported(fragment)) => {
-                run.wait_for("status says what is wrong", &|state| reports_error(state, kind, name, fragment))
+                run.wait_for("status reports the error", &|state| reports_error(state, kind, name, fragment))
                     .await?;
                 run.edit(kind, name, &revert).await?;
             }
@@ -130,7 +130,7 @@ async fn apply_random_edit(run: &TestRun<'_>, rng: &mut Rng) -> Result<Outcome> 
     };
     steps
         .await
-        .with_context(|| format!("{edit}, to be {outcome:?}, of {}", before["spec"]))?;
+        .with_context(|| format!("edit {edit}, expected outcome {outcome:?}, previous spec {}", before["spec"]))?;
     Ok(outcome)
 }
 
@@ -162,7 +162,7 @@ async fn every_edit_is_applied_rejected_or_revertible() -> Result<()> {
     let applied = outcomes.iter().filter(|outcome| **outcome == Outcome::Applied).count();
     let rejected = outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Rejected(_))).count();
     println!(
-        "{applied} edits reached, {rejected} refused, {} told and reverted",
+        "{applied} edits applied, {rejected} rejected, {} reported and reverted",
         outcomes.len() - applied - rejected
     );
     Ok(())

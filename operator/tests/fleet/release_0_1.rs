@@ -1,5 +1,5 @@
-//! An installation of release 0.1.0 is taken over, managed, and upgraded by a hibernation. The world fails the test if members of both
-//! releases run together.
+//! Tests that an installation of release 0.1.0 is adopted, managed, and upgraded through hibernation. The simulator fails the test if
+//! members of both releases run together.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -14,10 +14,10 @@ use crate::{
 };
 
 const IMAGE: &str = "example.org/kvnode:0.1.0";
-/// The hash that the operator of 0.1.0 gives the smallest spec with that image.
+/// The hash that operator 0.1.0 computes for the minimal spec with `IMAGE`.
 const SPEC_HASH: &str = "54cc803e2ca2f319";
 
-/// A cluster that names no image, with the annotations and the status that the operator of 0.1.0 leaves. No operator runs.
+/// Sets up a cluster without `spec.image`, with the annotations and status that operator 0.1.0 writes. Leaves the operator stopped.
 async fn installed_by_0_1(fleet: &Fleet) -> Result<TestRun<'_>> {
     let run = TestRun::new(fleet, 0).await?;
     run.create(CLUSTER, PROD, json!({ "image": { "tag": "0.1.0" }, "storage": { "size": "1Gi" } }))
@@ -53,7 +53,7 @@ async fn installed_by_0_1(fleet: &Fleet) -> Result<TestRun<'_>> {
 }
 
 async fn wait_for_condition(run: &TestRun<'_>, reason: &str, fragment: &str) -> Result<()> {
-    run.wait_for(&format!("the KvCluster says {reason}: {fragment}"), &|state| {
+    run.wait_for(&format!("the KvCluster reports {reason}: {fragment}"), &|state| {
         let is_current = |condition: &Value| condition.number("/observedGeneration") == state.cluster().generation();
         let mut conditions = state.cluster().items("/status/conditions");
         conditions.any(|condition| condition["reason"] == reason && condition.text("/message").contains(fragment) && is_current(condition))
@@ -90,12 +90,12 @@ async fn members_of_0_1_are_adopted_and_managed() -> Result<()> {
     .await?;
     run.wait_until(&converged).await?;
 
-    // A field that they cannot obey is reported, and holds up no other.
+    // A field that 0.1.0 does not support is reported, and does not block other fields.
     let otlp = json!({ "endpoint": "http://collector:4318" });
     run.edit_cluster(json!({ "otlp": otlp, "limits": { "scanItems": 8, "longPoll": "5s" } }))
         .await?;
-    wait_for_condition(&run, "StopRequired", "cannot obey limits.longPoll, otlp").await?;
-    run.wait_for("the other setting is in force", &|state| {
+    wait_for_condition(&run, "StopRequired", "does not support limits.longPoll, otlp").await?;
+    run.wait_for("the supported setting is applied", &|state| {
         state.groups[&0].settings["settings"]["scanItems"] == 8
     })
     .await?;
@@ -112,7 +112,7 @@ async fn newer_image_waits_until_all_members_of_0_1_are_stopped() -> Result<()> 
     let fleet = Fleet::start(ApiRoute::Proxied).await?;
     let run = installed_by_0_1(&fleet).await?;
     let token = run.get(SECRET, "acme-kv-credentials")?["data"]["token"].clone();
-    // Before this operator has recorded anything of the cluster.
+    // Edit the spec before the new operator has recorded anything about the cluster.
     run.edit_cluster(json!({ "image": { "tag": "1.0.0" }, "limits": { "longPoll": "5s" } }))
         .await?;
     fleet.operator.start();
@@ -120,8 +120,10 @@ async fn newer_image_waits_until_all_members_of_0_1_are_stopped() -> Result<()> 
     run.wait_for_event("StopRequired", "the image example.org/kvnode:1.0.0 is not rolled out")
         .await?;
     run.delete(POD, "prod-s0-1").await?;
-    run.wait_for("the pod is back", &|state| state.starts == 4 && serves_version(state, "0.1.0", 3))
-        .await?;
+    run.wait_for("the pod is recreated", &|state| {
+        state.starts == 4 && serves_version(state, "0.1.0", 3)
+    })
+    .await?;
     run.edit(TENANT, "acme", &json!({ "spec": { "eviction": "LeastRecentlyUsed" } }))
         .await?;
     wait_for_reason(&run, "acme", "InvalidSpec").await?;
@@ -139,6 +141,8 @@ async fn newer_image_waits_until_all_members_of_0_1_are_stopped() -> Result<()> 
     run.edit_cluster(json!({ "image": { "tag": "0.1.0" } })).await?;
     wait_for_condition(&run, "RolloutStuck", "cannot open the data").await?;
     run.delete(POD, "prod-s0-1").await?;
-    run.wait_for("the pod is back", &|state| state.starts == 8 && serves_version(state, "1.0.0", 3))
-        .await
+    run.wait_for("the pod is recreated", &|state| {
+        state.starts == 8 && serves_version(state, "1.0.0", 3)
+    })
+    .await
 }

@@ -1,4 +1,4 @@
-//! Edits that must restart the members, and edits that must not.
+//! Tests which edits restart the members and which do not.
 
 use anyhow::{Result, ensure};
 use k8s_openapi::jiff::Timestamp;
@@ -12,7 +12,7 @@ use crate::{
     simulator::state::PROD,
 };
 
-/// The world fails the test if two voters are down at once.
+/// The simulator fails the test if two voters are down at once.
 #[tokio::test]
 async fn kubectl_rollout_restart_restarts_each_member_once_within_the_window() -> Result<()> {
     let fleet = Fleet::start(ApiRoute::Proxied).await?;
@@ -29,7 +29,7 @@ async fn kubectl_rollout_restart_restarts_each_member_once_within_the_window() -
     let restart = json!({ "spec": { "template": { "metadata": { "annotations": annotations } } } });
     run.edit(STS, "prod-s0", &restart).await?;
     run.wait_for_event("RestartRequested", "prod-s0").await?;
-    run.wait_for("the restart waits", &|state| {
+    run.wait_for("the restart waits for the window", &|state| {
         state
             .cluster()
             .at("/status/conditions")
@@ -69,6 +69,6 @@ async fn equivalent_values_restart_no_member() -> Result<()> {
 
     run.edit_cluster(json!({ "resources": { "requests": { "cpu": 2 } } })).await?;
     run.fixed_point(converged).await?;
-    ensure!(run.state.borrow().starts == 6, "another value was not rolled out");
+    ensure!(run.state.borrow().starts == 6, "a changed value was not rolled out");
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! One namespace in which a test acts as a user, and waits. Every wait fails at once on a violation, or when the operator has ended.
+//! A namespace in which a test acts as a user and waits for results. A wait fails immediately on an invariant violation or if the operator
+//! has exited.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,7 @@ use crate::{
     simulator::state::{PROD, SharedState, SimState},
 };
 
-/// How long nothing must change in a namespace that is at rest.
+/// Time without changes after which a namespace counts as settled.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 pub struct TestRun<'a> {
@@ -36,7 +37,7 @@ impl<'a> TestRun<'a> {
         })
     }
 
-    /// With a cluster of three and the Tenant `acme`, converged.
+    /// Creates a namespace with a three-member cluster and the Tenant `acme`, and waits for convergence.
     pub async fn with_tenant(fleet: &'a Fleet, number: u64) -> Result<Self> {
         let run = TestRun::new(fleet, number).await?;
         run.create_cluster().await?;
@@ -54,7 +55,8 @@ impl<'a> TestRun<'a> {
             .await
     }
 
-    /// Like every write here it returns when the world has seen it: no later wait is met by what was before.
+    /// Creates an object. Like every write here, it returns once the simulator has observed the write, so that older state cannot satisfy a
+    /// later wait.
     pub async fn create(&self, kind: ObjectKind, name: &str, spec: Value) -> Result<()> {
         let metadata = json!({ "name": name, "namespace": self.namespace });
         let object = json!({ "apiVersion": kind.version, "kind": kind.name, "metadata": metadata, "spec": spec });
@@ -86,11 +88,11 @@ impl<'a> TestRun<'a> {
             .call("DELETE", &kind.path(&self.namespace, name), &options)
             .await
         {
-            // The operator was quicker.
+            // The operator deleted it first.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
             other => drop(other?),
         }
-        self.wait_for("the deletion is seen", &|state| {
+        self.wait_for("the deletion is observed", &|state| {
             state.current(kind, &object).is_none_or(JsonExt::is_deleted)
         })
         .await
@@ -104,7 +106,7 @@ impl<'a> TestRun<'a> {
             .with_context(|| format!("there is no {} {name}", kind.name))
     }
 
-    /// What the test does next may take away all objects of this kind that are there now.
+    /// Allows all current objects of this kind to be deleted without a violation.
     pub fn allow_deletion(&self, kind: ObjectKind) {
         self.state.send_modify(|state| {
             let uids: Vec<String> = state.all(kind).map(|object| object.uid().to_owned()).collect();
@@ -112,7 +114,7 @@ impl<'a> TestRun<'a> {
         });
     }
 
-    /// What it converges to and stays at.
+    /// Waits until `target` holds and nothing changes for `SETTLE_TIME`, and returns a snapshot of that state.
     pub async fn fixed_point(&self, target: fn(&SimState) -> Result<()>) -> Result<FixedPoint> {
         for _ in 0..60 {
             self.wait_until(&target).await?;
@@ -120,7 +122,7 @@ impl<'a> TestRun<'a> {
                 return Ok(FixedPoint::capture(&self.state.borrow(), &self.namespace));
             }
         }
-        bail!("it does not come to rest\n{}", self.diagnostics())
+        bail!("the namespace does not settle\n{}", self.diagnostics())
     }
 
     pub async fn wait_for_fixed_point(&self, target: fn(&SimState) -> Result<()>, point: &FixedPoint) -> Result<()> {
@@ -129,7 +131,7 @@ impl<'a> TestRun<'a> {
     }
 
     pub async fn wait_for(&self, description: &str, predicate: &dyn Fn(&SimState) -> bool) -> Result<()> {
-        self.wait_until(&|state| predicate(state).then_some(()).with_context(|| format!("not so: {description}")))
+        self.wait_until(&|state| predicate(state).then_some(()).with_context(|| format!("expected: {description}")))
             .await
     }
 
@@ -139,16 +141,16 @@ impl<'a> TestRun<'a> {
         loop {
             let violations = changes.borrow_and_update().violations.clone();
             ensure!(violations.is_empty(), "{violations:#?}\n{}", self.diagnostics());
-            ensure!(!self.fleet.operator.has_exited(), "the operator has ended\n{}", self.diagnostics());
+            ensure!(!self.fleet.operator.has_exited(), "the operator has exited\n{}", self.diagnostics());
             let Err(error) = target(&changes.borrow()) else { return Ok(()) };
-            ensure!(Instant::now() < deadline, "waited in vain: {error}\n{}", self.diagnostics());
+            ensure!(Instant::now() < deadline, "timed out: {error}\n{}", self.diagnostics());
             let _ = timeout(SETTLE_TIME, changes.changed()).await;
-            // Changes come in bursts, and one look does for each.
+            // Changes come in bursts, and one check per burst is enough.
             sleep(Duration::from_millis(2)).await;
         }
     }
 
-    /// The messages of the events with this reason.
+    /// Returns the messages of the events with this reason.
     pub async fn events(&self, reason: &str) -> Result<Vec<String>> {
         let path = format!("/api/v1/namespaces/{}/events?fieldSelector=reason%3D{reason}", self.namespace);
         let events = self.fleet.plane.rest.call("GET", &path, &Value::Null).await?;
@@ -162,7 +164,7 @@ impl<'a> TestRun<'a> {
             if events.iter().any(|message| message.contains(fragment)) {
                 return Ok(());
             }
-            ensure!(Instant::now() < deadline, "no event {reason} says `{fragment}`: {events:#?}");
+            ensure!(Instant::now() < deadline, "no {reason} event contains `{fragment}`: {events:#?}");
             sleep(Duration::from_millis(100)).await;
         }
     }
@@ -174,7 +176,7 @@ impl<'a> TestRun<'a> {
                 .get(kind, written.name())
                 .is_some_and(|observed| version(observed) >= version(written))
         };
-        self.wait_for("the write is seen", &is_observed).await
+        self.wait_for("the write is observed", &is_observed).await
     }
 
     fn diagnostics(&self) -> String {

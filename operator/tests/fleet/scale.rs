@@ -1,4 +1,4 @@
-//! What the operator costs: idle beside objects of others, and with a fleet, each cluster in a namespace of its own.
+//! Measures the operator's resource use and latency: idle among foreign objects, and with many clusters, each in its own namespace.
 
 use std::time::{Duration, Instant};
 
@@ -19,13 +19,13 @@ use crate::{
 
 const CONCURRENCY: usize = 16;
 
-/// The bars that were missed. All figures are printed before the test fails.
+/// Names of the measurements that exceeded their limit. All measurements are printed before the test fails.
 #[derive(Default)]
 struct Measurements(Vec<&'static str>);
 
 impl Measurements {
     fn record(&mut self, name: &'static str, value: f64, limit: f64) {
-        println!("{name}: {value:.2} (bar: {limit})");
+        println!("{name}: {value:.2} (limit: {limit})");
         self.0.extend((enforces_limits() && value > limit).then_some(name));
     }
 }
@@ -35,14 +35,14 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
     let (clusters, tenants) = (env_or("KVFLEET_CLUSTERS", 4), env_or("KVFLEET_TENANTS", 20));
     ensure!(
         clusters > 0 && tenants >= clusters,
-        "give at least one cluster, and one tenant for each"
+        "the test needs at least one cluster, and one tenant per cluster"
     );
     let idle_time = Duration::from_secs(env_or("KVFLEET_REST_SECONDS", 3));
     let (fleet, mut measurements) = (Fleet::start(ApiRoute::Direct).await?, Measurements::default());
     let operator = &fleet.operator;
 
     create_foreign_objects(&fleet, env_or("KVFLEET_FOREIGN", 20)).await?;
-    // So that it meets them in its first lists.
+    // Restart, so that the initial lists include the foreign objects.
     operator.kill();
     operator.start();
     sleep(idle_time / 6).await;
@@ -63,23 +63,23 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
     let (since, cpu_before) = (now(), operator.cpu_time());
     sleep(idle_time).await;
     measurements.record(
-        "at rest, % of a core",
+        "steady state, % of a core",
         100.0 * (operator.cpu_time() - cpu_before).div_duration_f64(idle_time),
         10.0,
     );
-    measurements.record("at rest, MiB resident", operator.memory_mib("VmRSS"), 100.0);
+    measurements.record("steady state, MiB resident", operator.memory_mib("VmRSS"), 100.0);
     let writes = fleet.plane.writes_since(&since)?;
-    println!("at rest, writes in {idle_time:?}: {} (bar: 0)", writes.len());
+    println!("steady state, writes in {idle_time:?}: {} (limit: 0)", writes.len());
 
     let [cluster_p99, tenant_p99] = latencies(&runs).await?;
-    measurements.record("edit of a KvCluster until its members have it, p99, s", cluster_p99, 2.0);
-    measurements.record("edit of a Tenant until its members have it, p99, s", tenant_p99, 2.0);
+    measurements.record("KvCluster edit applied on members, p99, s", cluster_p99, 2.0);
+    measurements.record("Tenant edit applied on members, p99, s", tenant_p99, 2.0);
     println!("peak, MiB resident: {:.2}", operator.memory_mib("VmHWM"));
     for run in &runs {
         run.wait_until(&converged).await?;
     }
-    ensure!(writes.is_empty(), "writes at rest: {:#?}", &writes[..writes.len().min(10)]);
-    ensure!(measurements.0.is_empty(), "bars missed: {:?}", measurements.0);
+    ensure!(writes.is_empty(), "writes in steady state: {:#?}", &writes[..writes.len().min(10)]);
+    ensure!(measurements.0.is_empty(), "limits exceeded: {:?}", measurements.0);
     Ok(())
 }
 
@@ -87,7 +87,7 @@ fn now() -> String {
     format!("{:.6}", Timestamp::now())
 }
 
-/// So many Secrets, and as many ConfigMaps, of 2 KiB each.
+/// Creates `count` Secrets and `count` ConfigMaps of 2 KiB each.
 async fn create_foreign_objects(fleet: &Fleet, count: u64) -> Result<()> {
     let created = stream::iter(0..2 * count).map(|number| async move {
         let object = json!({
@@ -117,21 +117,21 @@ async fn populate(fleet: &Fleet, number: u64, tenants: u64) -> Result<TestRun<'_
     Ok(run)
 }
 
-/// The 99th percentiles in seconds, from before the edit is sent.
+/// Returns the p99 latencies of KvCluster and Tenant edits in seconds, measured from before the edit is sent.
 async fn latencies(runs: &[TestRun<'_>]) -> Result<[f64; 2]> {
     let (mut rng, mut times) = (seeded_rng(), [Vec::new(), Vec::new()]);
     for value in 200..200 + if enforces_limits() { 100 } else { 3 } {
         let run = &runs[rng.usize(..runs.len())];
         let start = Instant::now();
         run.edit_cluster(json!({ "limits": { "scanItems": value } })).await?;
-        run.wait_for("the setting is put", &|state| {
+        run.wait_for("the setting is applied", &|state| {
             state.groups[&0].settings.number("/settings/scanItems") == value
         })
         .await?;
         times[0].push(start.elapsed());
         let start = Instant::now();
         run.edit(TENANT, "t0", &json!({ "spec": { "quota": { "keys": value } } })).await?;
-        run.wait_for("the quota is put", &|state| {
+        run.wait_for("the quota is applied", &|state| {
             state.stored_tenant("t0").number("/config/limits/quotaKeys") == value
         })
         .await?;

@@ -1,4 +1,4 @@
-//! What is played: scheduler, kubelet, storage and members. It follows the API server directly, never through the proxy.
+//! Simulates the scheduler, kubelet, storage and members. It watches the API server directly, never through the proxy.
 
 mod admin;
 mod admin_port;
@@ -33,7 +33,7 @@ use crate::{
     objects::{JsonExt, KINDS, ObjectKind, POD, PVC, RestClient, plural},
 };
 
-/// The label of objects that the world does not look at.
+/// Label of objects that the simulator ignores.
 pub const FOREIGN: &str = "foreign";
 
 pub struct Simulator {
@@ -91,7 +91,7 @@ impl Simulator {
                         missed.iter().for_each(|object| self.on_deleted(kind, object));
                     }
                 }
-                // The watcher tries again.
+                // The watcher retries.
                 Err(_) => {}
             }
         }

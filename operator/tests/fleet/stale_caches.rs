@@ -1,4 +1,4 @@
-//! One cache of the operator goes back in time and stays there, while all others are current.
+//! Tests the operator with one cache frozen at an old state while all others are current.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -36,13 +36,20 @@ async fn stale_cluster_neither_duplicates_tenant_nor_leaks_data() -> Result<()> 
     run.wait_until(&converged).await?;
     run.create_tenant("late", "Delete").await?;
     run.fixed_point(converged).await?;
-    ensure!(run.get(TENANT, "late")?["status"]["shard"] == 1, "it is not on the new shard");
+    ensure!(
+        run.get(TENANT, "late")?["status"]["shard"] == 1,
+        "the tenant is not on the new shard"
+    );
     restart_with_stale("kvclusters", &run, &run, "late").await?;
     fleet.operator.kill();
     run.delete(TENANT, "late").await?;
     fleet.operator.start();
-    run.wait_for("it is gone", &|state| state.get(TENANT, "late").is_none()).await?;
-    ensure!(run.state.borrow().stored_tenant("late").is_null(), "its data is left");
+    run.wait_for("the Tenant is deleted", &|state| state.get(TENANT, "late").is_none())
+        .await?;
+    ensure!(
+        run.state.borrow().stored_tenant("late").is_null(),
+        "the tenant's data was not deleted"
+    );
 
     // A revocation does not wait for the cache.
     run.edit(TENANT, "acme", &json!({ "spec": { "access": "Suspended" } })).await?;
@@ -62,14 +69,16 @@ async fn stale_claims_get_no_pods() -> Result<()> {
     fleet.operator.kill();
     run.allow_deletion(POD);
     run.delete(CLUSTER, PROD).await?;
-    run.wait_for("set and pods are gone", &|state| state.all(STS).chain(state.all(POD)).count() == 0)
-        .await?;
+    run.wait_for("the StatefulSet and pods are deleted", &|state| {
+        state.all(STS).chain(state.all(POD)).count() == 0
+    })
+    .await?;
     fleet.proxy.frozen.send_replace(Some("persistentvolumeclaims"));
     fleet.operator.start();
     run.create_cluster().await?;
-    run.wait_for("there is a set", &|state| state.all(STS).count() == 1).await?;
+    run.wait_for("the StatefulSet exists", &|state| state.all(STS).count() == 1).await?;
     let pods = run.get(STS, "prod-s0")?.number("/spec/replicas");
-    ensure!(pods == 3, "the set has {pods} pods");
+    ensure!(pods == 3, "the StatefulSet has {pods} replicas");
     unfreeze(&run).await
 }
 
@@ -77,17 +86,17 @@ async fn stale_claims_get_no_pods() -> Result<()> {
 async fn stale_pods_leave_no_pod_without_owner() -> Result<()> {
     let fleet = Fleet::start(ApiRoute::Proxied).await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
-    // The operator's only list of pods is from before there were any.
+    // The operator's only pod list predates all pods.
     fleet.operator.kill();
     fleet.proxy.frozen.send_replace(Some("pods"));
     run.allow_deletion(STS);
     let first = run.get(STS, "prod-s0")?;
     run.edit_cluster(json!({ "storage": { "size": "2Gi" } })).await?;
     fleet.operator.start();
-    run.wait_for("the set is gone", &|state| state.current(STS, &first).is_none())
+    run.wait_for("the StatefulSet is deleted", &|state| state.current(STS, &first).is_none())
         .await?;
     let has_cluster = |pod: &Value| pod.items("/metadata/ownerReferences").any(|owner| owner["kind"] == CLUSTER.name);
-    run.wait_for("each pod goes with the KvCluster", &|state| state.all(POD).all(has_cluster))
+    run.wait_for("the KvCluster owns every pod", &|state| state.all(POD).all(has_cluster))
         .await?;
     unfreeze(&run).await
 }
@@ -98,7 +107,7 @@ async fn stale_pod_does_not_get_its_replacement_evicted() -> Result<()> {
     let run = TestRun::with_tenant(&fleet, 0).await?;
     record_lists(&run).await?;
     run.delete(POD, "prod-s0-2").await?;
-    run.wait_for("it has a successor", &|state| state.starts == 4).await?;
+    run.wait_for("the pod is replaced", &|state| state.starts == 4).await?;
     run.fixed_point(converged).await?;
     let replacement = run.get(POD, "prod-s0-2")?;
     fleet.operator.kill();
@@ -106,7 +115,7 @@ async fn stale_pod_does_not_get_its_replacement_evicted() -> Result<()> {
     fleet.proxy.frozen.send_replace(Some("pods"));
     run.edit_cluster(json!({ "image": { "tag": "1.0.1" } })).await?;
     fleet.operator.start();
-    run.wait_for("the operator has tried", &|_| {
+    run.wait_for("the operator has attempted the eviction", &|_| {
         fleet.operator.log_of(&run.namespace).contains("evicted")
     })
     .await?;
@@ -117,7 +126,7 @@ async fn stale_pod_does_not_get_its_replacement_evicted() -> Result<()> {
         .await?;
     ensure!(
         live.uid() == replacement.uid() && !live.is_deleted(),
-        "a pod was evicted that the operator has not seen"
+        "the operator evicted a pod that it had not observed"
     );
     unfreeze(&run).await
 }
@@ -135,7 +144,7 @@ async fn stale_labels_do_not_lift_suspension() -> Result<()> {
         json!({ "clusterRef": { "name": PROD, "namespace": run.namespace } }),
     )
     .await?;
-    apps.wait_for("it is Ready", &|state| state.all(TENANT).all(JsonExt::is_ready))
+    apps.wait_for("the Tenant is Ready", &|state| state.all(TENANT).all(JsonExt::is_ready))
         .await?;
     run.wait_for("namespaces are listed", &|_| fleet.proxy.has_listed("namespaces"))
         .await?;
@@ -149,7 +158,7 @@ async fn stale_labels_do_not_lift_suspension() -> Result<()> {
     restart_with_stale("namespaces", &run, &apps, "guest").await
 }
 
-/// Has the operator list everything as it is now.
+/// Restarts the operator, so that the proxy records a current list of every resource.
 async fn record_lists(run: &TestRun<'_>) -> Result<()> {
     run.fixed_point(converged).await?;
     run.fleet.operator.kill();
@@ -158,7 +167,8 @@ async fn record_lists(run: &TestRun<'_>) -> Result<()> {
     run.wait_until(&converged).await
 }
 
-/// Restarts the operator on its last list of `resource`, and waits until it has looked at a Tenant of `apps`. That must write nothing.
+/// Restarts the operator with the last recorded list of `resource`, waits until it has reconciled `tenant` in `apps`, and checks that it
+/// wrote nothing.
 async fn restart_with_stale(resource: &'static str, run: &TestRun<'_>, apps: &TestRun<'_>, tenant: &str) -> Result<()> {
     let operator = &run.fleet.operator;
     operator.kill();
@@ -168,13 +178,13 @@ async fn restart_with_stale(resource: &'static str, run: &TestRun<'_>, apps: &Te
     operator.start();
     let is_stale_error = |line: &str| line.contains(tenant) && line.contains("is out of date");
     let has_tried = |state: &SimState| write_state(state) != before || operator.log_of(&apps.namespace).lines().any(is_stale_error);
-    run.wait_for("the operator has tried", &has_tried).await?;
+    run.wait_for("the operator has reconciled the Tenant", &has_tried).await?;
     let after = write_state(&run.state.borrow());
-    ensure!(after == before, "old {resource} made {after:?} of {before:?}");
+    ensure!(after == before, "stale {resource} changed {before:?} to {after:?}");
     Ok(())
 }
 
-/// The revision of each shard's log, and the Tenants and Secrets that there are.
+/// Returns the log revision of each shard, and the names of all Tenants and Secrets.
 fn write_state(state: &SimState) -> (Vec<u64>, Vec<String>) {
     let objects = state.all(TENANT).chain(state.all(SECRET)).map(|object| object.name().to_owned());
     (state.groups.values().map(|group| group.revision).collect(), objects.collect())

@@ -1,4 +1,4 @@
-//! A KvCluster that was stored under the more permissive rules of an earlier release.
+//! Tests a KvCluster that was stored under the more permissive validation rules of an earlier release.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::{
 
 const CRD_PATH: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/kvclusters.kvfleet.dev";
 
-/// Installs the definition, and waits until the API server accepts or refuses a new value that can never run.
+/// Installs the CRD, and waits until the API server accepts or rejects a new invalid value, as `is_accepted` specifies.
 async fn install_crd(run: &TestRun<'_>, crd: &Value, is_accepted: bool) -> Result<()> {
     let rest = &run.fleet.plane.rest;
     rest.merge(CRD_PATH, &json!({ "spec": crd["spec"] })).await?;
@@ -27,7 +27,7 @@ async fn install_crd(run: &TestRun<'_>, crd: &Value, is_accepted: bool) -> Resul
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    bail!("the definition does not take effect")
+    bail!("the CRD did not take effect")
 }
 
 #[tokio::test]
@@ -53,7 +53,7 @@ async fn stored_invalid_value_restarts_nothing_and_blocks_no_edit() -> Result<()
         let mut conditions = state.cluster().items("/status/conditions");
         conditions.any(|condition| condition["reason"] == "InvalidSpec" && condition.text("/message").contains("resources.limits.memory"))
     };
-    run.wait_for("it has grown, and names the field", &|state| {
+    run.wait_for("the cluster has scaled out and reports the invalid field", &|state| {
         is_reported(state) && state.groups[&0].voters().count() == 5
     })
     .await?;

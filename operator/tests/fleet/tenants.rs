@@ -1,4 +1,4 @@
-//! What happens to Tenants too rarely to be provoked with real members.
+//! Tests Tenant edge cases that are hard to provoke with real members.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -33,7 +33,7 @@ async fn edit_is_applied_after_etcd_restore(run: &TestRun<'_>) -> Result<()> {
     run.wait_until(&converged).await?;
     ensure!(
         *run.state.borrow().stored_tenant("acme") == before,
-        "an edit that concerns no member was put"
+        "an edit that does not affect the members was sent to them"
     );
     Ok(())
 }
@@ -63,7 +63,7 @@ async fn deleting_unplaced_successor_erases_retained_data(run: &TestRun<'_>) -> 
     wait_for_stored(run, "old", "/state", Value::Null).await
 }
 
-/// Its status is erased too, so only the log shows that there is something to suspend.
+/// The Tenant's status is erased too, so only the members' state shows that there is a tenant to suspend.
 async fn consent_withdrawn_during_downtime_suspends_tenant(run: &TestRun<'_>) -> Result<()> {
     let (apps, rest) = (TestRun::new(run.fleet, 1).await?, &run.fleet.plane.rest);
     let label = async |value: &str| {
@@ -82,7 +82,7 @@ async fn consent_withdrawn_during_downtime_suspends_tenant(run: &TestRun<'_>) ->
     wait_for_reason(&apps, "guest", "NamespaceNotAllowed").await?;
     ensure!(
         run.state.borrow().stored_tenant("guest").is_null(),
-        "it holds a name without consent"
+        "the tenant was created without consent"
     );
     label("yes").await?;
     access("ReadWrite").await?;
@@ -96,7 +96,7 @@ async fn consent_withdrawn_during_downtime_suspends_tenant(run: &TestRun<'_>) ->
     label("yes").await?;
     access("ReadWrite").await?;
 
-    // Nor does it escape by a number that the schema takes and the operator's type does not.
+    // The tenant is also suspended if its status holds a number that the schema accepts and the operator's type cannot decode.
     let percent = async |percent: u64| {
         let change = json!({ "status": { "usage": { "storage": "0", "keys": 0, "storagePercent": percent } } });
         rest.merge(&TENANT.path(&apps.namespace, "guest/status"), &change).await
@@ -138,7 +138,7 @@ pub async fn wait_for_stored(run: &TestRun<'_>, name: &str, field: &str, value: 
 
 pub async fn wait_for_reason(run: &TestRun<'_>, name: &str, reason: &str) -> Result<()> {
     let has_reason = |tenant: &Value| tenant.items("/status/conditions").any(|condition| condition["reason"] == reason);
-    run.wait_for(&format!("{name} says {reason}"), &|state| {
+    run.wait_for(&format!("{name} reports {reason}"), &|state| {
         state.get(TENANT, name).is_some_and(has_reason)
     })
     .await

@@ -1,4 +1,4 @@
-//! A cluster's life as a list of workflows, and where an operator that is not disturbed comes to rest after each.
+//! Lifecycle workflows of a cluster, and the baseline: the fixed point that an operator without faults reaches after each of them.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
@@ -42,7 +42,7 @@ pub enum Workflow {
     ClusterDeletion,
 }
 
-/// Several short lives, which run side by side, in place of a long one.
+/// Sequences of workflows. Several short ones are used instead of one long one, so that they can run concurrently.
 pub const SCENARIOS: [&[Workflow]; 4] = {
     use Workflow::*;
     [
@@ -53,7 +53,7 @@ pub const SCENARIOS: [&[Workflow]; 4] = {
     ]
 };
 
-/// Goes through the life that belongs to this number, each workflow to the fixed point of the undisturbed run.
+/// Runs the scenario `number % SCENARIOS.len()`, and checks that each workflow reaches the fixed point of the baseline run.
 pub async fn run_scenario(fleet: &Fleet, number: usize) -> Result<()> {
     let (run, scenario) = (TestRun::new(fleet, number as u64).await?, number % SCENARIOS.len());
     for workflow in SCENARIOS[scenario] {
@@ -72,7 +72,7 @@ impl Workflow {
                 .wait_for(|points| points.contains_key(&(scenario, self)))
                 .await
                 .map(|points| points[&(scenario, self)].clone());
-            let point = recorded?.map_err(|error| anyhow!("the undisturbed run failed: {error}"))?;
+            let point = recorded?.map_err(|error| anyhow!("the baseline run failed: {error}"))?;
             run.wait_for_fixed_point(self.target(), &point).await
         };
         steps.await.with_context(|| format!("{self:?}"))
@@ -115,7 +115,7 @@ impl Workflow {
                         .await
                 };
                 rotate(json!("10s")).await?;
-                // The overlap is fixed when the Secret gets the token. Without a period it would be a day.
+                // The overlap is fixed when the token is written to the Secret. Without `rotateEvery` it would be one day.
                 let is_delivered = |tenant: &Value| tenant.number("/status/credentials/generation") > 1;
                 run.wait_for("there is a new token", &|state| state.get(TENANT, "acme").is_some_and(is_delivered))
                     .await?;
@@ -145,7 +145,8 @@ impl Workflow {
             Workflow::ClusterDeletion => {
                 run.allow_deletion(POD);
                 run.delete(CLUSTER, PROD).await?;
-                // While members still run, the data of a Tenant with `Delete` may rightly be destroyed, which is another fixed point.
+                // While members still run, the operator may validly erase the data of a Tenant with `Delete`, which leads to a different
+                // fixed point.
                 run.wait_for("the pods are gone", &|state| state.all(POD).count() == 0).await?;
                 for tenant in ["acme", "retained", "erased", "late"] {
                     run.delete(TENANT, tenant).await?;
@@ -175,23 +176,24 @@ pub async fn lose_quorum_and_rebuild(run: &TestRun<'_>) -> Result<()> {
     });
     let id = &run.get(CLUSTER, PROD)?["status"]["clusterId"];
     let rebuild_message = |state: &SimState| state.cluster().text("/status/shards/0/rebuild/message").to_owned();
-    // A request is refused while the operator cannot ask the members, as with a stale list of pods. A user removes it then, and asks again.
+    // A rebuild is rejected while the operator cannot reach the members, for example with a stale pod list. Remove the request and retry,
+    // as a user would.
     for _ in 0..5 {
-        run.wait_for("the loss is named", &|state| has_reason(state.cluster(), "QuorumLost"))
+        run.wait_for("the quorum loss is reported", &|state| has_reason(state.cluster(), "QuorumLost"))
             .await?;
         run.edit_cluster(json!({ "rebuild": { "shard": 0, "survivors": ["prod-s0-2"], "acknowledgeDataLoss": id } }))
             .await?;
-        // `Accepted` is provisional: the request is still refused if the members become unreachable before a survivor is chosen.
+        // `Accepted` is provisional: the request is still rejected if the members become unreachable before a survivor is chosen.
         let is_final = |state: &SimState| !matches!(state.cluster().text("/status/shards/0/rebuild/phase"), "" | "Accepted");
-        run.wait_for("the verdict is final", &is_final).await?;
-        if !rebuild_message(&run.state.borrow()).contains("Available said MembersUnreachable") {
+        run.wait_for("the rebuild phase is final", &is_final).await?;
+        if !rebuild_message(&run.state.borrow()).contains("Available had reason MembersUnreachable") {
             return Ok(());
         }
         run.edit_cluster(json!({ "rebuild": null })).await?;
-        run.wait_for("the refusal is gone", &|state| rebuild_message(state).is_empty())
+        run.wait_for("the rejection is cleared", &|state| rebuild_message(state).is_empty())
             .await?;
     }
-    bail!("the rebuild is refused again and again")
+    bail!("the rebuild was rejected on every attempt")
 }
 
 fn has_reason(object: &Value, reason: &str) -> bool {
@@ -199,16 +201,16 @@ fn has_reason(object: &Value, reason: &str) -> bool {
 }
 
 fn ca_rotated(state: &SimState) -> Result<()> {
-    let ca = &state.get(SECRET, "prod-ca").context("there is no authority")?["data"];
+    let ca = &state.get(SECRET, "prod-ca").context("there is no CA Secret")?["data"];
     let requested_at: Timestamp = state.cluster().text("/spec/maintenance/trustRotatedAt").parse()?;
     ensure!(
         certificate(ca).is_some_and(|cert| cert.issued >= requested_at.as_second()),
-        "the authority is the old one"
+        "the CA has not been rotated"
     );
     for process in state.processes.values() {
         ensure!(
             process.certificates["ca.crt"] == ca["tls.crt"],
-            "{} trusts another authority",
+            "{} trusts a different CA",
             process.name
         );
     }
@@ -221,26 +223,26 @@ fn token_rotated(state: &SimState) -> Result<()> {
     let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap_or_default())?)?;
     ensure!(
         claims["gen"] == state.stored_tenant("acme").number("/config/credentialGeneration"),
-        "the Secret holds another token than the members want"
+        "the token in the Secret does not match the members' credential generation"
     );
     let previous = state.stored_tenant("acme").at("/config/previousCredentialIssuedAt");
-    ensure!(previous.is_null(), "the token before is still valid");
+    ensure!(previous.is_null(), "the previous token is still valid");
     converged(state)
 }
 
 pub fn hibernated(state: &SimState) -> Result<()> {
     ensure!(
         state.all(POD).count() == 0 && has_reason(state.cluster(), "Hibernated"),
-        "it is not hibernated"
+        "the cluster is not hibernated"
     );
     ensure!(
         state.all(TENANT).all(|tenant| has_reason(tenant, "ClusterHibernated")),
-        "a Tenant does not say so"
+        "a Tenant does not report ClusterHibernated"
     );
     Ok(())
 }
 
-/// The claims, and the authority and signing key that belong to their data.
+/// Checks that only the PVCs remain, with the CA and the signing key that belong to their data.
 fn only_data_remains(state: &SimState) -> Result<()> {
     for kind in KINDS.into_iter().filter(|kind| *kind != PVC) {
         ensure!(
@@ -254,15 +256,16 @@ fn only_data_remains(state: &SimState) -> Result<()> {
 
 type BaselinePoints = watch::Sender<BTreeMap<(usize, Workflow), Result<FixedPoint, String>>>;
 
-/// One run for all tests, beside the first that needs it.
+/// Fixed points of the baseline run. All tests share one run, which the first test that needs it starts.
 static BASELINE: LazyLock<BaselinePoints> = LazyLock::new(BaselinePoints::default);
 
-/// Runs a test that goes through workflows, and beside it the undisturbed run, unless another test has begun that.
+/// Runs `test`, and concurrently the baseline run unless another test has started it.
 pub fn with_baseline(test: impl Future<Output = Result<()>>) -> Result<()> {
     static ONCE: std::sync::Once = std::sync::Once::new();
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let record = || {
-        let result = std::panic::catch_unwind(|| runtime().block_on(record_baseline())).unwrap_or_else(|_| Err(anyhow!("it panicked")));
+        let result = std::panic::catch_unwind(|| runtime().block_on(record_baseline()))
+            .unwrap_or_else(|_| Err(anyhow!("the baseline run panicked")));
         let Err(error) = result else { return };
         for step in (0..SCENARIOS.len()).flat_map(|scenario| SCENARIOS[scenario].iter().map(move |workflow| (scenario, *workflow))) {
             BASELINE.send_modify(|points| _ = points.entry(step).or_insert_with(|| Err(format!("{error:#}"))));

@@ -1,4 +1,4 @@
-//! What a thief of the operator's token would try with the rights that the chart gives.
+//! Tests that the admission policies block privilege escalation with a stolen operator token.
 
 use anyhow::{Context, Result};
 use k8s_openapi::api::{
@@ -21,7 +21,8 @@ const DRY_RUN: PostParams = PostParams {
     field_manager: None,
 };
 
-/// The object is let through, and is refused with any one of these fields: so it is the field that is refused.
+/// Checks that the object is rejected with any one of `fields` set, and admitted without them, which shows that the field causes the
+/// rejection.
 async fn assert_fields_rejected<K: Object>(account: &Client, object: Value, fields: &[(&str, Value)]) -> Result<()> {
     let api: Api<K> = Api::default_namespaced(account.clone());
     for (path, value) in fields {
@@ -31,7 +32,10 @@ async fn assert_fields_rejected<K: Object>(account: &Client, object: Value, fiel
         let (changed, dry): (K, _) = (from_json(changed), DRY_RUN);
         assert_rejected(&format!("{path}: {value}"), || api.create(&dry, &changed)).await?;
     }
-    api.create(&DRY_RUN, &from_json(object)).await.context("the plain object").map(drop)
+    api.create(&DRY_RUN, &from_json(object))
+        .await
+        .context("the unmodified object")
+        .map(drop)
 }
 
 #[tokio::test]
@@ -45,14 +49,14 @@ async fn operator_token_cannot_reach_accounts_nodes_or_traffic() -> Result<()> {
     env.create::<Secret>(json!({ "metadata": { "name": "theirs" } })).await?;
     let start = Instant::now();
     while let Err(error) = secrets.get("theirs").await {
-        anyhow::ensure!(start.elapsed() < TIMEOUT, "the rights are not in force: {error}");
+        anyhow::ensure!(start.elapsed() < TIMEOUT, "the RBAC permissions did not take effect: {error}");
     }
     let owned_with = |spec| owned("own-0123456789abcdef", &cluster, spec);
 
     let (patch, delete) = (PatchParams::default().dry_run(), DeleteParams::default().dry_run());
     let adoption = Patch::Merge(json!({ "metadata": owned("theirs", &cluster, Value::Null)["metadata"] }));
-    assert_rejected("another's Secret", || secrets.patch("theirs", &patch, &adoption)).await?;
-    assert_rejected("the end of another's Secret", || secrets.delete("theirs", &delete)).await?;
+    assert_rejected("adopting a foreign Secret", || secrets.patch("theirs", &patch, &adoption)).await?;
+    assert_rejected("deleting a foreign Secret", || secrets.delete("theirs", &delete)).await?;
     let mut token = owned_with(Value::Null);
     token["metadata"]["annotations"] = json!({ "kubernetes.io/service-account.name": "admin" });
     assert_fields_rejected::<Secret>(&account, token, &[("/type", json!("kubernetes.io/service-account-token"))]).await?;
@@ -101,6 +105,6 @@ async fn operator_token_cannot_reach_accounts_nodes_or_traffic() -> Result<()> {
         post_options: DRY_RUN,
         ..EvictParams::default()
     };
-    assert_rejected("the eviction of another's pod", || pods.evict("theirs", &evict)).await?;
-    pods.evict("prod-s0-0", &evict).await.context("the eviction of a member").map(drop)
+    assert_rejected("evicting a foreign pod", || pods.evict("theirs", &evict)).await?;
+    pods.evict("prod-s0-0", &evict).await.context("evicting a member").map(drop)
 }

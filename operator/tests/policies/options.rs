@@ -1,4 +1,4 @@
-//! Options of a KvCluster are switched on and off, by an operator with the chart's rights.
+//! Tests enabling and disabling KvCluster options, with an operator that has only the chart's RBAC permissions.
 
 use anyhow::{Result, ensure};
 use k8s_openapi::{
@@ -42,7 +42,7 @@ async fn edit(env: &TestEnv, spec: Value) -> Result<KvCluster> {
     env.edit("prod", json!({ "spec": spec })).await
 }
 
-/// Waits until the object is there, and has these values; null for what it lacks.
+/// Waits until the object exists and has these values. Null matches an absent field.
 async fn wait_for_fields<K: Object + Send + Sync + 'static>(env: &TestEnv, name: &str, fields: &[(&str, Value)]) -> Result<()> {
     let predicate = |object: Option<&K>| {
         object.is_some()
@@ -92,14 +92,14 @@ async fn service_options_are_applied_and_reset() -> Result<()> {
         "type": "LoadBalancer", "loadBalancerClass": "example.org/lb", "loadBalancerSourceRanges": ["10.0.0.0/8"],
         "externalTrafficPolicy": "Local", "ipFamilyPolicy": "PreferDualStack", "ipFamilies": ["IPv4"],
     });
-    // A NetworkPolicy that is refused holds up nothing else.
+    // A rejected NetworkPolicy does not block the other objects.
     let invalid_policy = json!({ "dataFrom": [{ "ipBlock": { "cidr": "the-office" } }] });
     edit(&env, json!({ "service": options, "networkPolicy": invalid_policy })).await?;
     for (field, value) in options.as_object().unwrap() {
         wait_for_fields::<Service>(&env, "prod", &[(&format!("/spec/{field}"), value.clone())]).await?;
     }
     let is_reported = |cluster: Option<&KvCluster>| json!(cluster)["status"]["conditions"].to_string().contains("the-office");
-    env.wait_for("prod", "told of the policy", is_reported).await?;
+    env.wait_for("prod", "NetworkPolicy error reported", is_reported).await?;
     edit(&env, json!({ "service": null, "networkPolicy": null })).await?;
     let defaults = [("/spec/type", json!("ClusterIP")), ("/spec/ipFamilyPolicy", json!("SingleStack"))];
     wait_for_fields::<Service>(&env, "prod", &defaults).await?;
@@ -117,7 +117,7 @@ async fn disabled_objects_are_deleted() -> Result<()> {
     .await?;
     let fragments = ["monitoring.podMonitor", "install the Prometheus Operator"];
     env.wait_for_cluster(ConditionType::DEGRADED, "InvalidSpec", &fragments).await?;
-    env.wait_for::<NetworkPolicy>("prod", "gone", |policy| policy.is_none()).await?;
+    env.wait_for::<NetworkPolicy>("prod", "deleted", |policy| policy.is_none()).await?;
 
     let (group, name) = ("monitoring.coreos.com", "podmonitors.monitoring.coreos.com");
     let schema = json!({ "openAPIV3Schema": { "type": "object", "x-kubernetes-preserve-unknown-fields": true } });

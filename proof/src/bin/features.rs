@@ -1,4 +1,4 @@
-//! `make features`: how many rows of `docs/features.md` work, and what the others lack.
+//! `make features`: prints how many rows of `docs/features.md` work and are tested, and lists the others.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use kvfleet_proof::features::report;
 fn main() -> Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
-        .context("the crate has a folder above it")?;
+        .context("the crate has no parent directory")?;
     print!("{}", report(root)?);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `make test-mutations`: breaks the code in each way of `proof/mutations`, and expects the named check to fail.
+//! `make test-mutations`: applies each mutant in `proof/mutations` and expects its check to fail.
 
 use std::{
     path::{Path, PathBuf},
@@ -15,12 +15,12 @@ use kvfleet_proof::mutation::{
 
 #[derive(Parser)]
 struct Arguments {
-    /// Only mutants with one of these in their name.
+    /// Run only the mutants whose name contains one of these strings.
     names: Vec<String>,
-    /// Only see that every mutant fits the code.
+    /// Only verify that every mutant applies to the code.
     #[arg(long)]
     check: bool,
-    /// The repository.
+    /// Root of the repository.
     #[arg(long, default_value = ".")]
     root: PathBuf,
 }
@@ -37,7 +37,7 @@ fn main() -> Result<()> {
     let survivors = find_survivors(&root, &mutants)?;
     println!("{} of {} mutants caught", mutants.len() - survivors.len(), mutants.len());
     if !survivors.is_empty() || mutants.is_empty() {
-        // Told in a line: there is no fault of this program's to trace.
+        // Print one line instead of returning an error: a backtrace of this binary would not help.
         eprintln!("error: not caught: {}", survivors.join(", "));
         std::process::exit(1);
     }
@@ -56,7 +56,7 @@ fn find_survivors(root: &Path, mutants: &[Mutant]) -> Result<Vec<String>> {
         let started = Instant::now();
         let tests = sandbox.baseline(check)?;
         println!(
-            "as it is: {} ({tests} tests, {:.0} s)",
+            "baseline: {} ({tests} tests, {:.0} s)",
             check.check.join(" "),
             started.elapsed().as_secs_f64()
         );

@@ -1,4 +1,4 @@
-//! Clients that read and write while something happens to the fleet.
+//! Concurrent clients that read and write during a fault test, and record their operations.
 
 use std::{
     collections::HashMap,
@@ -21,39 +21,34 @@ use crate::{
     rng::SeededRng,
 };
 
-/// Keys that are in use at one time.
+/// Number of keys in use at a time.
 const ACTIVE_KEYS: u64 = 8;
-/// Operations after which the load goes on to new keys: few enough per key for the checker, enough to meet each other.
+/// Operations before the load moves on to new keys: few enough per key for the checker, and enough to cause contention.
 const OPS_PER_KEY_SET: u64 = 2_400;
 
-/// How long a load may be without enough answers.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What clients do, in percent; the rest are conditional writes.
+/// Shares of the operations, in percent. The remainder are conditional puts.
 #[derive(Clone, Copy, Debug)]
 pub struct OpMix {
-    /// Reads.
     pub gets: u64,
-    /// Writes whatever is there.
+    /// Unconditional puts.
     pub puts: u64,
-    /// Deletes.
     pub deletes: u64,
 }
 
 impl OpMix {
-    /// A bit of everything.
+    /// All kinds of operations.
     pub const MIXED: OpMix = OpMix {
         gets: 45,
         puts: 33,
         deletes: 5,
     };
-    /// Writes alone.
     pub const WRITES: OpMix = OpMix {
         gets: 0,
         puts: 100,
         deletes: 0,
     };
-    /// Reads alone.
     pub const READS: OpMix = OpMix {
         gets: 100,
         puts: 0,
@@ -61,34 +56,30 @@ impl OpMix {
     };
 }
 
-/// Which keys clients use.
+/// Key selection of the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyMode {
-    /// A few at a time, all clients the same ones.
+    /// All clients contend for the same few keys.
     Shared,
-    /// A new one for each operation: what is acknowledged is never written over, so it must be there for good.
+    /// A new key for each operation. An acknowledged write is never overwritten, so it must stay readable.
     Unique,
 }
 
-/// Who is to do what.
 #[derive(Clone, Copy, Debug)]
 pub struct Workload<'a> {
-    /// The members that are asked.
+    /// Indices of the members that receive requests.
     pub members: &'a [usize],
-    /// How many clients each of them has.
+    /// Number of clients per member.
     pub clients: u32,
-    /// What they do.
     pub mix: OpMix,
-    /// On which keys.
     pub keys: KeyMode,
-    /// When a client gives up on a request.
+    /// Request timeout.
     pub timeout: Duration,
-    /// What the keys begin with.
     pub prefix: &'a str,
 }
 
 impl<'a> Workload<'a> {
-    /// Four clients of each of three members, which do a bit of everything on the same keys and give up soon.
+    /// Returns the default workload: four clients for each of three members, mixed operations on shared keys, and a short timeout.
     pub fn mixed(prefix: &'a str) -> Self {
         Workload {
             members: &[0, 1, 2],
@@ -117,7 +108,7 @@ struct Shared {
     prefix: String,
 }
 
-/// One client: it speaks to one member on a connection of its own.
+/// One client, with its own connection to one member.
 struct Worker {
     shared: Arc<Shared>,
     id: u32,
@@ -127,23 +118,17 @@ struct Worker {
     keys: KeyMode,
     rng: SeededRng,
     next_value: u64,
-    /// What it last learned of each key in use: value and revision, or that it was absent.
+    /// Last observed value and revision of each key in use. `None` if the key was absent.
     last_seen: HashMap<String, Option<(Value, u64)>>,
 }
 
 impl Load {
-    /// Starts clients of a fleet. All loads of one history share its recorder.
-    ///
-    /// # Errors
-    /// When a client cannot be made.
+    /// Starts the clients against a fleet. All loads of one history must share its recorder.
     pub fn start(fleet: &Fleet, workload: &Workload<'_>, rng: &SeededRng, recorder: &Recorder) -> Result<Self> {
         Load::start_with(|member| fleet.client(member, workload.timeout), workload, rng, recorder)
     }
 
-    /// The same with clients that `connect` makes, of the member of that number.
-    ///
-    /// # Errors
-    /// When it makes none.
+    /// Like `start`, with clients that `connect` creates from a member's index.
     pub fn start_with(
         connect: impl Fn(usize) -> Result<Client>,
         workload: &Workload<'_>,
@@ -158,7 +143,7 @@ impl Load {
             prefix: workload.prefix.to_owned(),
         });
         let count = workload.clients as usize * workload.members.len();
-        // Clients of several loads of one history must differ, and so must their values.
+        // Client ids, and the values derived from them, must be unique across all loads of one history.
         let first = u32::try_from(recorder.allocate_client_ids(count as u64)).context("too many clients")?;
         let mut clients = Vec::new();
         for (id, member) in (first..).zip(workload.members.iter().copied().cycle().take(count)) {
@@ -178,15 +163,16 @@ impl Load {
         Ok(Load { shared, clients })
     }
 
-    /// Operations that had an answer (a refusal for want of a leader is none).
+    /// Returns the number of operations with a definite result. Failures such as "no leader" do not count.
     pub fn completed(&self) -> u64 {
         self.shared.completed.load(Ordering::Relaxed)
     }
 
-    /// Waits until this many more operations have had an answer.
+    /// Waits until `count` more operations have completed.
     ///
     /// # Errors
-    /// When none is answered for a minute (in a benchmark run: not all within a minute), or a client met something that no client should meet.
+    /// Fails if none completes for a minute (in a benchmark run: if not all complete within a minute), or if a client gets a response that
+    /// no fault can explain.
     pub async fn wait_for(&mut self, count: u64) -> Result<()> {
         let target = self.completed() + count;
         let (mut since, mut last) = (Instant::now(), self.completed());
@@ -200,17 +186,14 @@ impl Load {
             }
             anyhow::ensure!(
                 since.elapsed() < PROGRESS_TIMEOUT,
-                "{completed} operations were answered, then too few within {PROGRESS_TIMEOUT:?}"
+                "{completed} operations completed, then too few within {PROGRESS_TIMEOUT:?}"
             );
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         Ok(())
     }
 
-    /// Lets every client finish what it is at.
-    ///
-    /// # Errors
-    /// When one met something that no client should meet.
+    /// Stops the clients after their current operation. Fails if one got a response that no fault can explain.
     pub async fn stop(self) -> Result<()> {
         self.shared.stop.store(true, Ordering::Relaxed);
         for client in self.clients {
@@ -230,7 +213,7 @@ impl Worker {
             let completed = self.shared.recorder.now();
             match result {
                 OpResult::NotApplied | OpResult::Unknown => {
-                    // A refused connection must not become a busy loop.
+                    // Back off, so that refused connections do not cause a busy loop.
                     tokio::time::sleep(Duration::from_millis(5 + self.rng.below(15))).await;
                 }
                 _ => {
@@ -260,7 +243,7 @@ impl Worker {
         }
     }
 
-    /// What to do next, with the revision that a condition names.
+    /// Picks the next request, and the revision for its precondition.
     fn choose(&mut self, key: &str) -> (Request, Option<u64>) {
         let roll = self.rng.below(100);
         let OpMix { gets, puts, deletes } = self.mix;
@@ -318,11 +301,8 @@ impl Worker {
     }
 }
 
-/// Reads every key of the history once through a member, linearizably and a page at a time, and records it. No one may write meanwhile. A member that
-/// refuses is asked again.
-///
-/// # Errors
-/// When it goes on refusing.
+/// Reads every key of the history from one member with a linearizable scan, and records the reads. Retries for up to 20 seconds. There must
+/// be no concurrent writes.
 pub async fn read_all(fleet: &Fleet, member: usize, prefix: &str, recorder: &Recorder) -> Result<()> {
     let id = u32::try_from(recorder.allocate_client_ids(1)).context("too many clients")?;
     let mut keys: Vec<String> = recorder.history().records.into_iter().map(|record| record.key).collect();
@@ -351,22 +331,21 @@ pub async fn read_all(fleet: &Fleet, member: usize, prefix: &str, recorder: &Rec
     Ok(())
 }
 
-/// Passes on what a failure amounts to, unless it is one that no fault explains.
+/// Returns `result`, unless `error` is one that no injected fault can explain.
 fn check_error(error: &Error, result: OpResult) -> Result<OpResult> {
     match error {
         Error::Refused(problem) if matches!(problem.status, 401 | 403) => {
-            anyhow::bail!("the tenant and its token were acknowledged, and are forgotten: {}", problem.detail)
+            anyhow::bail!("the cluster lost an acknowledged tenant or token: {}", problem.detail)
         }
         _ => Ok(result),
     }
 }
 
-/// What a client has read, where it has read something.
-///
-/// # Errors
-/// When no client wrote that.
+/// Converts a value that was read into a result. Fails if no client could have written it.
 pub fn parse_read(value: &[u8], revision: u64) -> Result<OpResult> {
     let text = String::from_utf8_lossy(value);
-    let value = text.parse().with_context(|| format!("a value that no one wrote: `{text}`"))?;
+    let value = text
+        .parse()
+        .with_context(|| format!("read a value that no client wrote: `{text}`"))?;
     Ok(OpResult::Found { value, revision })
 }

@@ -1,4 +1,4 @@
-//! One operation, as a client saw it.
+//! One operation as its client observed it, and the recorder that collects them.
 
 use std::{
     collections::HashMap,
@@ -14,60 +14,52 @@ use kvfleet_client::data::Error;
 
 use crate::linearizability::{Operation, Request, Response, Value};
 
-/// What the client was told.
+/// Result of an operation, as the client observed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpResult {
-    /// The read found this value at this revision.
     Found {
-        /// The value.
         value: Value,
-        /// Its revision.
         revision: u64,
     },
-    /// The read found nothing.
+    /// The read found no record.
     Absent,
     /// The write took effect.
     Written {
-        /// The record's new revision.
+        /// New revision of the record.
         revision: u64,
     },
     /// The delete took effect.
     Deleted {
-        /// Whether there was a record.
+        /// Whether the record existed.
         existed: bool,
     },
-    /// The condition did not hold.
+    /// The precondition failed.
     Rejected {
-        /// The record's revision instead, 0 when it was absent.
+        /// Current revision of the record, or 0 if it was absent.
         current: Option<u64>,
     },
-    /// Certainly without effect, or a read that failed.
+    /// A write that certainly had no effect, or a failed read.
     NotApplied,
-    /// A write whose outcome is open.
+    /// A write that may or may not have been applied.
     Unknown,
 }
 
-/// One operation.
 #[derive(Clone, Debug)]
 pub struct OpRecord {
-    /// Who asked.
     pub client: u32,
-    /// Which member was asked.
+    /// Index of the member that received the request.
     pub member: usize,
-    /// The key.
     pub key: String,
-    /// The question.
     pub request: Request,
-    /// The answer.
     pub result: OpResult,
-    /// When it was asked, nanoseconds since the run began.
+    /// Send time, in nanoseconds since the start of the run.
     pub invoked: u64,
-    /// When the answer was there, or the client gave up.
+    /// Time of the response or the timeout.
     pub completed: u64,
 }
 
 impl OpRecord {
-    /// As the checker takes it.
+    /// Converts the record into the checker's input.
     pub(super) fn to_operation(&self, by_revision: &HashMap<u64, Value>) -> Operation {
         let response = match self.result {
             OpResult::Found { value, .. } => Response::Found(Some(value)),
@@ -84,7 +76,7 @@ impl OpRecord {
         Operation {
             client: self.client,
             key: self.key.clone(),
-            // A read without an answer says nothing, and so does what had no effect.
+            // The checker ignores a read without a response, so an operation without effect is passed as one.
             request: if self.result == OpResult::NotApplied {
                 Request::Get
             } else {
@@ -97,7 +89,7 @@ impl OpRecord {
     }
 }
 
-/// What a failed write amounts to.
+/// Classifies a failed write.
 pub(super) fn failed_write(error: &Error) -> OpResult {
     match (error, error.outcome()) {
         (Error::Refused(problem), _) if problem.status == 412 => OpResult::Rejected {
@@ -108,7 +100,7 @@ pub(super) fn failed_write(error: &Error) -> OpResult {
     }
 }
 
-/// Takes records from many clients, with one clock.
+/// Collects the operations of many clients, timed by one clock.
 #[derive(Clone, Debug)]
 pub struct Recorder {
     origin: Instant,
@@ -117,7 +109,7 @@ pub struct Recorder {
 }
 
 impl Default for Recorder {
-    /// The clock begins now.
+    /// Starts the clock.
     fn default() -> Self {
         Recorder {
             origin: Instant::now(),
@@ -128,22 +120,21 @@ impl Default for Recorder {
 }
 
 impl Recorder {
-    /// Nanoseconds since the beginning.
+    /// Returns the nanoseconds since the recorder was created.
     pub fn now(&self) -> u64 {
         u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// The first of so many new client numbers.
+    /// Reserves `count` consecutive client ids and returns the first.
     pub(super) fn allocate_client_ids(&self, count: u64) -> u64 {
         self.clients.fetch_add(count, Ordering::Relaxed)
     }
 
-    /// Adds a record.
     pub fn add(&self, record: OpRecord) {
         self.records.lock().unwrap_or_else(PoisonError::into_inner).push(record);
     }
 
-    /// Writes through these members that were asked for after a moment and acknowledged.
+    /// Counts the acknowledged puts that were sent to these members at or after `since`.
     pub fn written_since(&self, since: u64, members: &[usize]) -> usize {
         let records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
         let recent = records
@@ -152,7 +143,7 @@ impl Recorder {
         recent.filter(|record| matches!(record.result, OpResult::Written { .. })).count()
     }
 
-    /// All of them.
+    /// Returns a copy of all operations so far.
     pub fn history(&self) -> super::History {
         super::History {
             records: self.records.lock().unwrap_or_else(PoisonError::into_inner).clone(),

@@ -1,16 +1,16 @@
-//! What revisions alone betray: one revision for two values, one value at two revisions, a later write with a lower revision.
+//! Consistency checks on revisions: values and revisions must map one to one, and a later write must have a higher revision.
 
 use std::collections::HashMap;
 
 use super::record::{OpRecord, OpResult};
 use crate::linearizability::{Request, Value};
 
-/// Two records that cannot both be true.
+/// Formats two operations that contradict each other.
 fn contradiction(message: &str, first: &OpRecord, second: &OpRecord) -> String {
     format!("{message}:\n  {first:?}\n  {second:?}")
 }
 
-/// The value and revision of a record that an answer speaks of.
+/// Returns the value and revision that a successful put or read reports.
 fn value_and_revision(record: &OpRecord) -> Option<(Value, u64)> {
     match (record.request, record.result) {
         (Request::Put(value, _), OpResult::Written { revision }) | (_, OpResult::Found { value, revision }) => Some((value, revision)),
@@ -18,7 +18,7 @@ fn value_and_revision(record: &OpRecord) -> Option<(Value, u64)> {
     }
 }
 
-/// Which value each revision stands for. Revisions are the cluster's: no two records share one.
+/// Maps each revision to its value. Revisions count per shard, not per key, so no two values may share one.
 pub(super) fn values_by_revision(records: &[OpRecord]) -> Result<HashMap<u64, Value>, String> {
     let mut by_revision: HashMap<u64, (Value, &OpRecord)> = HashMap::new();
     let mut by_value: HashMap<Value, (u64, &OpRecord)> = HashMap::new();
@@ -28,7 +28,7 @@ pub(super) fn values_by_revision(records: &[OpRecord]) -> Result<HashMap<u64, Va
         };
         let (other, first) = by_revision.entry(revision).or_insert((value, record));
         if *other != value {
-            return Err(contradiction("one revision stands for two values", first, record));
+            return Err(contradiction("one revision has two values", first, record));
         }
         let (other, first) = by_value.entry(value).or_insert((revision, record));
         if *other != revision {
@@ -38,7 +38,7 @@ pub(super) fn values_by_revision(records: &[OpRecord]) -> Result<HashMap<u64, Va
     Ok(by_revision.into_iter().map(|(revision, (value, _))| (revision, value)).collect())
 }
 
-/// A write that was called after another was answered has the higher revision, whatever the keys.
+/// Checks that a write that was sent after another was acknowledged has a higher revision, regardless of their keys.
 pub(super) fn check_order(records: &[OpRecord]) -> Result<(), String> {
     let mut writes: Vec<(u64, &OpRecord)> = records
         .iter()
@@ -57,7 +57,7 @@ pub(super) fn check_order(records: &[OpRecord]) -> Result<(), String> {
             highest = highest.filter(|highest| highest.0 > before.0).or(Some(before));
         }
         if let Some((_, first)) = highest.filter(|(higher, _)| *higher >= revision) {
-            let message = "a write has a lower revision than one that was acknowledged before it was asked for";
+            let message = "a write does not have a higher revision than one that was acknowledged before it was sent";
             return Err(contradiction(message, first, record));
         }
     }
@@ -102,7 +102,10 @@ mod tests {
 
     #[test]
     fn revisions_follow_real_time_order() {
-        assert!(check_order(&[written(0, 10, 1, 5), written(5, 15, 2, 4)]).is_ok(), "side by side");
+        assert!(
+            check_order(&[written(0, 10, 1, 5), written(5, 15, 2, 4)]).is_ok(),
+            "concurrent writes"
+        );
         assert!(check_order(&[written(0, 10, 1, 5), written(11, 15, 2, 6)]).is_ok());
         assert!(check_order(&[written(0, 10, 1, 5), written(11, 15, 2, 4)]).is_err());
         assert!(check_order(&[written(11, 15, 2, 4), written(0, 10, 1, 5), written(0, 9, 3, 1)]).is_err());

@@ -1,14 +1,14 @@
-//! The register and its operations.
+//! The register model and its operations.
 
 use std::fmt;
 
 /// A value that is written at most once in a history.
 pub type Value = u64;
 
-/// What a write requires of what is there.
+/// Precondition of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// Nothing.
+    /// Unconditional.
     None,
     /// The register is empty.
     Absent,
@@ -26,7 +26,6 @@ impl Condition {
     }
 }
 
-/// What a client asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Request {
     /// Read the register.
@@ -37,43 +36,36 @@ pub enum Request {
     Delete,
 }
 
-/// What the client was told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Response {
-    /// The read found this.
     Found(Option<Value>),
     /// The write took effect.
     Written,
-    /// The condition did not hold; what was there instead, where the client knows it.
+    /// The precondition failed. Contains the register's content if the client knows it.
     Rejected(Option<Option<Value>>),
-    /// The register is empty now; whether it held something before.
+    /// The register was emptied. `existed` is whether it held a value.
     Deleted {
-        /// Whether it did.
         existed: bool,
     },
-    /// No answer, or one that leaves the outcome open: it may take effect at any time after the call, or never.
+    /// No response, or an ambiguous one. The operation may take effect at any time after its invocation, or never.
     Unknown,
 }
 
-/// One operation of a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// Who asked: a client does one thing at a time.
+    /// Client id. A client has at most one operation in flight.
     pub client: u32,
-    /// The register.
     pub key: String,
-    /// The question.
     pub request: Request,
-    /// The answer.
     pub response: Response,
-    /// When the client asked, nanoseconds of the history's clock.
+    /// Invocation time, in nanoseconds of the history's clock.
     pub invoked: u64,
-    /// When it had the answer, or stopped waiting.
+    /// Time of the response or the timeout.
     pub completed: u64,
 }
 
 impl Operation {
-    /// The value whose presence at one moment between call and answer this operation witnessed.
+    /// Returns the value that the register must have held at some point during this operation.
     pub(super) fn observed_value(&self) -> Option<Value> {
         match (self.request, self.response) {
             (Request::Get, Response::Found(value)) => value,
@@ -83,7 +75,7 @@ impl Operation {
         }
     }
 
-    /// What the register holds after this operation took effect on it; none when it cannot have been so answered there.
+    /// Returns the register's content after this operation, or `None` if the response is impossible in this state.
     pub(super) fn apply(&self, register: Option<Value>) -> Option<Option<Value>> {
         match (self.request, self.response) {
             (Request::Get, Response::Found(found)) => (found == register).then_some(register),
@@ -93,11 +85,11 @@ impl Operation {
                 is_valid.then_some(register)
             }
             (Request::Delete, Response::Deleted { existed }) => (existed == register.is_some()).then_some(None),
-            // Its outcome was seen by no one: it may have been refused.
+            // The outcome is unknown, so the precondition may have failed.
             (Request::Put(value, condition), Response::Unknown) => Some(if condition.allows(register) { Some(value) } else { register }),
             (Request::Delete, Response::Unknown) => Some(None),
             (Request::Get, Response::Unknown) => Some(register),
-            // An answer to another question.
+            // The response does not match the kind of request.
             _ => None,
         }
     }
@@ -123,9 +115,9 @@ impl fmt::Display for Operation {
             Response::Found(None) => write!(formatter, " -> absent"),
             Response::Found(Some(value)) => write!(formatter, " -> {value}"),
             Response::Written => write!(formatter, " -> written"),
-            Response::Rejected(None) => write!(formatter, " -> refused"),
-            Response::Rejected(Some(None)) => write!(formatter, " -> refused, absent"),
-            Response::Rejected(Some(Some(value))) => write!(formatter, " -> refused, holds {value}"),
+            Response::Rejected(None) => write!(formatter, " -> rejected"),
+            Response::Rejected(Some(None)) => write!(formatter, " -> rejected, absent"),
+            Response::Rejected(Some(Some(value))) => write!(formatter, " -> rejected, holds {value}"),
             Response::Deleted { existed: true } => write!(formatter, " -> deleted"),
             Response::Deleted { existed: false } => write!(formatter, " -> was absent"),
             Response::Unknown => write!(formatter, " -> unknown"),

@@ -1,28 +1,28 @@
-//! What unique values tell about operations without an answer, before anything is searched.
+//! Resolves operations without a response before the search, using the uniqueness of values.
 
 use std::collections::HashMap;
 
 use super::model::{Operation, Request, Response};
 
-/// What becomes of writes without an answer whose value no one saw.
+/// Treatment of writes that have no response and whose value was never observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum UnobservedWrites {
-    /// Taken as never done.
+    /// Assume that they never took effect.
     Dropped,
-    /// They may have been done at any time.
+    /// Allow them to take effect at any time.
     Kept,
 }
 
-/// An operation as the search takes it.
+/// An operation and the interval in which it takes effect.
 #[derive(Clone, Debug)]
 pub(super) struct Span {
-    /// The operation; its answer is what it must have been.
+    /// The operation, with its response inferred where possible.
     pub(super) operation: Operation,
-    /// Until when it took effect; none = at any time after the call, or never.
+    /// Latest time at which it took effect. `None` means any time after the invocation, or never.
     pub(super) end: Option<u64>,
 }
 
-/// One key's operations, sorted by call.
+/// Converts the operations of one key, sorted by invocation time.
 pub(super) fn prepare(operations: &[Operation], unobserved: UnobservedWrites) -> Vec<Span> {
     let mut first_observed = HashMap::new();
     for operation in operations {
@@ -38,14 +38,14 @@ pub(super) fn prepare(operations: &[Operation], unobserved: UnobservedWrites) ->
             return Some(Span { operation, end });
         }
         match operation.request {
-            // A read without an answer says nothing.
+            // A read without a response constrains nothing.
             Request::Get => None,
             Request::Delete => Some(Span { operation, end: None }),
             Request::Put(value, _) => match first_observed.get(&value) {
-                // Someone saw it: it was written, and before that answer.
+                // The value was observed, so the write took effect before that response.
                 Some(end) => {
                     operation.response = Response::Written;
-                    // (Not before its own call: then the answer is what is wrong, and the search will say so.)
+                    // Clamp to the invocation time. If the value was observed earlier, the search reports that observation as illegal.
                     let end = Some((*end).max(operation.invoked));
                     Some(Span { operation, end })
                 }

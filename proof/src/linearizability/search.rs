@@ -1,24 +1,23 @@
-//! The search for an order (Wing and Gong 1993), which visits no configuration twice (Lowe 2017).
+//! Backtracking search for a linearization (Wing and Gong 1993), with a cache of visited configurations (Lowe 2017).
 //!
-//! Calls and ends stand in one list by time. The search takes the first call whose effect fits the register, lifts it out of the list, and goes on
-//! from the front; when it meets the end of an operation that it has not taken, that operation came too late, and the last choice is undone. A
-//! configuration is the set of taken operations with the register's content: one that was visited leads nowhere new.
+//! Invocations and completions form one linked list, sorted by time. The search linearizes the first invocation that is valid for the
+//! register's content, lifts it out of the list and restarts from the front. When it reaches the completion of an operation that is not yet
+//! linearized, it undoes the last choice. A configuration is the set of linearized operations plus the register's content, and is explored
+//! only once.
 
 use std::collections::HashSet;
 
 use super::{model::Value, prepare::Span};
 
-/// Far more than any of our histories needs (a key of some hundred operations takes thousands), far less than a minute.
+/// Far more than the test histories need (a key with a few hundred operations takes thousands of steps), and reached in well under a
+/// minute.
 const MAX_STEPS: u64 = 20_000_000;
 
-/// Where the search ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SearchOutcome {
-    /// At an order.
     Linearizable,
-    /// There is none.
     Illegal,
-    /// After [`MAX_STEPS`].
+    /// The search stopped after [`MAX_STEPS`].
     Undecided,
 }
 
@@ -32,23 +31,23 @@ struct Event {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// The list's first and last.
+    /// Head or tail of the list.
     Sentinel,
-    /// A call, and where its end is.
+    /// An invocation, with the index of its completion event.
     Call(Option<usize>),
     End,
 }
 
-/// The list: index 0 is before the first event, index 1 after the last.
+/// Doubly linked list of events. Index 0 is the head sentinel and index 1 the tail sentinel.
 struct Events(Vec<Event>);
 
 const FRONT: usize = 0;
 const BACK: usize = 1;
 
-#[allow(clippy::indexing_slicing, reason = "every index was made by `new`, from this very list")]
+#[allow(clippy::indexing_slicing, reason = "`new` created every index from this list")]
 impl Events {
     fn new(spans: &[Span]) -> Self {
-        // At equal times the call comes first: the two then count as side by side.
+        // At equal times invocations sort first, so that the two operations count as concurrent.
         let calls = spans.iter().enumerate().map(|(index, span)| (span.operation.invoked, 0, index));
         let ends = spans.iter().enumerate().filter_map(|(index, span)| Some((span.end?, 1, index)));
         let mut timeline: Vec<(u64, u8, usize)> = calls.chain(ends).collect();
@@ -112,7 +111,7 @@ impl Events {
         }
     }
 
-    /// Undoes the last `lift`; the reverse order makes the neighbours right again.
+    /// Undoes the last `lift`. Relinking in reverse order restores the neighbours.
     fn unlift(&mut self, call: usize, end: Option<usize>) {
         if let Some(end) = end {
             self.relink(end);
@@ -121,7 +120,7 @@ impl Events {
     }
 }
 
-/// Which operations were taken.
+/// Bit set of operation indices.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct OpSet(Box<[u64]>);
 
@@ -133,7 +132,7 @@ impl OpSet {
     }
 }
 
-/// Looks for an order of the operations of one key.
+/// Searches for a linearization of one key's operations.
 pub(super) fn search(spans: &[Span]) -> SearchOutcome {
     let mut events = Events::new(spans);
     let mut remaining = spans.iter().filter(|span| span.end.is_some()).count();
@@ -164,7 +163,7 @@ pub(super) fn search(spans: &[Span]) -> SearchOutcome {
             cursor = events.after(cursor);
             continue;
         }
-        // The end of an operation that was not taken, or of the list: the last choice was wrong.
+        // Reached the completion of an operation that is not linearized, or the end of the list: backtrack.
         let Some((call, end, before)) = choices.pop() else {
             return SearchOutcome::Illegal;
         };

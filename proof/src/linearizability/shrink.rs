@@ -1,4 +1,4 @@
-//! From a key's illegal history to the part of it that a person has to read.
+//! Minimizes an illegal history into a readable counterexample.
 
 use super::{
     check_key,
@@ -6,12 +6,12 @@ use super::{
     search::SearchOutcome,
 };
 
-/// An illegal history of one key, sorted by call. Only what leaves the rest meaningful is taken away: what came after the first moment at which no
-/// order is left, and reads.
+/// Shrinks an illegal history of one key, sorted by invocation time. Removes only what cannot change the meaning of the rest: operations
+/// after the first violation, and reads.
 pub(super) fn shrink(mut operations: Vec<Operation>) -> Vec<Operation> {
     let mut times: Vec<u64> = operations.iter().map(|operation| operation.completed).collect();
     times.sort_unstable();
-    // An illegal history stays illegal when it goes on, so the first illegal moment can be found by halving.
+    // Every extension of an illegal history is illegal, so a binary search finds the first violation.
     let first = times.partition_point(|time| check_key(&prefix_at(&operations, *time)) != SearchOutcome::Illegal);
     if let Some(time) = times.get(first) {
         operations = prefix_at(&operations, *time);
@@ -30,7 +30,7 @@ pub(super) fn shrink(mut operations: Vec<Operation>) -> Vec<Operation> {
     operations
 }
 
-/// The history as it stood at that moment: what was not answered yet has no answer.
+/// Returns the history as of `time`. Operations that were still in flight have an unknown response.
 fn prefix_at(operations: &[Operation], time: u64) -> Vec<Operation> {
     let truncate = |operation: &Operation| {
         let mut operation = operation.clone();

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::{Condition, Counterexample, Operation, Request, Response, Value, Verdict, check};
 use crate::{rng::SeededRng, time_limit};
 
-/// An operation on the key `k`, from one time to another.
+/// Builds an operation on the key `k`.
 fn operation(client: u32, invoked: u64, completed: u64, request: Request, response: Response) -> Operation {
     Operation {
         client,
@@ -88,7 +88,7 @@ fn detects_stale_read() {
         get(6, 7, Some(1)),
         get(8, 9, Some(2)),
     ]);
-    // The later read is not needed to show it, nor is the earlier one.
+    // Shrinking removes the earlier and the later read.
     assert_eq!(found.operations, [put(0, 1, 1), put(2, 3, 2), get(6, 7, Some(1))]);
     assert!(found.to_string().contains("get -> 1"), "{found}");
 }
@@ -132,11 +132,11 @@ fn unknown_put_may_apply_late_or_never() {
     let pending = unknown(put(0, 5, 1));
     assert_legal(&[pending.clone(), get(6, 7, None)]);
     assert_legal(&[pending.clone(), get(6, 7, None), get(8, 9, Some(1))]);
-    // Once it was seen it cannot be undone.
+    // An observed write cannot be undone.
     assert_illegal(&[pending.clone(), get(6, 7, Some(1)), get(8, 9, None)]);
-    // Nor come twice.
+    // It cannot take effect twice either.
     assert_illegal(&[pending.clone(), get(6, 7, Some(1)), put(8, 9, 2), get(10, 11, Some(1))]);
-    // A value that no one saw may still be why something else was as it was.
+    // An unobserved write can still explain another response.
     assert_legal(&[pending.clone(), delete(6, 7, true)]);
     assert_illegal(&[pending, delete(6, 7, true), delete(8, 9, true)]);
 }
@@ -168,7 +168,8 @@ fn keys_are_checked_independently() {
     assert_eq!(assert_illegal(&[put(0, 1, 5), get(2, 3, Some(5)), other, stale]).key, "other");
 }
 
-/// A register that is really atomic, asked by clients whose calls and answers are spread around the moment of effect.
+/// Generates a linearizable history by running random operations on atomic registers. Invocation and response are at random distances from
+/// the instant of effect.
 fn simulate(seed: u64, count: usize, clients: u32, keys: u64) -> Vec<Operation> {
     let mut rng = SeededRng::new(seed);
     let mut idle_at = vec![0_u64; clients as usize];
@@ -217,7 +218,7 @@ fn simulate(seed: u64, count: usize, clients: u32, keys: u64) -> Vec<Operation> 
             (Request::Delete, _) => *register = None,
             _ => {}
         }
-        // The client of some never hears of it; some of those never take effect (their effect was taken back at once, before anyone looked).
+        // Some writes lose their response.
         let lost = rng.percent(3) && request != Request::Get;
         history.push(Operation {
             client,
@@ -240,14 +241,14 @@ fn accepts_large_linearizable_history() {
     time_limit::check(&what, started.elapsed(), Duration::from_secs(60));
 }
 
-/// The twin of the test above: one wrong answer among many is found wherever it is.
+/// Counterpart of the previous test: a single wrong response is detected anywhere in a large history.
 #[test]
 fn detects_one_stale_read_among_thousands() {
     for seed in 0..6 {
         let mut history = simulate(seed, 4_000, 16, 8);
         assert_legal(&history);
         let mut rng = SeededRng::new(seed);
-        // A read gets the value that another read of its key, answered long before it was called, had found, when a write came between.
+        // Make one read return a value that was overwritten before the read was invoked.
         let victim = std::iter::repeat_with(|| rng.index(history.len()))
             .find(|index| matches!(history[*index].response, Response::Found(Some(_))) && stale_value(&history, *index).is_some())
             .unwrap();
@@ -261,7 +262,7 @@ fn detects_one_stale_read_among_thousands() {
     }
 }
 
-/// A value of the key that was certainly overwritten before the operation was called.
+/// Returns a value of the same key that was certainly overwritten before the operation at `index` was invoked.
 fn stale_value(history: &[Operation], index: usize) -> Option<Value> {
     let reader = &history[index];
     let earlier = |operation: &&Operation| operation.key == reader.key && operation.completed < reader.invoked;

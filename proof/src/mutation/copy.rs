@@ -1,4 +1,4 @@
-//! A copy of the tracked files, as they are in the working tree.
+//! Mirrors the files of the working tree into another directory.
 
 use std::{
     collections::BTreeSet,
@@ -9,11 +9,8 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-/// Makes `to` equal to what is tracked below `root`. A file that is the same already is not touched, so that what was built from it stays
-/// good.
-///
-/// # Errors
-/// When git or the disk refuses.
+/// Makes `to` a copy of the files under `root` that git does not ignore. Unchanged files are not touched, so their build artifacts stay
+/// valid.
 pub fn sync_tree(root: &Path, to: &Path) -> Result<()> {
     let output = Command::new("git")
         .arg("-C")
@@ -39,7 +36,7 @@ pub fn sync_tree(root: &Path, to: &Path) -> Result<()> {
             fs::create_dir_all(directory)?;
         }
         fs::copy(&from, &to).with_context(|| format!("cannot copy {}", name.display()))?;
-        // The copy is new, whatever the age of the original: cargo compares times.
+        // cargo compares modification times, so mark the copy as new regardless of the original's age.
         fs::File::options()
             .write(true)
             .open(&to)?

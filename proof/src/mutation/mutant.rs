@@ -1,15 +1,15 @@
-//! One way to break the code, as a file says it.
+//! The file format of a mutant: one deliberate bug, and the check that must catch it.
 //!
 //! ```yaml
-//! proves: the crash tests see a log that answers before it has flushed
+//! proves: the crash tests detect a log that acknowledges before it has flushed
 //! file: node/src/log/writer.rs
 //! find: |-
-//!   the text that stands exactly once in that file
-//! replace: what stands there instead
+//!   text that occurs exactly once in that file
+//! replace: the replacement text
 //! check: [cargo, test, -p, kvfleet-node, --lib, "log::tests::crash"]
-//! prepare: [[cargo, build, -p, kvfleet-node, --bin, kvnode]]   # optional: what the check needs beside its own test program
-//! environment: {CUTS: "20"}                                    # optional: for the check
-//! minutes: 10                                                  # optional: after so long a check counts as failed; 5 unless said
+//! prepare: [[cargo, build, -p, kvfleet-node, --bin, kvnode]]   # optional: builds that the check needs besides its test binary
+//! environment: {CUTS: "20"}                                    # optional: environment variables of the check
+//! minutes: 10                                                  # optional: timeout, after which the check counts as failed; default 5
 //! ```
 
 use std::{
@@ -21,38 +21,35 @@ use std::{
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 
-/// A mutant.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Mutant {
-    /// The name of its file, without `.yaml`.
+    /// File name without `.yaml`.
     #[serde(skip)]
     pub name: String,
-    /// What it shows, in a sentence.
+    /// One sentence that states what catching the mutant proves.
     pub proves: String,
-    /// The file that it changes, from the root of the repository.
+    /// Path of the file to change, relative to the repository root.
     pub file: PathBuf,
-    /// Text that stands in that file exactly once.
+    /// Text that occurs exactly once in that file.
     pub find: String,
-    /// What it becomes.
     pub replace: String,
-    /// The check.
     #[serde(flatten)]
     pub check: Check,
 }
 
-/// A command that passes on the code as it is, and must fail on the mutant.
+/// A command that passes on the unmodified code and must fail on the mutant.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub struct Check {
-    /// `cargo test …`, a word each.
+    /// Arguments of the command, starting with `cargo test`.
     pub check: Vec<String>,
-    /// Commands that must succeed before it, on the mutant too.
+    /// Commands that run first. They must succeed on the mutant too.
     #[serde(default)]
     pub prepare: Vec<Vec<String>>,
-    /// Variables of the check.
+    /// Environment variables of the commands.
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
-    /// How long it may take.
+    /// Timeout of the check.
     #[serde(default = "default_minutes")]
     pub minutes: u64,
 }
@@ -62,15 +59,12 @@ fn default_minutes() -> u64 {
 }
 
 impl Mutant {
-    /// Reads a mutant and sees that its check is one.
-    ///
-    /// # Errors
-    /// When the text is no mutant.
+    /// Parses and validates a mutant.
     pub fn parse(name: &str, text: &str) -> Result<Mutant> {
         let mut mutant: Mutant = serde_yaml::from_str(text)?;
         name.clone_into(&mut mutant.name);
         if !matches!(mutant.check.check.as_slice(), [cargo, test, ..] if cargo == "cargo" && test == "test") {
-            bail!("check: write `[cargo, test, …]`: only tests tell how many of them ran");
+            bail!("check: use `[cargo, test, …]`: only tests report how many of them ran");
         }
         if mutant.find.is_empty() || mutant.find == mutant.replace {
             bail!("find and replace: the mutant changes nothing");
@@ -78,27 +72,25 @@ impl Mutant {
         Ok(mutant)
     }
 
-    /// The text of the mutant's file with the change in it.
-    ///
-    /// # Errors
-    /// When the text to find is not there, or there more than once.
+    /// Returns `original` with the mutation applied. Fails unless `find` occurs exactly once.
     pub fn apply(&self, original: &str) -> Result<String> {
         match original.matches(&self.find).count() {
             1 => Ok(original.replacen(&self.find, &self.replace, 1)),
             0 => bail!(
-                "{}: `find` is not in {}: the code has changed, so write the mutant again",
+                "{}: `find` is not in {}: the code has changed, so update the mutant",
                 self.name,
                 self.file.display()
             ),
-            times => bail!("{}: `find` is {times} times in {}: make it longer", self.name, self.file.display()),
+            times => bail!(
+                "{}: `find` occurs {times} times in {}: make it longer",
+                self.name,
+                self.file.display()
+            ),
         }
     }
 }
 
-/// All mutants of a folder, in the order of their names, each seen to fit the code below `root`.
-///
-/// # Errors
-/// When one cannot be read or does not fit.
+/// Loads all mutants in `directory`, sorted by name, and verifies that each applies to the code under `root`.
 pub fn load_all(directory: &Path, root: &Path) -> Result<Vec<Mutant>> {
     let mut mutants = Vec::new();
     for file in fs::read_dir(directory).with_context(|| format!("cannot list {}", directory.display()))? {
@@ -136,7 +128,7 @@ mod tests {
     fn invalid_mutants_are_rejected() {
         for (text, expected) in [
             (TEXT.replace("pub mod lag;", "pub mod log;"), "changes nothing"),
-            (TEXT.replace("[cargo, test, -p", "[make, test, -p"), "only tests tell"),
+            (TEXT.replace("[cargo, test, -p", "[make, test, -p"), "only tests report"),
             (TEXT.replace("proves: p\n", ""), "proves"),
         ] {
             let error = Mutant::parse("m", &text).unwrap_err().to_string();

@@ -1,4 +1,4 @@
-//! Running checks on the code as it is, then on each mutant.
+//! Runs checks on the unmodified code, and then on each mutant.
 
 use std::{
     collections::BTreeSet,
@@ -15,32 +15,23 @@ use anyhow::{Context, Result, bail};
 
 use super::mutant::{Check, Mutant};
 
-/// Builds are slow on a busy machine; one that takes longer than this hangs.
+/// Generous, because builds are slow on a busy machine.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(30 * 60);
-/// Between two looks whether a command has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The copy that is changed, and where it is built.
+/// The copy of the repository in which mutants are applied and built.
 pub struct Sandbox {
-    /// The copy's root.
     pub root: PathBuf,
-    /// cargo's target directory, shared by all.
+    /// cargo's target directory, shared by all mutants.
     pub target: PathBuf,
 }
 
-/// How a check ended.
 #[derive(Debug, PartialEq, Eq)]
 pub enum CheckOutcome {
-    /// So many tests ran, and none failed.
-    Passed {
-        /// How many.
-        tests: u64,
-    },
-    /// Failed, with the first test that did, or how else it ended.
-    Failed {
-        /// Which.
-        by: String,
-    },
+    /// All of the `tests` that ran passed.
+    Passed { tests: u64 },
+    /// The check failed. `by` names the first failed test, or describes the failure.
+    Failed { by: String },
 }
 
 struct CommandResult {
@@ -50,29 +41,26 @@ struct CommandResult {
 }
 
 impl Sandbox {
-    /// Runs a check on the code as it is. It must pass, and at least one test must have run.
-    ///
-    /// # Errors
-    /// When it does not.
+    /// Runs a check on the unmodified code and returns the number of tests. Fails unless the check passes and runs at least one test.
     pub fn baseline(&self, check: &Check) -> Result<u64> {
-        self.build(check).context("the code as it is")?;
+        self.build(check).context("building the unmodified code")?;
         match self.check(check)? {
             CheckOutcome::Passed { tests: 0 } => bail!("`{}` runs no test, so it can catch nothing", check.check.join(" ")),
             CheckOutcome::Passed { tests } => Ok(tests),
-            CheckOutcome::Failed { by } => bail!("`{}` fails on the code as it is: {by}", check.check.join(" ")),
+            CheckOutcome::Failed { by } => bail!("`{}` fails on the unmodified code: {by}", check.check.join(" ")),
         }
     }
 
-    /// Runs a mutant's check on the mutant, and takes the mutant back.
+    /// Applies a mutant, runs its check and restores the file.
     ///
     /// # Errors
-    /// When it does not compile: that is no catch.
+    /// Fails if the mutant does not compile, which does not count as catching it.
     pub fn mutate(&self, mutant: &Mutant) -> Result<CheckOutcome> {
         let path = self.root.join(&mutant.file);
         let original = fs::read_to_string(&path)?;
         fs::write(&path, mutant.apply(&original)?)?;
         let outcome = self.build(&mutant.check).and_then(|()| self.check(&mutant.check));
-        fs::write(&path, original).with_context(|| format!("{} must be taken back", path.display()))?;
+        fs::write(&path, original).with_context(|| format!("cannot restore {}", path.display()))?;
         outcome.with_context(|| mutant.name.clone())
     }
 
@@ -93,7 +81,7 @@ impl Sandbox {
         let result = self.run(&check.check, check, Duration::from_secs(check.minutes * 60))?;
         if result.timed_out {
             return Ok(CheckOutcome::Failed {
-                by: format!("it hung: no end within {} min", check.minutes),
+                by: format!("a timeout after {} min", check.minutes),
             });
         }
         if result.success {
@@ -107,7 +95,7 @@ impl Sandbox {
     }
 
     fn run(&self, command: &[String], check: &Check, timeout: Duration) -> Result<CommandResult> {
-        let (program, arguments) = command.split_first().context("a command has a first word")?;
+        let (program, arguments) = command.split_first().context("the command is empty")?;
         fs::create_dir_all(&self.target)?;
         let log = self.target.join("output.log");
         let file = File::create(&log)?;
@@ -122,7 +110,7 @@ impl Sandbox {
             .stdin(Stdio::null())
             .stdout(file.try_clone()?)
             .stderr(file)
-            // A group of its own, so that what hangs can be ended with all that it has started.
+            // Use a new process group, so that a hung command can be killed with all its children.
             .process_group(0)
             .spawn()
             .with_context(|| program.clone())?;
@@ -148,12 +136,11 @@ impl Sandbox {
     }
 }
 
-/// Every check once, in order.
 pub fn distinct_checks(mutants: &[Mutant]) -> BTreeSet<&Check> {
     mutants.iter().map(|mutant| &mutant.check).collect()
 }
 
-/// Where the copy and its builds are, below the target directory in use.
+/// Returns the directory for the copy and its builds, under the current target directory.
 pub fn work_dir(root: &Path) -> PathBuf {
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
     target.join("mutations")
@@ -169,7 +156,7 @@ fn tests_run(output: &str) -> u64 {
 fn first_failure(output: &str) -> Option<String> {
     let mut names = BTreeSet::new();
     for line in output.lines() {
-        // With --quiet a failed test has no line of its own but a heading over its output.
+        // With --quiet a failed test has no result line, only a heading above its output.
         let plain = line.strip_prefix("test ").and_then(|line| line.strip_suffix(" ... FAILED"));
         let heading = line.strip_prefix("---- ").and_then(|line| line.strip_suffix(" stdout ----"));
         names.extend(plain.or(heading).map(str::to_owned));
@@ -223,7 +210,7 @@ mod tests {
         };
         let deadline = Instant::now() + Duration::from_secs(20);
         while !has_exited() {
-            assert!(Instant::now() < deadline, "the child lives on");
+            assert!(Instant::now() < deadline, "the child is still running");
             thread::sleep(POLL_INTERVAL);
         }
     }

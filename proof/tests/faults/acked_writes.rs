@@ -1,4 +1,4 @@
-//! What was acknowledged on keys that are written once: it must be there for good.
+//! Tracks acknowledged writes to write-once keys, and checks that none is ever lost.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use kvfleet_proof::{
     linearizability::{Request, Value},
 };
 
-/// Every acknowledged write of a run, over all its histories.
+/// The acknowledged writes of all histories of a test.
 #[derive(Default)]
 pub struct AckedWrites(BTreeMap<String, Value>);
 
 impl AckedWrites {
-    /// Adds a history's.
+    /// Adds the acknowledged writes of one history.
     pub fn extend_from(&mut self, recorder: &Recorder) {
         let history = recorder.history();
         let unique = history.acknowledged().filter(|record| record.key.contains("/once/"));
@@ -25,18 +25,17 @@ impl AckedWrites {
         }
     }
 
-    /// How many there are.
     pub fn count(&self) -> usize {
         self.0.len()
     }
 
-    /// Reads everything under the prefix through every member.
+    /// Checks the writes under `prefix` through every member.
     pub async fn verify(&self, fleet: &Fleet, prefix: &str) -> Result<()> {
         let members: Vec<usize> = (0..fleet.size()).collect();
         self.verify_through(fleet, &members, prefix).await
     }
 
-    /// Reads everything under the prefix through these members.
+    /// Checks the writes under `prefix` through these members.
     pub async fn verify_through(&self, fleet: &Fleet, members: &[usize], prefix: &str) -> Result<()> {
         for member in members {
             let found = fleet.values(*member, prefix, Consistency::Linearizable).await?;
@@ -45,7 +44,7 @@ impl AckedWrites {
         Ok(())
     }
 
-    /// Everything under the prefix must be among what was found.
+    /// Checks that `found` contains every acknowledged write under `prefix`.
     pub fn compare(&self, found: &BTreeMap<String, (String, u64)>, prefix: &str, member: usize) -> Result<()> {
         let expected = self.0.iter().filter(|(key, _)| key.starts_with(prefix));
         let lost: Vec<&String> = expected
@@ -54,7 +53,7 @@ impl AckedWrites {
             .collect();
         let Some(first) = lost.first() else { return Ok(()) };
         anyhow::bail!(
-            "{} acknowledged writes are lost, the first {first}, asked through member {member}",
+            "{} acknowledged writes are lost, starting with {first} (read through member {member})",
             lost.len()
         )
     }

@@ -1,4 +1,4 @@
-//! The Rust client against a real member: every call of the data port once, with what it answers.
+//! Calls every method of the Rust data client against a real member, and checks the responses.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,18 +12,18 @@ use kvfleet_proof::{
 };
 use serde_json::json;
 
-/// The example runs here too.
-#[allow(dead_code, reason = "its main() is for people")]
+/// The example runs as part of this test.
+#[allow(dead_code, reason = "the example's main() is not called here")]
 #[path = "../../../clients/rust/examples/tour.rs"]
 mod tour;
 
-/// For a call with all its repetitions: a new group may still be raising its level.
+/// Timeout for a request including its retries. A new group may still be raising its feature level.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The code and the pointer of a refusal.
+/// Returns the code and the pointer of a rejection.
 fn rejection<T>(result: Result<T, Error>) -> Result<(&'static str, Option<String>)> {
     match result {
-        Ok(_) => anyhow::bail!("it was not refused"),
+        Ok(_) => anyhow::bail!("the request was not rejected"),
         Err(Error::Refused(problem)) => Ok((problem.code.as_str(), problem.pointer)),
         Err(other) => Err(other.into()),
     }
@@ -51,7 +51,7 @@ fn client_supports_every_data_operation() {
         let client = fleet.client(0, Duration::from_secs(5))?.with_retries(RETRY_TIMEOUT);
         records(&client).await.context("records")?;
         changes(&client).await.context("changes")?;
-        batches(&client).await.context("many at once")?;
+        batches(&client).await.context("batches")?;
         pages(&client).await.context("pages")?;
         tour::tour(&client).await.context("the example")?;
 
@@ -61,15 +61,15 @@ fn client_supports_every_data_operation() {
             (TENANT, vec!["read".to_owned(), "write".to_owned()])
         );
         let used = client.usage().await?.keys.used;
-        assert_eq!(used, 5, "what was written above, and not deleted");
+        assert_eq!(used, 5, "the records written above and not deleted");
 
-        // A read goes on while the member is away; without leave to repeat it fails at once.
+        // A read with retries survives a restart of the member. Without retries it fails at once.
         fleet.member(0).kill()?;
         let no_retries = fleet.client(0, Duration::from_secs(5))?;
         ensure!(no_retries.get("a").await.is_err_and(|error| error.is_retryable()));
         let (read, started) = tokio::join!(client.get("a"), async { fleet.start_member(0) });
         started?;
-        assert_eq!(read?.context("it was acknowledged")?.value, "2");
+        assert_eq!(read?.context("an acknowledged write is lost")?.value, "2");
         Ok(())
     });
 }

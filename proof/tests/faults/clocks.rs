@@ -1,5 +1,4 @@
-//! One clock is stepped under load: whichever, however far, and however many members there are, no record ends before its time, and new ones
-//! still end in time.
+//! Steps one member's clock under load. For any member, step and group size, no record expires early and new records still expire on time.
 
 use std::time::{Duration, Instant};
 
@@ -15,11 +14,10 @@ use kvfleet_proof::{
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
-/// How long a short-lived record lives …
 const SHORT_TTL: Duration = Duration::from_secs(2);
-/// … may live at least: time runs faster by a hundredth, and is told in milliseconds …
+/// Slightly below the TTL: the shard's time may run 1% fast, and has millisecond resolution.
 const MIN_LIFETIME: Duration = Duration::from_millis(1_950);
-/// … and at most, from the acknowledgement of the put to the start of a read that finds it: time runs slower by a tenth.
+/// Measured from the acknowledgement of the put to the start of a read that finds the record. The shard's time may run 10% slow.
 const MAX_LIFETIME: Duration = Duration::from_secs(6);
 /// Benchmark limit for a leader with a wrong clock to transfer leadership, which it starts after 3 s.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(15);
@@ -65,7 +63,7 @@ async fn step_clocks(fleet: &mut Fleet, running: usize, steps: &[(Role, i64)]) -
     let seed = rng::seed();
     let members = fleet.size();
     println!("{running} of {members} members, {} steps: KVFLEET_SEED={seed}", steps.len());
-    // The last ones are away.
+    // The remaining members stay down.
     for number in running..members {
         fleet.member(number).kill()?;
     }
@@ -121,7 +119,7 @@ async fn put(client: &Client, key: &str, ttl: Duration) -> Result<()> {
     Ok(())
 }
 
-/// Every member has the record, whether it asks the others or not.
+/// Checks that every member returns the record, for both linearizable and local reads.
 async fn assert_present(clients: &[Client], key: &str) -> Result<()> {
     for (number, client) in clients.iter().enumerate() {
         for consistency in [Consistency::Linearizable, Consistency::Any] {
@@ -130,30 +128,30 @@ async fn assert_present(clients: &[Client], key: &str) -> Result<()> {
                 ..GetOptions::default()
             };
             let found = client.get_with(key, &options).await?;
-            ensure!(found.is_some(), "{key} is gone from member {number} too early: {consistency:?}");
+            ensure!(found.is_some(), "{key} expired too early on member {number}: {consistency:?}");
         }
     }
     Ok(())
 }
 
-/// Puts a record that is to live for [`SHORT_TTL`], and says for how long some member had it.
+/// Writes a record with [`SHORT_TTL`], and returns the time until it has expired on all members.
 async fn measure_lifetime(clients: &[Client], key: &str) -> Result<Duration> {
     let sent = Instant::now();
     put(&clients[0], key, SHORT_TTL).await?;
     let acknowledged = Instant::now();
     loop {
-        // When the question was asked, it was there; when the answer has come, it is gone.
+        // A hit proves that the record existed when the read was sent. A miss proves that it had expired when the response arrived.
         let mut expired = 0;
         let before = acknowledged.elapsed();
         for client in clients {
             expired += usize::from(client.get(key).await?.is_none());
         }
         let lifetime = sent.elapsed();
-        ensure!(expired == 0 || lifetime >= MIN_LIFETIME, "{key} was gone after {lifetime:?}");
+        ensure!(expired == 0 || lifetime >= MIN_LIFETIME, "{key} expired after only {lifetime:?}");
         if expired == clients.len() {
             return Ok(lifetime);
         }
-        ensure!(before < MAX_LIFETIME, "{key} is still there after {before:?}");
+        ensure!(before < MAX_LIFETIME, "{key} has not expired after {before:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

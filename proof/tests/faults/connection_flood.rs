@@ -1,4 +1,4 @@
-//! Strangers at every port of every member, more of them than it has room for, while clients read and write.
+//! Floods every port of every member with more idle connections than it accepts, while clients read and write.
 
 use std::{
     collections::VecDeque,
@@ -24,7 +24,8 @@ use tokio::{
     net::TcpStream,
 };
 
-/// The ports of a member, by the names of its metrics, with more strangers than each has room for when the member may open [`MAX_OPEN_FILES`] files.
+/// Metric label, port and number of flood connections. Each number exceeds the port's limit when the member may open [`MAX_OPEN_FILES`]
+/// files.
 const PORTS: [(&str, u16, usize); 5] = [
     ("data", 8080, 400),
     ("health", 8081, 60),
@@ -33,10 +34,10 @@ const PORTS: [(&str, u16, usize); 5] = [
     ("peer", 7400, 60),
 ];
 const MAX_OPEN_FILES: u32 = 512;
-/// Answers that clients must have while the strangers come and go.
+/// Number of client operations that must complete during the flood.
 const OPERATIONS: u64 = 1_500;
 
-/// Connections that say nothing; the oldest go, and new ones come, until it is stopped.
+/// Threads that keep opening idle connections and closing the oldest ones.
 struct Flood {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<usize>>,
@@ -56,7 +57,7 @@ impl Flood {
         Flood { stop, threads }
     }
 
-    /// How many there were in all.
+    /// Stops the flood and returns the total number of connections opened.
     fn stop(self) -> usize {
         self.stop.store(true, Ordering::Relaxed);
         self.threads.into_iter().map(|thread| thread.join().unwrap()).sum()
@@ -73,14 +74,14 @@ fn churn(address: SocketAddr, count: usize, stop: &AtomicBool) -> usize {
         }
         if connections.len() > count {
             connections.pop_front();
-            // As fast as strangers who leave the machine some time for everything else.
+            // Leave CPU time for the members and the clients.
             std::thread::sleep(Duration::from_millis(10));
         }
     }
     opened
 }
 
-/// How many connections of a port a member has let go.
+/// Returns the number of connections that a member has shed on a port.
 async fn shed_count(member: Ipv4Addr, port: &str) -> Result<u64> {
     let mut stream = TcpStream::connect((member, 9090)).await?;
     stream
@@ -95,10 +96,10 @@ async fn shed_count(member: Ipv4Addr, port: &str) -> Result<u64> {
 
 #[test]
 fn connection_flood_kills_no_member_and_loses_no_write() {
-    // The strangers are files of this process.
+    // Each flood connection uses a file descriptor of this process.
     let pid = std::process::id().to_string();
     let raised = Command::new("prlimit").args(["--pid", &pid, "--nofile=8192:"]).status().unwrap();
-    assert!(raised.success(), "prlimit of util-linux");
+    assert!(raised.success(), "prlimit (util-linux) failed");
     let seed = rng::seed();
     println!("KVFLEET_SEED={seed}");
     let spec = FleetSpec {
@@ -130,7 +131,7 @@ fn connection_flood_kills_no_member_and_loses_no_write() {
         }
         let opened = flood.stop();
         load.stop().await?;
-        let label = format!("seed {seed}: {opened} strangers");
+        let label = format!("seed {seed}: {opened} idle connections");
         harness::verify(fleet, &prefix, &recorder, &label).await;
         Ok(())
     });

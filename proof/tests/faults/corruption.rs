@@ -1,8 +1,8 @@
-//! One member's files are damaged while it is down, and the others alone could not make up for what it might forget.
+//! Damages the files of a stopped member in a situation where any data that it loses would be lost for the whole quorum.
 //!
-//! Three members; one is away while clients write, so that what is acknowledged is on the two others only. Both of these are killed, one file of
-//! the first is damaged, and it is started with the one that was away. If it took part with a log that has lost something, these two would be a
-//! quorum without it, and the loss is seen at once. Either it has everything, or it does not take part.
+//! One of three members is down while clients write, so only the other two have the acknowledged writes. Both are then stopped. One file of
+//! the victim is damaged, and the victim is started together with the member that was down. If it participated with an incomplete log,
+//! these two would form a quorum and the loss would show at once. So the victim must either have all data or not participate.
 
 use std::{
     collections::BTreeMap,
@@ -22,19 +22,19 @@ use kvfleet_proof::{
 
 use crate::acked_writes::AckedWrites;
 
-/// How long a member may take to find out that it cannot go on, or a quorum to form.
+/// Timeout for the victim to detect the damage, or for a quorum to form.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What came of a damage.
+/// Reaction of the victim to the damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum DamageOutcome {
-    /// The member did not take part, and was replaced by a new one without a person.
+    /// The victim quarantined itself and was replaced automatically.
     Replaced,
-    /// It did not even start: a person puts it right.
+    /// The victim exited at start-up, and needs a manual repair.
     Exited,
-    /// It took part, and had everything.
+    /// The victim participated and had all data.
     Harmless,
-    /// It took part with an intact log, and met a damaged row of its state when it read it.
+    /// The victim participated with an intact log, and detected a damaged row of its state only when reading it.
     DetectedLater,
 }
 
@@ -80,7 +80,7 @@ async fn run_round(fleet: &mut Fleet, seed: u64, acked: &mut AckedWrites) -> Res
     };
     let mut load = Load::start(fleet, &workload, &rng.fork(0), &recorder)?;
     load.wait_for(50 + rng.below(150)).await?;
-    // Some are killed in the middle of a write, some leave in good order.
+    // Half of the rounds kill the victim during writes, and the others shut it down gracefully.
     if rng.percent(50) {
         fleet.member(victim).kill()?;
         fleet.member(other).kill()?;
@@ -93,7 +93,7 @@ async fn run_round(fleet: &mut Fleet, seed: u64, acked: &mut AckedWrites) -> Res
     acked.extend_from(&recorder);
 
     let damage = Damage::inject(&fleet.member(victim).data, &mut rng)?;
-    let log = fleet.member(victim).read_log().len();
+    let offset = fleet.member(victim).read_log().len();
     fleet.start_member(victim)?;
     fleet.start_member(lagging)?;
     let mut outcome = wait_for_outcome(fleet, victim, acked, &prefix).await?;
@@ -101,7 +101,7 @@ async fn run_round(fleet: &mut Fleet, seed: u64, acked: &mut AckedWrites) -> Res
     let started = Instant::now();
     fleet.start_member(other)?;
     if matches!(outcome, DamageOutcome::Replaced | DamageOutcome::Exited) {
-        // The two others must be enough, whatever becomes of it.
+        // The other two members must be able to serve, whatever happens to the victim.
         fleet.wait_ready(lagging).await?;
         fleet.wait_ready(other).await?;
         acked.verify_through(fleet, &[lagging, other], &prefix).await?;
@@ -113,7 +113,8 @@ async fn run_round(fleet: &mut Fleet, seed: u64, acked: &mut AckedWrites) -> Res
     }
     let label = format!("damage {seed}");
     if let Err(error) = converge(fleet, victim, &prefix).await {
-        // A row of its state machine may be met only when it is read. The log is what it votes with, and that is not read by halves.
+        // A damaged row of the state machine may be detected only when it is read. That is not acceptable for the log, because votes depend
+        // on it.
         let exited = fleet.member(victim).process()?.try_wait()?.is_some();
         if !(exited && damage.kind.starts_with("sm/") && outcome == DamageOutcome::Harmless) {
             return Err(error.context(format!("{label}: {}", damage.description)));
@@ -124,9 +125,9 @@ async fn run_round(fleet: &mut Fleet, seed: u64, acked: &mut AckedWrites) -> Res
         converge(fleet, victim, &prefix).await?;
     }
     if outcome != DamageOutcome::Harmless {
-        println!("  all three agree again after {:.1?}", started.elapsed());
+        println!("  all three members converged after {:.1?}", started.elapsed());
     }
-    let log = fleet.member(victim).read_log().split_off(log);
+    let log = fleet.member(victim).read_log().split_off(offset);
     anyhow::ensure!(!log.contains("panicked at"), "{label}: {}: the member panicked", damage.description);
     harness::verify(fleet, &prefix, &recorder, &label).await;
     Ok((damage.kind, outcome))
@@ -147,12 +148,12 @@ async fn converge(fleet: &mut Fleet, victim: usize, prefix: &str) -> Result<()> 
     fleet.wait_ready(victim).await.map(drop)
 }
 
-/// Awaits what the victim does; the member that was away is its only company.
+/// Waits for the victim's reaction. The only other running member is the lagging one.
 async fn wait_for_outcome(fleet: &mut Fleet, victim: usize, acked: &AckedWrites, prefix: &str) -> Result<DamageOutcome> {
     let started = Instant::now();
     loop {
         if let Some(status) = fleet.member(victim).process()?.try_wait()? {
-            anyhow::ensure!(!status.success(), "the damaged member ended with success");
+            anyhow::ensure!(!status.success(), "the damaged member exited with status 0");
             return Ok(DamageOutcome::Exited);
         }
         let metrics = fleet.metrics(victim).await.unwrap_or_default();
@@ -160,7 +161,7 @@ async fn wait_for_outcome(fleet: &mut Fleet, victim: usize, acked: &AckedWrites,
             return Ok(DamageOutcome::Replaced);
         }
         if metrics.ready {
-            // The two are a quorum, so everything must be here. The member may still end on a row that it cannot read.
+            // The two form a quorum, so all data must be present. The victim may still exit on an unreadable row.
             match fleet.values(victim, prefix, Consistency::Linearizable).await {
                 Ok(found) => {
                     acked.compare(&found, prefix, victim)?;
@@ -170,7 +171,7 @@ async fn wait_for_outcome(fleet: &mut Fleet, victim: usize, acked: &AckedWrites,
             }
         }
         if started.elapsed() > TIMEOUT {
-            bail!("the damaged member {victim} neither serves nor refuses within {TIMEOUT:?}");
+            bail!("the damaged member {victim} is not ready, quarantined or exited after {TIMEOUT:?}");
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }

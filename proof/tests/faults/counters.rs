@@ -1,5 +1,5 @@
-//! Batches that add to two counters while members die and connections break: each addition counts once, and a batch is whole. And additions
-//! with a key, sent again until they are answered: the counter has as many as there were, no more.
+//! Increments counters under random faults. Batches that add to two counters must be atomic and apply at most once. Increments that are
+//! retried with an idempotency key must apply exactly once.
 
 use std::{
     sync::{
@@ -20,14 +20,14 @@ use kvfleet_proof::{
 };
 
 const CLIENTS: usize = 12;
-/// Those that send each addition until it is answered.
+/// Clients that retry each increment until it is acknowledged.
 const RETRYING_CLIENTS: usize = 4;
 const FAULTS: usize = 10;
-/// Sums that are acknowledged between two faults.
+/// Acknowledged increments between two faults.
 const ACKS_PER_FAULT: usize = 200;
 const TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// An acknowledged addition of one.
+/// An acknowledged increment, and the value that it returned.
 struct Increment {
     value: u64,
     invoked: Instant,
@@ -37,7 +37,7 @@ struct Increment {
 #[derive(Default)]
 struct ClientLog {
     increments: Vec<Increment>,
-    /// Additions that may or may not have counted.
+    /// Number of increments with an unknown outcome.
     unknown: u64,
 }
 
@@ -65,8 +65,8 @@ fn increments_apply_once_and_batches_are_atomic() {
             for _ in 0..ACKS_PER_FAULT {
                 let value = tokio::time::timeout(Duration::from_secs(60), acks.recv()).await;
                 value
-                    .context("no addition was acknowledged for a minute")?
-                    .context("all clients have ended")?;
+                    .context("no increment was acknowledged for a minute")?
+                    .context("all clients have stopped")?;
             }
             Fault::random(&mut rng).inject(fleet, &mut rng).await?;
         }
@@ -89,34 +89,38 @@ fn increments_apply_once_and_batches_are_atomic() {
         );
         ensure!(
             increments.iter().map(|(value, _)| *value).eq(1..=total),
-            "{total} additions with a key were not told one number each from 1 on: {increments:?}"
+            "{total} idempotent increments did not return consecutive values from 1: {increments:?}"
         );
         for member in 0..fleet.size() {
             let found = read(fleet, member, "once").await?;
             ensure!(
                 i64::try_from(found)? == total,
-                "member {member} has counted {found} of {total} additions with a key"
+                "member {member} counted {found} of {total} idempotent increments"
             );
         }
-        println!("{total} additions with a key, sent {tries} times");
+        println!("{total} idempotent increments, sent {tries} times");
         let last = verify(&mut all)?;
         for member in 0..fleet.size() {
             let found = (read(fleet, member, "left").await?, read(fleet, member, "right").await?);
-            ensure!(found.0 == found.1, "member {member} has half of a batch: {found:?}");
+            ensure!(found.0 == found.1, "member {member} applied a batch partially: {found:?}");
             let total = all.increments.len() as u64;
             ensure!(
                 found.0 >= last && (total..=total + all.unknown).contains(&found.0),
-                "member {member} has counted {}, and {total} additions were acknowledged, {} are in doubt",
+                "member {member} counted {}, but {total} increments were acknowledged and {} have an unknown outcome",
                 found.0,
                 all.unknown
             );
         }
-        println!("{} additions, {} in doubt, {FAULTS} faults", all.increments.len(), all.unknown);
+        println!(
+            "{} increments, {} with unknown outcome, {FAULTS} faults",
+            all.increments.len(),
+            all.unknown
+        );
         Ok(())
     });
 }
 
-/// Adds one to both counters, again and again.
+/// Increments both counters in one batch, until `stop` is set.
 async fn increment_both(client: Client, stop: Arc<AtomicBool>, acknowledged: tokio::sync::mpsc::UnboundedSender<()>) -> Result<ClientLog> {
     let mut log = ClientLog::default();
     while !stop.load(Ordering::Relaxed) {
@@ -130,7 +134,7 @@ async fn increment_both(client: Client, stop: Arc<AtomicBool>, acknowledged: tok
             }
             Err(error) => {
                 log.unknown += u64::from(error.outcome() != Outcome::NotApplied);
-                // A refused connection must not become a busy loop.
+                // Back off, so that refused connections do not cause a busy loop.
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         }
@@ -138,14 +142,15 @@ async fn increment_both(client: Client, stop: Arc<AtomicBool>, acknowledged: tok
     Ok(log)
 }
 
-/// Adds one to a counter, again and again, each time until a member has answered; and tells the sums, and how often each was sent.
+/// Increments a counter with idempotency keys, until `stop` is set. Returns the resulting value and the number of attempts of each
+/// increment.
 async fn increment_with_retries(members: Vec<Client>, number: usize, stop: Arc<AtomicBool>) -> Result<Vec<(i64, u64)>> {
     let mut increments = Vec::new();
     while !stop.load(Ordering::Relaxed) {
         let key = format!("{number}/{}", increments.len());
         let mut tries = 0;
         let value = loop {
-            // Another member each time: the first one may have done it, or may do it yet.
+            // Retry on another member. The previous attempt may have been applied, or may still be applied.
             let member = members.get((number + tries) % members.len()).context("a member")?;
             tries += 1;
             match member.with_idempotency_key(&key).add("once", 1).await {
@@ -159,7 +164,7 @@ async fn increment_with_retries(members: Vec<Client>, number: usize, stop: Arc<A
     Ok(increments)
 }
 
-/// What both counters had after a batch.
+/// Returns the value of both counters after a batch, which must be equal.
 fn batch_value(response: &BatchResponse) -> Result<u64> {
     let values = response
         .results
@@ -168,33 +173,29 @@ fn batch_value(response: &BatchResponse) -> Result<u64> {
     let values = values.collect::<Result<Vec<u64>, _>>()?;
     match values.as_slice() {
         [left, right] if left == right => Ok(*left),
-        _ => anyhow::bail!("a batch was done in part: {values:?}"),
+        _ => anyhow::bail!("a batch was applied partially: {values:?}"),
     }
 }
 
-/// No sum is told twice, and none that was asked for after another was answered is below it. Answers the highest.
+/// Checks that the returned values are unique and consistent with real-time order. Returns the highest.
 fn verify(log: &mut ClientLog) -> Result<u64> {
     log.increments.sort_unstable_by_key(|increment| increment.value);
     for pair in log.increments.windows(2) {
-        ensure!(
-            pair[0].value < pair[1].value,
-            "two additions were told that they made {}",
-            pair[0].value
-        );
+        ensure!(pair[0].value < pair[1].value, "two increments returned {}", pair[0].value);
     }
     let mut latest = None;
     for Increment { value, invoked, completed } in &log.increments {
         ensure!(
             latest.is_none_or(|latest| *completed >= latest),
-            "the addition to {value} came before it was asked for"
+            "the increment to {value} completed before one with a lower value was sent"
         );
         latest = latest.max(Some(*invoked));
     }
-    Ok(log.increments.last().context("nothing was counted")?.value)
+    Ok(log.increments.last().context("no increment was acknowledged")?.value)
 }
 
 async fn read(fleet: &Fleet, member: usize, key: &str) -> Result<u64> {
     let item = fleet.client(member, Duration::from_secs(10))?.get(key).await?;
-    let item = item.with_context(|| format!("{key} is gone"))?;
+    let item = item.with_context(|| format!("{key} is missing"))?;
     Ok(std::str::from_utf8(&item.value)?.parse()?)
 }

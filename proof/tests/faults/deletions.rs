@@ -1,4 +1,5 @@
-//! A tenant with much data is deleted while another one writes: members with little memory work it off, and the other hardly notices.
+//! Deletes a large tenant while another one writes. The members must stay within a small memory limit, and the other tenant's writes must
+//! stay fast.
 
 use std::{
     collections::BTreeMap,
@@ -21,14 +22,14 @@ use kvfleet_proof::{
 };
 
 const MIB: u64 = 1 << 20;
-/// For what takes seconds on a quiet machine.
+/// Timeout for steps that take seconds on an idle machine.
 const TIMEOUT: Duration = Duration::from_secs(300);
 /// Benchmark limit for a write of the other tenant.
 const WRITE_LIMIT: Duration = Duration::from_millis(100);
-/// So many clients of the other tenant, spread over the members.
+/// Number of clients of the other tenant, spread over the members.
 const WRITERS: usize = 6;
 
-/// What is deleted, in how much memory per member.
+/// Row count and value size of the deleted tenant, and the memory limit per member.
 #[derive(Clone, Copy, Debug)]
 struct Scenario {
     rows: u64,
@@ -58,7 +59,7 @@ fn is_full_size() -> bool {
     std::env::var_os("KVFLEET_DELETIONS").is_some()
 }
 
-/// Less than the tenant has in either round, and enough for a member: its bounds on bodies, frames, rows and memtables come to almost as much.
+/// Less than the tenant's data, but enough for a member, whose bounds on bodies, frames, rows and memtables add up to almost this much.
 fn memory_limit() -> u64 {
     if is_full_size() { 512 * MIB } else { 320 * MIB }
 }
@@ -84,20 +85,20 @@ fn run_deletion(scenario: Scenario) {
         let deleted = Instant::now();
         let (admin, port) = (fleet.admin()?, fleet.admin_port(leader));
         admin.delete_tenant(port, "doomed", "standalone", DeleteMode::Delete).await?;
-        // The members work it off beside these writes, in steps of 500 rows; the log of a leader that has nothing left to do is quiet below.
+        // The members reap the rows during these writes, 500 per step. The leader's log stops growing when they are done.
         writers.wait_for(1_000, fleet).await?;
         let (slowest, acked) = writers.stop().await?;
         wait_for_idle_log(fleet, leader).await?;
         let peaks = fleet.members.iter().map(|member| member.cgroup.as_ref().context("a limit")?.peak());
         let peaks = peaks.collect::<Result<Vec<_>>>()?;
         println!(
-            "deleted in {:.1?} beside {} writes; {:?} MiB of memory at most, the page cache included",
+            "deleted in {:.1?} during {} writes; peak memory {:?} MiB, including the page cache",
             deleted.elapsed(),
             acked.len(),
             peaks.iter().map(|peak| peak / MIB).collect::<Vec<_>>(),
         );
         assert_readable(fleet, &acked).await?;
-        // A member that reads its log again meets the same entries.
+        // A restart replays the same entries, which must also fit in the memory limit.
         for number in 0..fleet.size() {
             fleet.member(number).kill()?;
             fleet.start_member(number)?;
@@ -110,7 +111,7 @@ fn run_deletion(scenario: Scenario) {
     });
 }
 
-/// Waits until the log has not grown for a second: then every step has been made.
+/// Waits until the log has not grown for a second, which means that the deletion is complete.
 async fn wait_for_idle_log(fleet: &Fleet, member: usize) -> Result<()> {
     let started = Instant::now();
     let (mut last, mut since) = (0, Instant::now());
@@ -125,7 +126,7 @@ async fn wait_for_idle_log(fleet: &Fleet, member: usize) -> Result<()> {
     Ok(())
 }
 
-/// Writes the tenant's values, which no compression makes smaller, through the leader.
+/// Fills the tenant with incompressible values through the leader.
 async fn fill(fleet: &Fleet, scenario: Scenario, seed: u64) -> Result<()> {
     const CLIENTS: u64 = 4;
     let leader = fleet.leader().await?;
@@ -145,11 +146,11 @@ async fn fill(fleet: &Fleet, scenario: Scenario, seed: u64) -> Result<()> {
     try_join_all(clients).await.map(drop)
 }
 
-/// Clients of the other tenant, each on keys of its own.
+/// Clients of the other tenant, each with its own keys.
 struct Writers {
     stop: Arc<AtomicBool>,
     completed: Arc<AtomicU64>,
-    /// Microseconds.
+    /// Maximum write latency in microseconds.
     slowest: Arc<AtomicU64>,
     clients: Vec<tokio::task::JoinHandle<Result<BTreeMap<String, String>>>>,
 }
@@ -177,7 +178,7 @@ impl Writers {
                     }
                     let (key, value) = (format!("w{number}/{}", round % 50), format!("{round}"));
                     let started = Instant::now();
-                    // Nothing that is deleted is a reason to refuse this one anything.
+                    // No retries: the deletion must not cause any write of this tenant to fail.
                     client
                         .put(&key, value.clone(), &PutOptions::default())
                         .await
@@ -194,18 +195,18 @@ impl Writers {
         Ok(writers)
     }
 
-    /// Waits for so many more writes.
+    /// Waits for `count` more writes.
     async fn wait_for(&self, count: u64, fleet: &mut Fleet) -> Result<()> {
         let (target, started) = (self.completed.load(Ordering::Relaxed) + count, Instant::now());
         while self.completed.load(Ordering::Relaxed) < target {
             fleet.ensure_all_running()?;
-            ensure!(started.elapsed() < TIMEOUT, "{count} writes were not made within {TIMEOUT:?}");
+            ensure!(started.elapsed() < TIMEOUT, "{count} writes did not complete within {TIMEOUT:?}");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         Ok(())
     }
 
-    /// The slowest write, and what must be there.
+    /// Stops the clients. Returns the maximum latency and the last acknowledged value of each key.
     async fn stop(self) -> Result<(Duration, BTreeMap<String, String>)> {
         self.stop.store(true, Ordering::Relaxed);
         let mut acked = BTreeMap::new();
@@ -216,7 +217,7 @@ impl Writers {
     }
 }
 
-/// Every acknowledged write is there, through every member.
+/// Checks that every member returns exactly the acknowledged records.
 async fn assert_readable(fleet: &Fleet, acked: &BTreeMap<String, String>) -> Result<()> {
     for number in 0..fleet.size() {
         let found = fleet.values(number, "w", Consistency::Linearizable).await?;

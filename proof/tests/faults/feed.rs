@@ -1,5 +1,5 @@
-//! One who follows the changes while members die and connections break: each acknowledged write comes once, in the order of revisions,
-//! whichever member is asked.
+//! Follows the change feed under random faults, switching between members. Each acknowledged write must be delivered once, in revision
+//! order.
 
 use std::{
     collections::BTreeMap,
@@ -22,12 +22,12 @@ use kvfleet_proof::{
 
 const WRITERS: usize = 6;
 const FAULTS: usize = 12;
-/// Writes that are acknowledged between two faults.
+/// Acknowledged writes between two faults.
 const ACKS_PER_FAULT: usize = 200;
 const TIMEOUT: Duration = Duration::from_millis(1_500);
-/// How long one member may have no news before another one is asked.
+/// Time without a change after which the reader switches to the next member.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(700);
-/// Changes that are taken from one member before another one is asked.
+/// Number of changes after which the reader switches to the next member.
 const CHANGES_PER_MEMBER: usize = 150;
 
 /// covers row 101
@@ -55,9 +55,9 @@ fn every_acknowledged_write_is_in_the_feed_once_and_in_order() {
                 let write = tokio::time::timeout(Duration::from_secs(60), acks.recv()).await;
                 write
                     .context("no write was acknowledged for a minute")?
-                    .context("all writers have ended")?;
+                    .context("all writers have stopped")?;
             }
-            // The leader's death is what must not be missed.
+            // Killing the leader is the most important case, so do not leave it to chance.
             let fault = if round % 3 == 0 {
                 Fault::KillLeader
             } else {
@@ -73,14 +73,14 @@ fn every_acknowledged_write_is_in_the_feed_once_and_in_order() {
         fleet.wait_all_ready().await?;
         last.send_replace(written.values().max().copied());
         let received = tokio::time::timeout(Duration::from_secs(60), following).await;
-        let received = received.context("the feed does not reach the last write")???;
+        let received = received.context("the feed did not reach the last write")???;
         verify(&written, &received)?;
         println!("{} acknowledged writes, {} changes, {FAULTS} faults", written.len(), received.len());
         Ok(())
     });
 }
 
-/// A member that was replaced has no changes from before: it gets them from the others.
+/// A replaced member has no earlier history, and fetches it from the other members.
 #[test]
 fn member_without_history_serves_changes_from_its_peers() {
     const WRITES: usize = 300;
@@ -103,13 +103,13 @@ fn member_without_history_serves_changes_from_its_peers() {
         let mut received = Vec::new();
         while received.len() < WRITES {
             let change = tokio::time::timeout(Duration::from_secs(30), changes.next()).await;
-            received.push(change.context("the feed stands still")??);
+            received.push(change.context("the feed stalled")??);
         }
         verify(&written, &received)
     });
 }
 
-/// Writes keys that no other client writes, each once. Answers those that were acknowledged, with their revisions.
+/// Writes unique keys, each once. Returns the acknowledged keys with their revisions.
 async fn write(
     client: Client,
     number: usize,
@@ -127,14 +127,14 @@ async fn write(
                 written.insert(key, put.revision);
                 let _ = acknowledged.send(());
             }
-            // It may be in the feed, or not. A refused connection must not become a busy loop.
+            // The write may or may not appear in the feed. Back off, so that refused connections do not cause a busy loop.
             Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
         }
     }
     Ok(written)
 }
 
-/// Follows the changes from the first one on, at one member after the other, until it has come to the last revision.
+/// Follows the feed from the start, rotating through the members, until it reaches the revision in `until`.
 async fn follow(members: Vec<Client>, mut until: tokio::sync::watch::Receiver<Option<u64>>) -> Result<Vec<Change>> {
     let mut received = Vec::new();
     let mut since = Some(0);
@@ -154,12 +154,12 @@ async fn follow(members: Vec<Client>, mut until: tokio::sync::watch::Receiver<Op
     Ok(received)
 }
 
-/// Takes changes as long as they come, up to a limit.
+/// Receives up to `CHANGES_PER_MEMBER` changes, or until the feed is idle.
 async fn receive(changes: &mut Changes, received: &mut Vec<Change>) -> Result<()> {
     for _ in 0..CHANGES_PER_MEMBER {
         match tokio::time::timeout(IDLE_TIMEOUT, changes.next()).await {
             Ok(Ok(change)) => received.push(change),
-            // A member that has just come, or come back from far behind, does not have what was before.
+            // A member that is new, or that was far behind, lacks the earlier history.
             Ok(Err(Error::Refused(problem))) if problem.code == Code::RevisionCompacted => break,
             Ok(Err(error)) => bail!("the feed ended: {error}"),
             Err(_) => break,
@@ -173,16 +173,16 @@ fn verify(written: &BTreeMap<String, u64>, received: &[Change]) -> Result<()> {
         let [before, after] = pair else { continue };
         ensure!(
             before.revision < after.revision,
-            "out of order, or twice: {before:?}, then {after:?}"
+            "out of order or duplicated: {before:?}, then {after:?}"
         );
     }
     let mut found = BTreeMap::new();
     for change in received {
-        let item = change.item.as_ref().context("a put has its record")?;
-        ensure!(item.value.as_deref() == Some(change.key.as_bytes()), "another value: {change:?}");
+        let item = change.item.as_ref().context("a put has no record")?;
+        ensure!(item.value.as_deref() == Some(change.key.as_bytes()), "wrong value: {change:?}");
         ensure!(
             found.insert(&change.key, change.revision).is_none(),
-            "written once, told twice: {change:?}"
+            "written once, delivered twice: {change:?}"
         );
     }
     for (key, revision) in written {

@@ -1,4 +1,4 @@
-//! A leader that is stopped, replaced and goes on: it must not answer from the past.
+//! Freezes the leader with SIGSTOP until another is elected. After it resumes, it must not serve stale reads.
 
 use std::time::Duration;
 
@@ -11,7 +11,6 @@ use kvfleet_proof::{
     rng::{self, SeededRng},
 };
 
-/// Freezes that one history holds.
 const FREEZES_PER_HISTORY: usize = 10;
 /// Timeout for the other members to elect a leader and accept writes.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -33,7 +32,8 @@ async fn run_history(fleet: &mut Fleet, seed: u64, freezes: usize) -> Result<()>
     let mut rng = SeededRng::new(seed);
     let recorder = Recorder::default();
     let prefix = format!("frozen-{seed}");
-    // Readers wait out the freeze: their questions lie in the frozen process's sockets when it goes on, and these are the answers in doubt.
+    // The readers' timeout outlasts the freeze. Their requests wait in the frozen process's sockets, and those responses are the ones that
+    // could be stale.
     let readers = Workload {
         mix: OpMix::READS,
         timeout: Duration::from_secs(10),
@@ -55,14 +55,14 @@ async fn run_history(fleet: &mut Fleet, seed: u64, freezes: usize) -> Result<()>
     for number in 0..freezes {
         let leader = fleet.leader().await?;
         fleet.member(leader).process()?.signal("STOP")?;
-        // Until the others have elected one of themselves and taken writes: only then is there anything newer to miss.
+        // A read can only be stale once the other members have elected a leader and accepted writes.
         let written = writers.completed();
         let elected = async {
             while writers.completed() < written + 30 {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        // Every second freeze lasts until then, however slow the machine is. The others may end during the election.
+        // Every second freeze waits for that, however slow the machine is. The others may end during the election.
         let random = rng.between(Duration::from_millis(1_500), Duration::from_secs(4));
         let limit = if number % 2 == 0 { FAILOVER_TIMEOUT } else { random };
         replaced += usize::from(tokio::time::timeout(limit, elected).await.is_ok());
@@ -77,7 +77,7 @@ async fn run_history(fleet: &mut Fleet, seed: u64, freezes: usize) -> Result<()>
     assert!(reads > freezes * 50, "{reads} reads");
     assert!(
         replaced * 2 >= freezes,
-        "in {replaced} of {freezes} freezes another leader took writes"
+        "another leader accepted writes in only {replaced} of {freezes} freezes"
     );
     let label = format!("seed {seed}: {freezes} freezes, {replaced} with another leader's writes in between, {reads} reads");
     harness::verify(fleet, &prefix, &recorder, &label).await;

@@ -1,4 +1,5 @@
-//! File systems that run full under three members: nothing acknowledged is lost, reads go on, and writes come back by themselves.
+//! Fills the file systems of three members. No acknowledged write may be lost, reads must continue, and writes must resume once there is
+//! free space.
 
 use std::{
     collections::BTreeMap,
@@ -16,11 +17,10 @@ use kvfleet_proof::{
     time_limit,
 };
 
-/// For what takes a second on a quiet machine.
+/// Timeout for steps that take a second on an idle machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// For one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Below the reserve that the members choose for disks of this size, and more than they need to go on.
+/// Below the default reserve for volumes of this size, but enough for a member to keep running.
 const LOW_FREE_BYTES: u64 = 150 << 20;
 
 fn clients(fleet: &Fleet) -> Result<Vec<Client>> {
@@ -39,7 +39,7 @@ fn is_full(outcome: &Result<(), Error>) -> bool {
     matches!(outcome, Err(Error::Refused(problem)) if problem.code == Code::InsufficientStorage && problem.status == 507)
 }
 
-/// Puts until the outcome is as wanted; says how long that took.
+/// Repeats a put until `accept` is true for its outcome. Returns the time that took.
 async fn put_until(client: &Client, key: &str, accept: impl Fn(&Result<(), Error>) -> bool) -> Result<Duration> {
     let started = Instant::now();
     wait::until(TIMEOUT, async || {
@@ -50,13 +50,13 @@ async fn put_until(client: &Client, key: &str, accept: impl Fn(&Result<(), Error
     .await
 }
 
-/// Every record as it was acknowledged, read through every member.
+/// Checks that every member returns every acknowledged record.
 async fn assert_readable(clients: &[Client], written: &BTreeMap<String, Vec<u8>>) -> Result<()> {
     for (number, client) in clients.iter().enumerate() {
         for (key, value) in written {
             let found = client.get(key).await.with_context(|| format!("{key} through member {number}"))?;
             let same = found.is_some_and(|item| item.value == *value);
-            ensure!(same, "{key} was acknowledged and is not what member {number} reads");
+            ensure!(same, "member {number} does not return the acknowledged value of {key}");
         }
     }
     Ok(())
@@ -74,11 +74,11 @@ fn puts_are_rejected_below_the_reserve_and_resume_with_free_space() {
         }
         let leader = fleet.leader().await?;
 
-        // The leader alone: another one leads, and no one is refused anything.
+        // Only the leader is low on space: leadership moves, and writes continue.
         fleet.member(leader).disk()?.fill(LOW_FREE_BYTES)?;
         let started = Instant::now();
         fleet.wait_for_new_leader(leader, TIMEOUT).await?;
-        println!("a leader alone short of room: another led after {:.2?}", started.elapsed());
+        println!("only the leader was low on space: leadership moved after {:.2?}", started.elapsed());
         put_until(&clients[leader], "through-the-short-one", Result::is_ok).await?;
         written.insert("through-the-short-one".to_owned(), b"v".to_vec());
 
@@ -93,10 +93,10 @@ fn puts_are_rejected_below_the_reserve_and_resume_with_free_space() {
             let rejected = put(client, "refused", b"v").await;
             ensure!(is_full(&rejected), "through {number}: {rejected:?}");
             let is_safe_to_retry = |error: Error| error.outcome() == Outcome::NotApplied && error.is_retryable();
-            ensure!(rejected.is_err_and(is_safe_to_retry), "it was not applied, and may be tried again");
-            ensure!(client.get("before-7").await?.is_some(), "reads go on");
+            ensure!(rejected.is_err_and(is_safe_to_retry), "the write must be not applied and retryable");
+            ensure!(client.get("before-7").await?.is_some(), "reads must continue");
             let key = format!("before-{number}");
-            ensure!(client.delete(&key).await?, "deletions go on");
+            ensure!(client.delete(&key).await?, "deletes must continue");
             written.remove(&key);
         }
         assert_readable(&clients, &written).await?;
@@ -111,7 +111,7 @@ fn puts_are_rejected_below_the_reserve_and_resume_with_free_space() {
     });
 }
 
-/// Without a reserve the log and the state machine meet the end of the disk themselves.
+/// Without a reserve, the log and the state machine get `ENOSPC` themselves.
 #[test]
 fn completely_full_disk_loses_no_acknowledged_write() {
     let seed = rng::seed();
@@ -124,7 +124,7 @@ fn completely_full_disk_loses_no_acknowledged_write() {
         let mut rng = SeededRng::new(seed);
         let clients = clients(fleet)?;
         fleet.members.iter().try_for_each(|member| member.disk()?.fill(40 << 20))?;
-        // Values that no compression makes smaller, until nothing has been acknowledged for a while.
+        // Write incompressible values until none has been acknowledged for a while.
         let mut written = BTreeMap::new();
         let mut last = Instant::now();
         for number in 0.. {
@@ -135,23 +135,23 @@ fn completely_full_disk_loses_no_acknowledged_write() {
                 written.insert(key, value);
                 last = Instant::now();
             }
-            ensure!(number < 20_000, "the disks took more than they have");
+            ensure!(number < 20_000, "more was written than fits on the disks");
             if last.elapsed() > Duration::from_secs(3) {
                 println!("{} values of 64 KiB acknowledged; then {outcome:?}", written.len());
                 break;
             }
         }
-        ensure!(!written.is_empty(), "something was acknowledged before");
+        ensure!(!written.is_empty(), "no write was acknowledged");
         fleet.ensure_all_running()?;
         remove_fillers(fleet)?;
         let took = put_until(&clients[0], "after", Result::is_ok).await?;
-        println!("writes came back {took:.2?} after there was space");
+        println!("writes resumed {took:.2?} after space was freed");
         written.insert("after".to_owned(), b"v".to_vec());
         fleet.wait_all_ready().await?;
         assert_readable(&clients, &written).await?;
         harness::converge(fleet, "", Duration::from_secs(20)).await?;
         fleet.ensure_all_running()?;
-        // What was said and what is on the disk are the same after a restart, too.
+        // The acknowledged writes must also survive a restart.
         fleet.members.iter_mut().try_for_each(Member::kill)?;
         (0..3).try_for_each(|number| fleet.start_member(number))?;
         fleet.wait_all_ready().await?;

@@ -1,4 +1,4 @@
-//! How long no one's write is acknowledged when the leader goes.
+//! Measures the gap in acknowledged writes during a failover.
 
 use std::time::Duration;
 
@@ -12,25 +12,23 @@ use kvfleet_proof::{
     time_limit,
 };
 
-/// How long the others may take to go on, and a process to notice that its disk hangs.
+/// Timeout for the other members to take over, and for a process to detect that its disk hangs.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How the leader goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LeaderFailure {
     /// SIGKILL.
     Killed,
-    /// SIGTERM: it hands over first.
+    /// SIGTERM, after which the leader transfers leadership.
     Terminated,
-    /// Its disk stops answering, for good.
+    /// The leader's disk hangs until after the failover.
     DiskFrozen,
 }
 
-/// What the writers met in one run.
 struct FailoverStats {
-    /// The longest time without an acknowledgement.
+    /// Longest time without an acknowledged write.
     gap: Duration,
-    /// The longest time that one request took that was answered or refused.
+    /// Highest latency of any request, successful or not.
     slowest: Duration,
 }
 
@@ -78,7 +76,7 @@ fn measure(failure: LeaderFailure, limit: Duration) {
         let largest_gaps: Vec<Duration> = results.iter().map(|stats| stats.gap).collect();
         let slowest: Vec<Duration> = results.iter().map(|stats| stats.slowest).collect();
         println!(
-            "{failure:?}, {runs} runs: largest gap between acknowledged writes p50 {} max {}; slowest answer p50 {} max {}",
+            "{failure:?}, {runs} runs: largest gap between acknowledged writes p50 {} max {}; slowest response p50 {} max {}",
             format_ms(&largest_gaps, 50),
             format_ms(&largest_gaps, 100),
             format_ms(&slowest, 50),
@@ -93,8 +91,7 @@ fn measure(failure: LeaderFailure, limit: Duration) {
 async fn run_failover(fleet: &mut Fleet, failure: LeaderFailure, rng: &SeededRng, recorder: &Recorder) -> Result<FailoverStats> {
     let started = recorder.now();
     let prefix = format!("gap-{started}");
-    // Every member has writers, the leader's too: its clients are the ones whose requests are in flight when it goes. Nothing is ever left to this
-    // timeout.
+    // The leader has writers too, because their requests are the ones in flight when it fails. No request may reach this timeout.
     let workload = Workload {
         mix: OpMix::WRITES,
         timeout: Duration::from_secs(20),
@@ -103,7 +100,7 @@ async fn run_failover(fleet: &mut Fleet, failure: LeaderFailure, rng: &SeededRng
     let mut load = Load::start(fleet, &workload, rng, recorder)?;
     load.wait_for(300).await?;
     let leader = fleet.leader().await?;
-    // It may have led, and frozen, in an earlier run.
+    // Skip the log of earlier runs, in which this member may also have been the leader.
     let log_offset = fleet.member(leader).read_log().len();
     let failed_at = recorder.now();
     match failure {
@@ -111,7 +108,7 @@ async fn run_failover(fleet: &mut Fleet, failure: LeaderFailure, rng: &SeededRng
         LeaderFailure::Terminated => fleet.member(leader).process()?.signal("TERM")?,
         LeaderFailure::DiskFrozen => fleet.member(leader).disk()?.freeze()?,
     }
-    // Until another leads and the load goes on, through the two that are left.
+    // Wait until there is a new leader and the other two members accept writes.
     let others: Vec<usize> = (0..fleet.size()).filter(|number| *number != leader).collect();
     wait::until(TIMEOUT, async || {
         let acknowledged = recorder.written_since(failed_at + 50_000_000, &others);
@@ -129,16 +126,16 @@ async fn run_failover(fleet: &mut Fleet, failure: LeaderFailure, rng: &SeededRng
             ensure!(log.contains("leadership handed over"), "no leadership transfer in the log:\n{log}");
         }
         LeaderFailure::DiskFrozen => {
-            // The kernel lets go of its threads only when the disk answers again; what they were told stays.
+            // The process can only exit once the disk is thawed, because its threads are blocked in the kernel until then.
             wait::until(TIMEOUT, async || {
-                let log_offset = fleet.member(leader).read_log().split_off(log_offset);
-                ensure!(log_offset.contains("the disk hangs"), "a process whose disk hangs goes on");
+                let log = fleet.member(leader).read_log().split_off(log_offset);
+                ensure!(log.contains("the disk hangs"), "the leader has not detected its hung disk");
                 Ok(())
             })
             .await?;
             fleet.member(leader).disk()?.thaw()?;
             let status = fleet.member(leader).take_process()?.wait()?;
-            ensure!(!status.success(), "a process whose disk hung ended with {status}");
+            ensure!(!status.success(), "a process with a hung disk exited with {status}");
         }
     }
     load.stop().await?;

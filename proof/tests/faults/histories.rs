@@ -1,4 +1,4 @@
-//! Histories of clients at every member while faults of every kind go on.
+//! Checks linearizability with clients on every member and random faults of all kinds.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use kvfleet_proof::{
     rng::{self, SeededRng},
 };
 
-/// A history has at least so many operations that were answered.
+/// Minimum number of completed operations per history.
 const MIN_OPERATIONS: u64 = 20_000;
 
 /// covers rows 92, 102
@@ -44,7 +44,7 @@ async fn run_history(fleet: &mut Fleet, seed: u64, injected: &mut BTreeMap<Fault
         fault.inject(fleet, &mut rng).await?;
         faults += 1;
         *injected.entry(fault).or_default() += 1;
-        // Some faults meet a fleet that has recovered from the last, some do not.
+        // Only some faults wait for the fleet to recover from the previous one.
         if rng.percent(60) {
             fleet.wait_all_ready().await?;
             load.wait_for(1_500).await?;

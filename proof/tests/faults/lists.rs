@@ -1,4 +1,4 @@
-//! Queues while members die and connections break: what is pushed is taken once, in its order, and nothing is taken that was not pushed.
+//! Uses a list as a queue under random faults. Each pushed element must be popped once and in order, and no other element may appear.
 
 use std::{
     collections::BTreeMap,
@@ -22,12 +22,12 @@ use kvfleet_proof::{
 const PUSHERS: usize = 8;
 const POPPERS: usize = 8;
 const FAULTS: usize = 8;
-/// Elements that are taken between two faults.
+/// Successful pops between two faults.
 const POPS_PER_FAULT: usize = 200;
 const TIMEOUT: Duration = Duration::from_millis(1_500);
 const QUEUE: &str = "queue";
 
-/// What a client pushed, in its order; whether it was acknowledged.
+/// The elements that one client pushed, in order, and whether each was acknowledged.
 type Pushed = Vec<(String, bool)>;
 
 /// covers rows 32, 33, 92
@@ -38,7 +38,7 @@ fn pushed_elements_are_popped_once_and_in_order() {
     harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
         let mut rng = SeededRng::new(seed);
         let client = fleet.client(0, TIMEOUT)?;
-        // A new group knows no lists yet: that comes with its feature level.
+        // A new group supports lists only after it has raised its feature level.
         let created = async {
             while client.push(QUEUE, &[]).await.is_err() {
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -46,7 +46,7 @@ fn pushed_elements_are_popped_once_and_in_order() {
         };
         tokio::time::timeout(Duration::from_secs(60), created)
             .await
-            .context("there is no queue after a minute")?;
+            .context("the queue was not created within a minute")?;
         let (pushing, popping) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicBool::new(true)));
         let (progress, mut popped) = tokio::sync::mpsc::unbounded_channel();
         let (mut pushers, mut poppers) = (Vec::new(), Vec::new());
@@ -63,8 +63,8 @@ fn pushed_elements_are_popped_once_and_in_order() {
             for _ in 0..POPS_PER_FAULT {
                 let element = tokio::time::timeout(Duration::from_secs(60), popped.recv()).await;
                 element
-                    .context("no element was taken for a minute")?
-                    .context("all clients have ended")?;
+                    .context("no element was popped for a minute")?
+                    .context("all clients have stopped")?;
             }
             Fault::random(&mut rng).inject(fleet, &mut rng).await?;
         }
@@ -85,11 +85,11 @@ fn pushed_elements_are_popped_once_and_in_order() {
             .client(0, Duration::from_secs(10))?
             .get(QUEUE)
             .await?
-            .context("the queue is gone")?;
+            .context("the queue is missing")?;
         all.push(serde_json::from_slice(&rest.value)?);
         verify(&pushed, &all, unknown)?;
         let (pushes, pops) = (pushed.iter().map(Vec::len).sum::<usize>(), all.iter().map(Vec::len).sum::<usize>());
-        println!("{pushes} pushed, {pops} found, {unknown} pops in doubt, {FAULTS} faults");
+        println!("{pushes} pushed, {pops} found, {unknown} pops with unknown outcome, {FAULTS} faults");
         Ok(())
     });
 }
@@ -112,7 +112,7 @@ async fn push(client: Client, id: usize, running: Arc<AtomicBool>) -> Pushed {
     pushed
 }
 
-/// What was taken, and how many answers were lost, each with up to one element.
+/// Returns the popped elements, and the number of pops with an unknown outcome. Each of those may have removed one element.
 async fn pop(client: Client, running: Arc<AtomicBool>, progress: tokio::sync::mpsc::UnboundedSender<()>) -> Result<(Vec<String>, usize)> {
     let head = ListOptions {
         end: End::Head,
@@ -135,7 +135,7 @@ async fn pop(client: Client, running: Arc<AtomicBool>, progress: tokio::sync::mp
     Ok((popped, unknown))
 }
 
-/// `found` has what each popper took, in its order, and what is left.
+/// `found` contains the elements of each popper in order, followed by those left in the queue.
 fn verify(pushed: &[Pushed], found: &[Vec<String>], unknown: usize) -> Result<()> {
     let mut remaining: BTreeMap<&str, bool> = pushed.iter().flatten().map(|(element, acked)| (element.as_str(), *acked)).collect();
     for elements in found {
@@ -143,17 +143,17 @@ fn verify(pushed: &[Pushed], found: &[Vec<String>], unknown: usize) -> Result<()
         for element in elements {
             ensure!(
                 remaining.remove(element.as_str()).is_some(),
-                "{element} was taken twice, or was never pushed"
+                "{element} was popped twice, or was never pushed"
             );
-            let (pusher, number) = element.split_once(' ').context("an element of another form")?;
+            let (pusher, number) = element.split_once(' ').context("malformed element")?;
             let before = last.insert(pusher, number);
-            ensure!(before < Some(number), "{element} was taken after {before:?} of the same client");
+            ensure!(before < Some(number), "{element} was popped after {before:?} of the same client");
         }
     }
     let lost = remaining.values().filter(|acked| **acked).count();
     ensure!(
         lost <= unknown,
-        "{lost} acknowledged elements are nowhere, and only {unknown} pops are in doubt"
+        "{lost} acknowledged elements are missing, but only {unknown} pops have an unknown outcome"
     );
     Ok(())
 }

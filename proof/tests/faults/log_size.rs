@@ -1,4 +1,4 @@
-//! How much log the members keep: overwriting one key fills no volume, and a follower that was away for a while needs no copy of everything.
+//! Log retention: overwriting one key must not fill the volume, and a follower must catch up from a short outage without a snapshot.
 
 use std::{
     os::unix::fs::MetadataExt,
@@ -14,13 +14,13 @@ use kvfleet_proof::{
     harness, rng,
 };
 
-/// For one request, on a machine whose disk has a gigabyte to write.
+/// Long enough for a disk that has a gigabyte to write back.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// Of the tenant, and of its only record.
+/// Size of the tenant's only record.
 const VALUE_BYTES: usize = 1 << 20;
-/// What the files of the log may take, spares and all, and less than what was written …
+/// Limit for the log's files, including spare segments. The test also requires less than was written.
 const MAX_LOG_BYTES: u64 = 1 << 30;
-/// … this long after the last write.
+/// Time after the last write for the log to shrink, or for the members to converge.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const WRITERS: usize = 4;
 const WRITES_PER_SECOND: u64 = 500;
@@ -29,13 +29,13 @@ async fn put(client: &Client, key: &str, value: Vec<u8>) -> Result<()> {
     client.put(key, value, &PutOptions::default()).await.map(drop).context("a put")
 }
 
-/// As `du`: the blocks of all files.
+/// Returns the allocated bytes of all files in `directory`, like `du`.
 fn disk_usage(directory: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(directory)? {
         match entry?.metadata() {
             Ok(metadata) => bytes += metadata.blocks() * 512,
-            // A segment that was dropped between the two calls.
+            // The segment was deleted after the directory was listed.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
             Err(error) => return Err(error.into()),
         }
@@ -96,7 +96,7 @@ fn follower_catches_up_after_an_outage_without_a_snapshot() {
         let total = WRITES_PER_SECOND * seconds;
         let writers = clients.iter().enumerate().map(|(writer, client)| async move {
             for number in (writer as u64..total).step_by(WRITERS) {
-                // At the pace of the whole; a machine that cannot keep it writes as fast as it can.
+                // Keep the overall target rate. A slower machine writes as fast as it can.
                 tokio::time::sleep_until(
                     (started + Duration::from_secs(1) * u32::try_from(number)? / u32::try_from(WRITES_PER_SECOND)?).into(),
                 )
@@ -112,7 +112,7 @@ fn follower_catches_up_after_an_outage_without_a_snapshot() {
         fleet.converge("away/", TIMEOUT).await?;
         println!("the follower was ready after {took:.1?}");
         for number in 0..3 {
-            let metrics = fleet.metrics(number).await.context("its metrics")?;
+            let metrics = fleet.metrics(number).await.context("no metrics")?;
             ensure!(metrics.snapshots_sent == 0, "member {number} has sent snapshots: {metrics:?}");
         }
         Ok(())

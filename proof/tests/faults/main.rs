@@ -1,9 +1,9 @@
-//! The proof with real processes: what is acknowledged stays, what is read is not stale, whatever happens to processes, networks and disks.
+//! Fault tests with real processes: acknowledged writes survive and reads are not stale, despite process, network and disk faults.
 //!
-//! `make faults` runs each of these quickly, `make test-faults` at full length (variables `KVFLEET_HISTORIES`, `KVFLEET_FREEZES`,
-//! `KVFLEET_GAPS`, `KVFLEET_CUTS`, `KVFLEET_CORRUPTIONS`, `KVFLEET_OVERWRITES`, `KVFLEET_AWAY_SECONDS`, `KVFLEET_DELETIONS`,
-//! `KVFLEET_PAUSE_SECONDS`, `KVFLEET_VOLUMES`). Every run prints its seed; `KVFLEET_SEED` repeats it: the same faults in the same
-//! order, though not the same interleaving. Root, loop devices and network namespaces are needed, and missing ones fail the test.
+//! `make faults` runs a short version of each test. `make test-faults` runs them at full length, using the variables `KVFLEET_HISTORIES`,
+//! `KVFLEET_FREEZES`, `KVFLEET_GAPS`, `KVFLEET_CUTS`, `KVFLEET_CORRUPTIONS`, `KVFLEET_OVERWRITES`, `KVFLEET_AWAY_SECONDS`,
+//! `KVFLEET_DELETIONS`, `KVFLEET_PAUSE_SECONDS` and `KVFLEET_VOLUMES`. Every run prints its seed. `KVFLEET_SEED` repeats the same faults in
+//! the same order, though not the same interleaving. The tests fail without root, loop devices and network namespaces.
 //!
 //! The tests may run in parallel. `KVFLEET_BARS=1` runs them one at a time and enforces their wall-clock limits.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]

@@ -1,4 +1,4 @@
-//! A partition that lasts: both sides go on as they can, and agree after it is healed.
+//! Isolates one member for a long time. The majority must keep serving, and all members must converge after the partition heals.
 
 use std::time::{Duration, Instant};
 
@@ -27,7 +27,7 @@ fn members_converge_after_a_long_partition() {
             let started = Instant::now();
             fleet.network.isolate(isolated)?;
             tokio::time::sleep(duration / 2).await;
-            // The majority serves meanwhile.
+            // The majority must keep serving.
             load.wait_for(200).await?;
             tokio::time::sleep(duration.saturating_sub(started.elapsed())).await;
             load.stop().await?;

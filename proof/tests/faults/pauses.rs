@@ -89,7 +89,7 @@ fn members_survive_a_storage_pause_and_serve_local_reads() {
     });
 }
 
-/// A pause of all volumes looks like this when the leader's last flush ends just before it.
+/// This happens when all volumes pause just after the leader's last flush has finished.
 #[test]
 fn followers_that_pause_together_stay_ready_although_the_leader_reports_no_hung_call() {
     harness::on_fleet(spec(), async |fleet| {
@@ -122,7 +122,7 @@ fn member_exits_on_a_hung_disk_but_not_after_sigstop_during_a_flush() {
     harness::on_fleet(spec(), async |fleet| {
         let leader = fleet.leader().await?;
         let follower = (leader + 1) % 3;
-        // The frozen volume keeps the flush under way until the process has continued.
+        // The frozen volume keeps the flush in progress until the process has resumed.
         fleet.member(follower).disk()?.freeze()?;
         put(fleet, leader, "flushed").await?;
         tokio::time::sleep(Duration::from_millis(200)).await;

@@ -1,4 +1,4 @@
-//! Power cuts on real file systems: one member's, or all members' at once, while clients write.
+//! Simulates power cuts on real file systems while clients write, for one member or for all at once.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use kvfleet_proof::{
 
 use crate::acked_writes::AckedWrites;
 
-/// After so many cuts everything that was ever acknowledged is looked for; at the end too.
+/// All writes acknowledged so far are verified after this many cuts, and at the end.
 const CUTS_PER_AUDIT: usize = 25;
 
 /// covers row 109
@@ -38,7 +38,7 @@ fn a_power_cut_loses_no_acknowledged_write() {
     });
 }
 
-/// One cut of the power of all members, or of one that the seed chooses.
+/// Cuts the power of all members, or of one that the seed selects.
 async fn run_cut(fleet: &mut Fleet, seed: u64, all: bool, acked: &mut AckedWrites) -> Result<()> {
     let mut rng = SeededRng::new(seed);
     let recorder = Recorder::default();
@@ -53,7 +53,7 @@ async fn run_cut(fleet: &mut Fleet, seed: u64, all: bool, acked: &mut AckedWrite
         clients: 2,
         ..Workload::mixed(&prefix)
     };
-    // Older data has reached the disk by itself when the power goes, or has not.
+    // In half of the rounds, older data has already been written back when the power fails.
     if rng.percent(50) {
         fleet.members.iter().try_for_each(|member| member.disk()?.sync())?;
     }
@@ -78,7 +78,7 @@ async fn run_cut(fleet: &mut Fleet, seed: u64, all: bool, acked: &mut AckedWrite
     Ok(())
 }
 
-/// Off, dead, on again, started again.
+/// Cuts the power of the volumes, kills the members, remounts the volumes and restarts the members.
 fn power_cycle(fleet: &mut Fleet, victims: &[usize]) -> Result<()> {
     victims.iter().try_for_each(|number| fleet.member(*number).disk()?.cut_power())?;
     victims.iter().try_for_each(|number| fleet.member(*number).kill())?;

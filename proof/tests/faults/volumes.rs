@@ -1,4 +1,4 @@
-//! Capacity of small ext4 volumes, and the return of disk space after deletions.
+//! Capacity of small ext4 volumes, and reclamation of disk space after deletions.
 
 use std::{
     os::unix::fs::MetadataExt,
@@ -22,7 +22,7 @@ const MIB: usize = 1 << 20;
 const VALUE_BYTES: usize = 100_000;
 const WRITERS: usize = 8;
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// Benchmark limit for the return of 80% of a deleted tenant's space.
+/// Benchmark limit for reclaiming 80% of a deleted tenant's space.
 const RECLAIM_LIMIT: Duration = Duration::from_secs(60);
 
 fn is_full_size() -> bool {
@@ -39,7 +39,7 @@ fn spec(members: usize, volume_mib: usize) -> FleetSpec {
     }
 }
 
-/// Writes `key`, and retries every error but a full volume. Returns false for that one.
+/// Writes `key` with retries. Returns false if the volume is full.
 async fn put(client: &Client, key: &str, value: &[u8]) -> Result<bool> {
     wait::until(TIMEOUT, async || {
         match client.put(key, value.to_vec(), &PutOptions::default()).await {
@@ -94,7 +94,7 @@ fn allocated(directory: &Path) -> u64 {
     entries.map(size).sum()
 }
 
-/// Fills the volumes until they refuse writes, restarts all members, and makes them writable again by a deletion.
+/// Fills the volumes until writes are rejected, restarts all members, and checks that deleting the tenant makes them writable again.
 fn check_capacity(members: usize, volume_mib: usize, expected_mib: usize) {
     harness::on_fleet_exclusive(spec(members, volume_mib), async |fleet| {
         let value = SeededRng::new(rng::seed()).bytes(VALUE_BYTES);

@@ -1,4 +1,5 @@
-//! The program before on data of a level that it does not know: it ends, says so, and has touched nothing.
+//! Starts the older version on data with a feature level that it does not support. It must exit with a clear error and leave the data
+//! unchanged.
 
 use std::{
     collections::BTreeMap,
@@ -9,32 +10,32 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use kvfleet_proof::fleet::{Binary, Fleet};
 
-/// Every file below a folder that holds rows, or names those that do, with a digest of what is in it.
+/// Content digest of each file of the state machine.
 type FileDigests = BTreeMap<PathBuf, u64>;
 
-/// Takes a member down, starts the program before in its place, and then this one again.
+/// Stops a member, checks that the old binary refuses to start on its data, and restarts it with the new binary.
 pub async fn assert_refused(fleet: &mut Fleet, index: usize, (old, new): (&Binary, &Binary), (supported, level): (u32, u32)) -> Result<()> {
     fleet.wait_all_ready().await?;
     let member = fleet.member(index);
     member.terminate()?;
     let rows = member.data.join("sm");
-    let (files, log) = (digest_files(&rows)?, member.read_log().len());
+    let (files, offset) = (digest_files(&rows)?, member.read_log().len());
     member.binary = old.clone();
     fleet.start_member(index)?;
     let member = fleet.member(index);
     let status = member
         .take_process()?
         .wait()
-        .context("the program before goes on with data of a newer level")?;
-    let log = member.read_log().split_off(log);
+        .context("the old binary keeps running on data of a newer level")?;
+    let log = member.read_log().split_off(offset);
     println!("refused: {status}: {}", log.lines().last().unwrap_or_default());
-    ensure!(!status.success(), "the program before ended with {status}");
+    ensure!(!status.success(), "the old binary exited with {status}");
     for fragment in [format!("feature level {level}"), format!("up to {supported}")] {
-        ensure!(log.contains(&fragment), "the program before does not say `{fragment}`: {log}");
+        ensure!(log.contains(&fragment), "the old binary did not log `{fragment}`: {log}");
     }
     let found = digest_files(&rows)?;
     let changed = changed_files(&files, &found);
-    ensure!(changed.is_empty(), "the program before has changed {changed:?}");
+    ensure!(changed.is_empty(), "the old binary changed {changed:?}");
     fleet.member(index).binary = new.clone();
     fleet.start_member(index)?;
     fleet.wait_ready(index).await?;
@@ -51,7 +52,7 @@ fn digest_files(directory: &Path) -> Result<FileDigests> {
                 pending.push(path);
             } else if !is_table_list(&path) {
                 let mut hasher = DefaultHasher::new();
-                // fjall reserves room at the end of its journal, and gives it back when the journal is opened again.
+                // Ignore trailing zeros: fjall preallocates its journal, and truncates it when it is reopened.
                 let bytes = std::fs::read(&path)?;
                 let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
                 bytes[..end].hash(&mut hasher);
@@ -62,13 +63,14 @@ fn digest_files(directory: &Path) -> Result<FileDigests> {
     Ok(files)
 }
 
-/// `v3` lists the tables of a keyspace. `current` names the one that counts, and fjall removes the others when it opens the keyspace.
+/// Files such as `v3` list the tables of a keyspace. `current` names the valid one, and fjall removes the others when it opens the
+/// keyspace.
 fn is_table_list(path: &Path) -> bool {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     name.strip_prefix('v').is_some_and(|index| index.parse::<u64>().is_ok())
 }
 
-/// Which files are there no more, are new, or have changed.
+/// Returns the files that were removed, added or changed.
 fn changed_files<'a>(old: &'a FileDigests, new: &'a FileDigests) -> Vec<&'a PathBuf> {
     let all = old.keys().chain(new.keys().filter(|path| !old.contains_key(*path)));
     all.filter(|path| old.get(*path) != new.get(*path)).collect()

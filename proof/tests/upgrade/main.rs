@@ -1,8 +1,8 @@
-//! The proof of upgrades: the previous release and this version, mixed in one group, under load and faults.
+//! Upgrade tests: the previous release and this version run in one group, under load and faults.
 //!
-//! `make upgrade` runs one round, `make test-upgrade` many (`KVFLEET_UPGRADES` rounds, `KVFLEET_MIXED_SECONDS` of each with both programs in
-//! the group). Every round prints its seed; `KVFLEET_SEED` repeats it: the same members in the same order and the same faults,
-//! though not the same interleaving. Needs what the fault tests need (CONTRIBUTING.md).
+//! `make upgrade` runs one round, and `make test-upgrade` runs `KVFLEET_UPGRADES` rounds. In each round the group has mixed versions for
+//! `KVFLEET_MIXED_SECONDS`. Every round prints its seed. `KVFLEET_SEED` repeats the same member order and the same faults, though not the
+//! same interleaving. The requirements are those of the fault tests (CONTRIBUTING.md).
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 mod downgrade;
@@ -20,7 +20,7 @@ fn previous_release_and_this_version_run_in_one_group() {
     run_rounds(previous_release::binary);
 }
 
-/// The previous release may know every level, so this version with `--max-level` plays the older one.
+/// The previous release may support every level, so this version with `--max-level` stands in for an older one.
 ///
 /// covers row 16
 #[test]
@@ -36,7 +36,7 @@ fn run_rounds(older: fn() -> anyhow::Result<Binary>) {
             previous: older()?,
             current: Binary::under_test()?,
         };
-        println!("before: {:?}", versions.previous);
+        println!("old version: {:?}", versions.previous);
         for seed in rng::rounds("upgrade", rounds) {
             round::run(&versions, seed, mixed).await?;
         }

@@ -1,6 +1,6 @@
-//! The migration from release 0.1.0 with real processes of both versions: all members stop under load, and start with this version.
+//! Tests the migration from release 0.1.0 with real processes: all members are stopped under load and restarted with this version.
 //!
-//! `KVFLEET_KVNODE_0_1_0` names a ready `kvnode` of that release; without it, `dev/before` builds one.
+//! `KVFLEET_KVNODE_0_1_0` is the path of a prebuilt `kvnode` of that release. If it is unset, `dev/before` builds one.
 
 mod failures;
 mod load;
@@ -16,7 +16,7 @@ use kvfleet_proof::{
 
 use self::load::MigrationLoad;
 
-/// For anything that usually takes seconds.
+/// Timeout for steps that usually take seconds.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Clone, Copy, Debug)]
@@ -93,7 +93,7 @@ async fn wait_for_equal_digests(fleet: &mut Fleet) -> Result<()> {
     fleet.ensure_all_running()
 }
 
-/// In a group of three, one member stops early: it applies converted entries that the others have as converted rows.
+/// In a group of three, one member stops early. It then applies as migrated log entries what the others have as migrated rows.
 fn migrate_after(mode: StopMode, members: usize) {
     harness::on_fleet(old_fleet(members), async |fleet| {
         let leader = fleet.leader().await?;

@@ -1,4 +1,4 @@
-//! The `kvnode` of the previous release, which is the last line of `compat/releases`.
+//! Builds the `kvnode` of the previous release, which is the last line of `compat/releases`.
 
 use std::{
     path::{Path, PathBuf},
@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use kvfleet_proof::fleet::Binary;
 
-/// Builds it unless it is cached, in the profile of the program under test.
+/// Builds the previous release unless it is cached, with the same profile as the binary under test.
 pub fn binary() -> Result<Binary> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR"));
     let releases = std::fs::read_to_string(directory.join("../compat/releases")).context("compat/releases")?;
@@ -16,13 +16,13 @@ pub fn binary() -> Result<Binary> {
     binary_at(commit)
 }
 
-/// The same for any commit.
+/// Like `binary`, for any commit.
 pub fn binary_at(commit: &str) -> Result<Binary> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR"));
     Binary::from_path(&build(directory, commit, profile(&Binary::under_test()?.path))?)
 }
 
-/// What is compared is two programs, not two ways to compile.
+/// Returns the cargo profile of a binary. Both versions use the same profile, so that only their code differs.
 fn profile(path: &Path) -> &'static str {
     let directory = path.parent().and_then(Path::file_name);
     if directory.is_some_and(|directory| directory == "release") {

@@ -1,4 +1,4 @@
-//! A group whose members change their programs one by one, while clients write and faults strike.
+//! Rolling upgrade of a group, one member at a time, under load and random faults.
 
 use std::{
     collections::BTreeMap,
@@ -14,17 +14,16 @@ use kvfleet_proof::{
     rng::SeededRng,
 };
 
-/// A group, its clients, and what happens to it.
+/// A fleet under load, and the state of its rolling upgrade.
 pub struct RollingGroup {
-    /// The members.
     pub fleet: Fleet,
-    /// Clients that run from the beginning to the end.
+    /// Clients that run during the whole round.
     pub load: Load,
     binaries: Vec<Binary>,
     recorder: Recorder,
     prefix: String,
     rng: SeededRng,
-    /// How long faults strike between two changes while the group is mixed; a quarter of it while it is not.
+    /// Duration of the fault phase after each restart while versions are mixed. Otherwise the phase lasts a quarter of this.
     fault_time: Duration,
     mixed_time: Duration,
     loads: u64,
@@ -32,7 +31,7 @@ pub struct RollingGroup {
 }
 
 impl RollingGroup {
-    /// Three members of one program, and clients of each.
+    /// Starts three members with `binary`, and clients for each.
     pub async fn start(binary: &Binary, seed: u64, fault_time: Duration) -> Result<Self> {
         let spec = FleetSpec {
             binary: Some(binary.clone()),
@@ -62,7 +61,6 @@ impl RollingGroup {
         })
     }
 
-    /// The members in a drawn order.
     pub fn shuffled_members(&mut self) -> Vec<usize> {
         let mut members: Vec<usize> = (0..self.fleet.size()).collect();
         for index in (1..members.len()).rev() {
@@ -71,12 +69,12 @@ impl RollingGroup {
         members
     }
 
-    /// One of them.
     pub fn random_member(&mut self) -> usize {
         self.rng.index(self.fleet.size())
     }
 
-    /// SIGTERM, and a start with another program. As in any rolling update the others are ready before, and this one after.
+    /// Terminates a member and restarts it with `binary`. As in a rolling update, it waits for all members to be ready before, and for this
+    /// one afterwards.
     pub async fn replace(&mut self, index: usize, binary: &Binary) -> Result<()> {
         self.fleet.wait_all_ready().await?;
         self.fleet.member(index).terminate()?;
@@ -87,20 +85,23 @@ impl RollingGroup {
         Ok(())
     }
 
-    /// Takes every member to a program, one after the other, with faults after each. The level stays what it is.
+    /// Restarts every member with `binary`, with a fault phase after each. The feature level must stay at `level`.
     pub async fn roll(&mut self, binary: &Binary, level: u32) -> Result<()> {
         for index in self.shuffled_members() {
             self.replace(index, binary).await?;
             self.run_faults().await?;
             for member in 0..self.fleet.size() {
                 let found = self.fleet.report(member).await?.level;
-                ensure!(found == Some(level), "member {member} is at {found:?}, and level {level} is held");
+                ensure!(
+                    found == Some(level),
+                    "member {member} is at {found:?}, but level {level} should be held"
+                );
             }
         }
         Ok(())
     }
 
-    /// Faults for a while, and a burst of writes that are never written over; ends with a group that is ready and has served.
+    /// Injects faults for a while, with a burst of writes to unique keys. Returns once all members are ready and have served requests.
     pub async fn run_faults(&mut self) -> Result<()> {
         let is_mixed = self.binaries.iter().any(|binary| *binary != self.binaries[0]);
         let fault_time = if is_mixed { self.fault_time } else { self.fault_time / 4 };
@@ -122,7 +123,7 @@ impl RollingGroup {
                 unique.stop().await?;
             }
             let is_done = started.elapsed() >= fault_time;
-            // Some faults meet a group that has recovered from the last, some do not.
+            // Only some faults wait for the group to recover from the previous one.
             if is_done || self.rng.percent(60) {
                 self.fleet.wait_all_ready().await?;
                 self.load.wait_for(300).await?;
@@ -137,11 +138,11 @@ impl RollingGroup {
         Ok(())
     }
 
-    /// Ends the load; the history must be explained, and no member may have found its rows to be others than the rest's.
+    /// Stops the load. Checks that the history is linearizable, and that no member was quarantined for diverging rows.
     pub async fn verify(mut self, label: &str) -> Result<()> {
         self.load.stop().await?;
         let faults: u32 = self.injected.values().sum();
-        let label = format!("{label}, {faults} faults, both programs for {:.0?}", self.mixed_time);
+        let label = format!("{label}, {faults} faults, mixed versions for {:.0?}", self.mixed_time);
         harness::verify(&mut self.fleet, &self.prefix, &self.recorder, &label).await;
         for member in &self.fleet.members {
             let quarantine = member

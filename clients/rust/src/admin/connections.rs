@@ -1,7 +1,7 @@
-//! The connections to the members of one cluster: one for each is kept open between calls.
+//! Connection pool for the members of one cluster. Keeps one idle connection per member.
 //!
-//! In: a request and an address. Out: the whole answer. An idle connection is a bare TLS stream, without the buffers, channel and task that
-//! a general HTTP client keeps for it: those take some 40 KiB, and an operator holds hundreds. Absent: retries, and any background work.
+//! An idle connection is a bare TLS stream. A general HTTP client would also keep buffers, a channel and a task for it, about 40 KiB, and
+//! an operator holds hundreds of connections. The pool does not retry and has no background task.
 
 use std::{
     net::SocketAddr,
@@ -24,11 +24,11 @@ use tokio::{
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// A member closes a connection that is idle for 10 s: a call sent at that moment would fail.
+/// A member closes a connection after 10 s of idleness, and a request sent at that moment would fail.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(9);
-/// Answers are held whole, many at once: a forged member must not exhaust the caller's memory.
+/// Many responses may be buffered at once, so a malicious member must not be able to exhaust the client's memory.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
-/// The list of 10,000 tenants has 6 MB.
+/// A list of 10,000 tenants takes 6 MB.
 const MAX_TENANT_LIST_BYTES: usize = 16 << 20;
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -55,7 +55,7 @@ impl ConnectionPool {
         }
     }
 
-    /// A call that fails, times out or is dropped closes its connection, so no later call reads its answer.
+    /// A request that fails, times out or is cancelled closes its connection, so no later request can read its response.
     pub(super) async fn send(
         &self,
         address: SocketAddr,
@@ -63,9 +63,9 @@ impl ConnectionPool {
         timeout: Duration,
     ) -> Result<Response<Bytes>, BoxError> {
         tokio::select! {
-            // A process that wakes from a freeze must not go on sending.
+            // Check the timeout first, so that a process that resumes after a freeze does not continue sending.
             biased;
-            () = tokio::time::sleep(timeout) => Err("the call timed out".into()),
+            () = tokio::time::sleep(timeout) => Err("the request timed out".into()),
             response = Box::pin(self.exchange(address, request)) => response,
         }
     }
@@ -89,7 +89,7 @@ impl ConnectionPool {
             Ok::<_, BoxError>(Response::from_parts(head, body.to_bytes()))
         };
         let driver = async {
-            // Its end reaches the answer, which may be complete all the same.
+            // A connection error surfaces through the response, which may also be complete already.
             let _ = connection.await;
             std::future::pending().await
         };
@@ -97,7 +97,7 @@ impl ConnectionPool {
             response = response => response?,
             never = driver => never,
         };
-        // A write may be refused before its body was read.
+        // A rejected write may leave its body unread, so its connection is not reused.
         if (is_read || response.status().is_success()) && !response.headers().contains_key(CONNECTION) {
             let mut idle = self.idle();
             idle.retain(|idle| idle.address != address);
@@ -122,7 +122,7 @@ impl ConnectionPool {
         idle.retain(|idle| idle.since.elapsed() < IDLE_TIMEOUT);
         let position = idle.iter().position(|idle| idle.address == address)?;
         let mut stream = idle.swap_remove(position).stream;
-        // There is nothing to read from an idle connection, unless the member has closed it.
+        // An idle connection is readable only if the member has closed it.
         let read = Pin::new(&mut stream).poll_read(&mut Context::from_waker(Waker::noop()), &mut ReadBuf::new(&mut [0]));
         read.is_pending().then_some(stream)
     }

@@ -1,5 +1,5 @@
-//! The admin client with members of earlier releases. The responses of 0.1.0 were recorded from its `kvnode`; `make test-compat-members`
-//! runs the members themselves.
+//! Tests of the admin client against mock members of earlier releases. The 0.1.0 responses were recorded from its `kvnode`. `make
+//! test-compat-members` runs the real binaries.
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
@@ -19,7 +19,7 @@ const TENANT: &str = include_str!("../../../../compat/0.1.0/client/responses/ten
 const SETTINGS: &str = include_str!("../../../../compat/0.1.0/client/responses/settings.json");
 const UNKNOWN_LIMIT: &str = include_str!("../../../../compat/0.1.0/client/responses/unknown-limit.json");
 
-/// Starts a member that sends these statuses and bodies in order. The receiver gets the bodies of the requests.
+/// Starts a mock member that sends these statuses and bodies in order. The returned channel receives the request bodies.
 fn mock_member(responses: &[(u16, &str)]) -> (AdminClient, SocketAddr, mpsc::Receiver<Value>) {
     let authority = Authority::create("one", None).unwrap();
     let [own, operator] = [Role::Member, Role::Operator].map(|role| authority.issue(role.identity("one"), &[], None).unwrap());

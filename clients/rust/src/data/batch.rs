@@ -1,4 +1,4 @@
-//! Many operations in one write. Each call is done once, also by a client that repeats its calls.
+//! Batches and transactions. Each is executed only once, even if the client retries.
 
 use kvfleet_api::batch::{BatchResponse, TransactionResponse};
 use reqwest::Method;
@@ -16,42 +16,42 @@ struct BatchRequest<'a> {
     ops: &'a [Operation],
 }
 
-/// One of two lists of operations, by what is there. The list is done as a whole or not at all.
+/// A conditional write that atomically executes one of two lists of operations.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Transaction {
-    /// What must hold, all of it, for `then` to be done.
+    /// The conditions that must all hold for `then` to be executed.
     #[serde(rename = "if")]
     pub checks: Vec<Check>,
-    /// What is done then.
+    /// The operations to execute if all conditions hold.
     pub then: Vec<Operation>,
-    /// What is done otherwise.
+    /// The operations to execute otherwise.
     #[serde(rename = "else")]
     pub otherwise: Vec<Operation>,
 }
 
 impl Client {
-    /// Does all operations, or none.
+    /// Executes the operations atomically: all or none.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the problem of the first operation that cannot be done; its `pointer` names it (`/ops/3`).
+    /// [`Error::Refused`] with the problem of the first failing operation, which its `pointer` identifies (`/ops/3`).
     pub async fn batch(&self, operations: &[Operation]) -> Result<BatchResponse, Error> {
         let (atomic, ops) = (true, operations);
         self.post("batch", &BatchRequest { atomic, ops }).await
     }
 
-    /// Does each operation that can be done: `results` of the answer says which could not, and why.
+    /// Executes every operation that can succeed. The response's `results` report which ones failed, and why.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's problem when nothing was done.
+    /// [`Error::Refused`] if nothing was executed.
     pub async fn batch_non_atomic(&self, operations: &[Operation]) -> Result<BatchResponse, Error> {
         let (atomic, ops) = (false, operations);
         self.post("batch", &BatchRequest { atomic, ops }).await
     }
 
-    /// Does one of two lists of operations.
+    /// Executes a transaction.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the problem of the first operation that cannot be done; its `pointer` names it (`/then/0`).
+    /// [`Error::Refused`] with the problem of the first failing operation, which its `pointer` identifies (`/then/0`).
     pub async fn transaction(&self, transaction: &Transaction) -> Result<TransactionResponse, Error> {
         self.post("txn", transaction).await
     }

@@ -1,4 +1,4 @@
-//! The changes of a tenant's records, each once and in order, over broken connections and changing members.
+//! Change feed of a tenant. Delivers each change once and in order, across reconnects and member changes.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -16,37 +16,37 @@ use super::{
     scan::{Record, ScanOptions},
 };
 
-/// How long the server waits for a change, and the way there and back.
+/// The server's long-poll timeout plus a margin for the round trip.
 const POLL_TIMEOUT: Duration = Duration::from_secs(35);
-/// Between an attempt and the next one; doubled each time, up to the longest.
+/// Delay before the first retry. Doubles with each attempt, up to `MAX_BACKOFF`.
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Which changes; the default: all from now on.
+/// Options of a change feed. The default follows all future changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChangesOptions {
-    /// Those after this revision.
+    /// Start after this revision.
     pub since: Option<u64>,
-    /// Only of keys that begin so.
+    /// Only changes of keys with this prefix.
     pub prefix: Option<String>,
-    /// First a `put` for each record as it is, in the order of their keys. `since` has no part in it then.
+    /// First deliver a `put` for every current record, in key order. `since` is then ignored.
     pub initial: bool,
 }
 
-/// What happened to a record.
+/// A change of one record.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Change {
-    /// `put`, `delete`, `expire` or, in a cache, `evict`; later servers may have more.
+    /// `put`, `delete`, `expire` or, in a cache, `evict`. Later servers may add more kinds.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Its key.
+    /// The record's key.
     pub key: String,
-    /// The revision that the change took.
+    /// The revision of the change.
     pub revision: u64,
-    /// When it happened, RFC 3339.
+    /// The time of the change in RFC 3339.
     pub time: String,
-    /// Of a put: the record as it was written. Its value is missing where the put left a large one as it was, and another has taken its place
-    /// since: then it is that of the put before.
+    /// For a `put`, the record as it was written. The value is missing if the put left a large value unchanged and that value has been
+    /// replaced since. It is then the same as in the previous put.
     #[serde(default)]
     pub item: Option<Record>,
 }
@@ -57,20 +57,20 @@ struct ChangesPage {
     revision: u64,
 }
 
-/// Follows changes. It holds no connection while no caller waits for the next one.
+/// A change feed. It holds a connection only while a caller waits for the next change.
 #[derive(Debug)]
 pub struct Changes {
     client: Client,
     prefix: Option<String>,
-    /// All changes up to it were handed out.
+    /// All changes up to this revision have been returned.
     revision: Option<u64>,
-    /// Not handed out yet, each with the revision that is reached then.
+    /// Changes not returned yet, each with the revision to resume from after it.
     pending: VecDeque<(Change, Option<u64>)>,
-    /// Up to where changes have come; none before the server has told where it is.
+    /// The revision up to which changes have been fetched. `None` until the server has reported its current revision.
     fetched: Option<u64>,
-    /// The next page of records, which come before changes.
+    /// Options for the next page of the initial records, which precede the changes.
     initial_scan: Option<ScanOptions>,
-    /// Records that were written while they came: up to these revisions, changes are older than what was handed out.
+    /// Revisions of the records that were written during the initial scan. Changes up to them are already covered by the scan.
     scanned: HashMap<String, u64>,
     max_scanned: u64,
 }
@@ -98,17 +98,17 @@ impl Client {
 }
 
 impl Changes {
-    /// After which revision the next change lies: to go on from later, or at another member. None before the first answer, and with `initial`
-    /// until all records have come.
+    /// Returns the revision to resume from, later or on another member. `None` before the first response, and with `initial` until all
+    /// records have been returned.
     pub fn revision(&self) -> Option<u64> {
         self.revision
     }
 
-    /// The next change. Waits for it, however long, and asks again after a broken connection and while the server cannot answer. It may be
-    /// dropped at any moment, and loses nothing.
+    /// Waits for the next change, without a time limit. Retries after a broken connection and while the server is unavailable. Cancel safe:
+    /// dropping the future loses no change.
     ///
     /// # Errors
-    /// [`Error::Refused`] when it does not help to ask again: `revision-compacted` when the changes are no longer kept.
+    /// [`Error::Refused`] if a retry cannot help, such as `revision-compacted` if the history no longer has the changes.
     pub async fn next(&mut self) -> Result<Change, Error> {
         let mut backoff = MIN_BACKOFF;
         loop {
@@ -134,7 +134,7 @@ impl Changes {
         }
         let mut page = self.poll().await?;
         if self.initial_scan.is_some() {
-            // The records have these already.
+            // The initial scan covers these changes.
             page.changes.clear();
         }
         self.enqueue(page);
@@ -165,7 +165,7 @@ impl Changes {
     }
 
     async fn fetch_records(&mut self, start: u64, mut scan: ScanOptions) -> Result<(), Error> {
-        // Any member will do that has all changes up to where the feed goes on.
+        // Any member can serve the scan once it has applied the revision at which the feed starts.
         scan.read = GetOptions {
             consistency: Consistency::Any,
             min_revision: Some(start),
@@ -192,7 +192,7 @@ impl Changes {
         let mut query = Vec::new();
         match self.fetched {
             Some(revision) => query.push(("since", revision.to_string())),
-            // Where it is now, at once: what comes while a connection breaks must not be missed.
+            // Get the current revision without waiting, so that no change is missed if a long poll breaks.
             None => query.push(("timeout", "0s".to_owned())),
         }
         query.extend(self.prefix.clone().map(|prefix| ("prefix", prefix)));
@@ -202,7 +202,7 @@ impl Changes {
 }
 
 impl Change {
-    /// A record as it is.
+    /// Represents a current record as a `put`.
     fn from_record(record: Record) -> Self {
         Change {
             kind: "put".to_owned(),
@@ -234,7 +234,7 @@ mod tests {
     fn changes_covered_by_initial_scan_are_skipped() {
         let client = Client::new("http://kv.example/api/v1/tenants/acme", "token").unwrap();
         let mut changes = client.changes(ChangesOptions::default());
-        // As after records of which `b` was written again, at 11 and at 13, while they came.
+        // Simulate an initial scan during which `b` was rewritten at revisions 11 and 13.
         changes.scanned.insert("b".to_owned(), 13);
         changes.max_scanned = 13;
         let mut actual = Vec::new();

@@ -1,4 +1,4 @@
-//! The way to a tenant: its address, its token, and how often a request is sent.
+//! The client type: endpoint, token, and the retry loop that all requests share.
 
 use std::{
     borrow::Cow,
@@ -18,15 +18,15 @@ use tokio::time::Instant;
 use super::{error::Error, token::Token};
 use crate::tls;
 
-/// Everything but RFC 3986's unreserved characters and `/`, which the server takes as part of the key.
+/// Percent-encodes everything except RFC 3986's unreserved characters and `/`, which the server treats as part of the key.
 const KEY_ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
 
-/// Between an attempt and the next one; doubled each time, up to the longest.
+/// Delay before the first retry. Doubles with each attempt, up to `MAX_BACKOFF`.
 pub(super) const MIN_BACKOFF: Duration = Duration::from_millis(50);
 pub(super) const MAX_BACKOFF: Duration = Duration::from_secs(1);
-/// How long a server tries to answer, unless configured. It is told only of less.
+/// The server's default request timeout. `KV-Timeout` is sent only if less time remains.
 const DEFAULT_SERVER_TIMEOUT: Duration = Duration::from_secs(5);
-/// For the way there and back, beside the time that the server is given.
+/// Added to the server's timeout to allow for the round trip.
 const NETWORK_MARGIN: Duration = Duration::from_secs(1);
 
 /// A client for one tenant. Cheap to clone; clones share connections.
@@ -35,44 +35,44 @@ pub struct Client {
     http: reqwest::Client,
     endpoint: Arc<str>,
     token: Arc<Token>,
-    /// How long a call may be repeated; none = it is sent once.
+    /// Total time for retries. `None` disables them.
     retry_timeout: Option<Duration>,
-    /// By what the server knows its next change.
+    /// The caller's key, sent with every write that takes one.
     idempotency_key: Option<Arc<str>>,
 }
 
-/// What a request does if it reaches the server twice.
+/// The effect of a request that reaches the server twice, which decides whether it is safe to retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
-    /// Nothing.
+    /// A duplicate has no effect.
     Read,
-    /// It could be done twice, or undo what another client has written in between.
+    /// A duplicate could be applied again, or undo another client's write in between.
     Write,
-    /// Nothing, because it has a key: the server remembers what it was answered.
+    /// A duplicate has no effect, because the server stores the response under the request's idempotency key.
     Idempotent,
 }
 
 impl Client {
-    /// A client for the tenant at `endpoint` (`…/api/v1/tenants/<name>`).
+    /// Creates a client for the tenant at `endpoint` (`…/api/v1/tenants/<name>`).
     ///
     /// # Errors
-    /// [`Error::Endpoint`] when it is no such URL; [`Error::Tls`] and [`Error::Transport`] when the HTTP client cannot be made.
+    /// [`Error::Endpoint`] if `endpoint` is not a tenant URL. [`Error::Tls`] or [`Error::Transport`] if the HTTP client cannot be built.
     pub fn new(endpoint: &str, token: &str) -> Result<Self, Error> {
         let http = reqwest::Client::builder()
             .connect_timeout(Duration::from_secs(2))
             .timeout(Duration::from_secs(65))
             .tcp_nodelay(true)
-            // The data port speaks plain HTTP in this release. Without this line a system that has no certificates, such as an image made
-            // from scratch, and a program that has not chosen a cryptography provider, could not even do that.
+            // The data port uses plain HTTP. Without this line, building the client would still fail on a system without CA certificates,
+            // such as a scratch image, and in a program that has not installed a cryptography provider.
             .tls_backend_preconfigured(tls::without_trust()?)
             .build()?;
         Self::with_http(endpoint, token, http)
     }
 
-    /// The same on an HTTP client of the caller's: for its own timeouts, proxies or name lookups.
+    /// Creates a client that uses the caller's HTTP client, for custom timeouts, proxies or name resolution.
     ///
     /// # Errors
-    /// [`Error::Endpoint`] when `endpoint` is no URL of a tenant.
+    /// [`Error::Endpoint`] if `endpoint` is not a tenant URL.
     pub fn with_http(endpoint: &str, token: &str, http: reqwest::Client) -> Result<Self, Error> {
         let endpoint = endpoint.trim_end_matches('/');
         let url = Url::parse(endpoint).map_err(|_| Error::Endpoint(endpoint.to_owned()))?;
@@ -92,7 +92,7 @@ impl Client {
     /// [`Client::with_token_file`].
     ///
     /// # Errors
-    /// When the file `endpoint` or `token` cannot be read, or [`Client::new`] fails.
+    /// Fails if the file `endpoint` or `token` cannot be read, or if [`Client::new`] fails.
     pub fn from_secret(directory: impl AsRef<Path>) -> io::Result<Self> {
         // Not canonicalized, because the kubelet replaces a symbolic link in the path.
         let directory = std::path::absolute(directory)?;
@@ -107,31 +107,33 @@ impl Client {
         Ok(client.with_token_file(directory.join("token")))
     }
 
-    /// Makes the client read its token from `file` after a 401. If the token has changed, the request is repeated once with it.
+    /// Makes the client reload its token from `file` after a 401. If the token has changed, the request is retried once with it.
     #[must_use]
     pub fn with_token_file(mut self, file: impl Into<PathBuf>) -> Self {
         self.token = Arc::new(Token::new(&self.token.current(), Some(file.into())));
         self
     }
 
-    /// The same client, which repeats a call for so long where that is safe. A call then takes at most a second more than this, whatever
-    /// the limit of the HTTP client is.
+    /// Retries each request for up to `retry_timeout` where that is safe, honoring `Retry-After`. A request then takes at most one second
+    /// longer than `retry_timeout`, regardless of the HTTP client's timeout.
     ///
-    /// A read is repeated after a 429, a 503 and a broken connection. What is sent as POST or PATCH (create, update, patch, add, push, pop, batches
-    /// and transactions) gets an `Idempotency-Key`: the server does it once, however often it comes, so it is repeated whatever became of it.
-    /// A put and a deletion are repeated only if they certainly had no effect: the server has said so, or was never reached. Otherwise they
-    /// could undo what another client has written since. `Retry-After` is obeyed.
+    /// - A read is retried after a 429, a 503 or a broken connection.
+    /// - A POST or PATCH (create, update, patch, add, push, pop, batch, transaction) gets an `Idempotency-Key`. The server executes it only
+    ///   once, so it is retried even if its outcome is unknown.
+    /// - A put or a delete is retried only if it certainly had no effect: the server reported that, or was never reached. Otherwise a retry
+    ///   could undo another client's write.
     #[must_use]
     pub fn with_retries(mut self, retry_timeout: Duration) -> Self {
         self.retry_timeout = Some(retry_timeout);
         self
     }
 
-    /// The same client with an `Idempotency-Key` for the next change that it makes: 1 to 255 visible characters, such as the number of a job.
+    /// Returns a client that sends `key` as the `Idempotency-Key` of its writes. Use it for a single write. The key has 1 to 255 visible
+    /// characters, such as a job id.
     ///
-    /// Whoever makes the same change with the same key again, in another process too, gets the first answer, and nothing is done twice. The server
-    /// remembers it for ten minutes unless it is configured otherwise. Another change with the key is refused (`idempotency-mismatch`). Reads,
-    /// puts and deletions take no key.
+    /// Repeating the same write with the same key, even from another process, returns the first response and has no further effect. By
+    /// default the server remembers a key for ten minutes. A different write with the same key fails with `idempotency-mismatch`. Reads,
+    /// puts and deletes do not use the key.
     #[must_use]
     pub fn with_idempotency_key(&self, key: &str) -> Self {
         Client {
@@ -140,14 +142,14 @@ impl Client {
         }
     }
 
-    /// How long a call may be repeated.
+    /// Returns the total time for retries, or zero if they are disabled.
     pub(super) fn retry_timeout(&self) -> Duration {
         self.retry_timeout.unwrap_or_default()
     }
 
-    /// A request about one key below `resource`.
+    /// Builds a request for one key under `resource`.
     pub(super) fn key_request(&self, method: Method, resource: &str, key: &str) -> RequestBuilder {
-        // A URL library resolves dot segments before it sends them; in the query they stay what they are. A proxy may also merge slashes.
+        // URL libraries resolve dot segments in a path, and proxies may merge slashes. In the query, such keys stay intact.
         let needs_query = key.split('/').any(|segment| matches!(segment, "." | "..")) || key.starts_with('/') || key.contains("//");
         if needs_query {
             self.request(method, resource).query(&[("key", key)])
@@ -156,12 +158,12 @@ impl Client {
         }
     }
 
-    /// A request about the tenant.
+    /// Builds a request for a resource of the tenant.
     pub(super) fn request(&self, method: Method, resource: &str) -> RequestBuilder {
         self.http.request(method, format!("{}/{resource}", self.endpoint))
     }
 
-    /// A request about what belongs to no tenant.
+    /// Builds a request for an absolute path outside the tenant.
     pub(super) fn root_request(&self, method: Method, path: &str) -> RequestBuilder {
         let server = self
             .endpoint
@@ -184,10 +186,7 @@ impl Client {
         Ok(response)
     }
 
-    /// Sends a request, and repeats it as long and as far as this client may.
-    ///
-    /// # Errors
-    /// What the last attempt ended with.
+    /// Sends a request, and retries it as far as `effect` and the retry timeout allow.
     pub(super) async fn send(&self, effect: Effect, mut request: RequestBuilder) -> Result<Response, Error> {
         let key = self.idempotency_key.as_deref().map(Cow::Borrowed);
         let key = key.or_else(|| self.retry_timeout.map(|_| random_key().into()));
@@ -201,16 +200,16 @@ impl Client {
         let deadline = Instant::now() + retry_timeout;
         let mut backoff = MIN_BACKOFF;
         let mut send_timeout = true;
-        // Why it is not known whether the server has done it.
+        // The error of an earlier attempt whose outcome is unknown.
         let mut uncertain = None;
         loop {
             let remaining = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
-            // Every body of this client is in memory, so there is always a copy.
+            // All request bodies are in memory, so cloning always succeeds.
             let Some(mut attempt) = request.try_clone() else {
                 return check_status(self.execute(request).await?).await;
             };
             if send_timeout && remaining < DEFAULT_SERVER_TIMEOUT {
-                // So a write that cannot be done in time is answered with its outcome, and not cut off.
+                // Lets the server respond with the outcome of a slow write before the client times out.
                 attempt = attempt.header(header::TIMEOUT, format!("{}ms", remaining.as_millis()));
             }
             let mut retry_after = Duration::ZERO;
@@ -226,7 +225,7 @@ impl Client {
                 Err(error) => error.into(),
             };
             if send_timeout && is_timeout_rejected(&error) {
-                // The cluster allows no call as much as is left: it will answer in time by itself.
+                // The cluster's maximum timeout is below the remaining time, so the server will respond in time anyway.
                 send_timeout = false;
                 continue;
             }
@@ -236,9 +235,9 @@ impl Client {
                 Effect::Idempotent => error.is_retryable(),
             };
             backoff = backoff.max(retry_after);
-            // Not `Instant::now() + pause`: a server may name any number.
+            // Not `Instant::now() + backoff`, which a huge `Retry-After` would overflow.
             if !is_safe || backoff >= deadline.saturating_duration_since(Instant::now()) {
-                // That this attempt had no effect says nothing of an earlier one.
+                // An earlier attempt may have taken effect even if this one did not.
                 return Err(uncertain.filter(|_| !error.is_definitive()).unwrap_or(error));
             }
             if effect == Effect::Idempotent && error.outcome() == Outcome::Unknown {
@@ -250,27 +249,26 @@ impl Client {
     }
 }
 
-/// A key that no other change has.
+/// Generates a unique idempotency key.
 fn random_key() -> String {
     let mut bytes = [0; 16];
-    // It fails only where the system has no randomness, and then no connection could be encrypted either. An empty key would be refused.
+    // Fails only if the system has no random source, which would also break TLS. The server would reject the empty key.
     let filled = SystemRandom::new().fill(&mut bytes);
     filled.map(|()| URL_SAFE_NO_PAD.encode(bytes)).unwrap_or_default()
 }
 
-/// Whether the server has refused `KV-Timeout`.
+/// Whether the server rejected the `KV-Timeout` header.
 fn is_timeout_rejected(error: &Error) -> bool {
     let Error::Refused(problem) = error else { return false };
     let pointer = problem.pointer.as_deref().unwrap_or_default();
     problem.code == Code::InvalidParameter && pointer.eq_ignore_ascii_case(header::TIMEOUT)
 }
 
-/// What a header of the answer says.
 pub(super) fn header_str<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
     response.headers().get(name)?.to_str().ok()
 }
 
-/// The answer, if it is a success.
+/// Returns a successful response unchanged, and converts any other into an error.
 pub(super) async fn check_status(response: Response) -> Result<Response, Error> {
     if response.status().is_success() {
         return Ok(response);
@@ -299,12 +297,12 @@ mod tests {
 
     use super::*;
 
-    /// A server that gives each connection the next of these answers; its endpoint.
+    /// Starts a server that sends one of `responses` per connection, and returns its endpoint.
     async fn mock_server(responses: Vec<&'static str>) -> String {
         recording_server(responses, tokio::sync::mpsc::unbounded_channel().0).await
     }
 
-    /// The same, which tells the head of each request.
+    /// Like `mock_server`, but also sends the head of each request to `sender`.
     async fn recording_server(responses: Vec<&'static str>, sender: tokio::sync::mpsc::UnboundedSender<String>) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

@@ -1,4 +1,4 @@
-//! Counters: whole numbers of 64 bits that are added to where they are.
+//! Counters: 64-bit integers that the server adds to atomically.
 
 use std::time::Duration;
 
@@ -12,29 +12,29 @@ use super::{
     records::{format_millis, with_ack, with_condition, with_timestamp},
 };
 
-/// How a counter is added to; the default has no bounds.
+/// Options for adding to a counter. The default has no bounds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AddOptions {
-    /// Refuse a sum below this.
+    /// Reject a result below this.
     pub min: Option<i64>,
-    /// Refuse a sum above this.
+    /// Reject a result above this.
     pub max: Option<i64>,
-    /// How long the counter lives from now on; none = as before, and for a new one the tenant's default. Zero = no expiry.
+    /// The counter's new TTL. Zero means no expiry. `None` keeps the expiry, or uses the tenant's default for a new counter.
     pub ttl: Option<Duration>,
-    /// Add only if the counter has this revision; 0 = only if it is absent.
+    /// Add only if the counter has this revision. 0 means only if it is absent.
     pub if_revision: Option<u64>,
-    /// When it happened, Unix milliseconds: refused if something later is there.
+    /// The client's time of the write in Unix milliseconds. The write is rejected if the key has a later timestamp.
     pub timestamp: Option<u64>,
-    /// When it is acknowledged.
+    /// The acknowledgement level.
     pub ack: Ack,
 }
 
 /// A counter after an addition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CounterValue {
-    /// What it has now.
+    /// The new value.
     pub value: i64,
-    /// Its revision.
+    /// The counter's revision.
     pub revision: u64,
 }
 
@@ -50,18 +50,15 @@ struct AddRequest {
 }
 
 impl Client {
-    /// Adds to a counter, which starts at 0 where there is none. It is added once, also by a client that repeats its calls.
+    /// Adds to a counter. A missing counter starts at 0. The amount is added only once, even if the client retries.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's problem: `kind-mismatch` where there is another record.
+    /// [`Error::Refused`] with `kind-mismatch` if the record is not a counter.
     pub async fn add(&self, key: &str, amount: i64) -> Result<CounterValue, Error> {
         self.add_with(key, amount, &AddOptions::default()).await
     }
 
-    /// The same as the options say.
-    ///
-    /// # Errors
-    /// As [`Client::add`], and `out-of-bounds`.
+    /// Like [`Client::add`], with options. Can also fail with `out-of-bounds`.
     pub async fn add_with(&self, key: &str, amount: i64, options: &AddOptions) -> Result<CounterValue, Error> {
         let body = AddRequest {
             add: amount,

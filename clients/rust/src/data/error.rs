@@ -1,31 +1,31 @@
-//! Why a call gave no answer, and what that says of a write.
+//! The error type of the data client, and what each error implies for retries and for the outcome of a write.
 
 use kvfleet_api::{Problem, error::Outcome};
 
 use crate::tls::TlsError;
 
-/// What a person must know before they repeat a write.
+/// Appended to an error message if the outcome of a write is unknown.
 const OUTCOME_HINT: &str = "; a write may have taken effect: read before you repeat it";
 
-/// Why a call gave no answer.
+/// Error of a request to the data port.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The endpoint is not a URL of a tenant.
+    /// The endpoint is not a tenant URL.
     #[error("endpoint `{0}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme")]
     Endpoint(String),
-    /// The server refused.
+    /// The server rejected the request.
     #[error("{} ({}){}", .0.detail, .0.code_text(), outcome_hint(.0))]
     Refused(Box<Problem>),
-    /// An answer that is no kvfleet answer: a proxy's, perhaps.
-    #[error("unexpected answer {status}: {body}")]
+    /// The response does not conform to the kvfleet API. It may come from a proxy.
+    #[error("unexpected response {status}: {body}")]
     Unexpected {
-        /// The status.
+        /// The HTTP status.
         status: u16,
         /// The beginning of the body.
         body: String,
     },
-    /// An answer that comes in parts ended before its last one, or did not go on.
-    #[error("the answer broke off before its end")]
+    /// A streamed response ended early or stalled.
+    #[error("the response was interrupted before its end")]
     BrokenOff,
     /// TLS cannot be set up.
     #[error(transparent)]
@@ -36,7 +36,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the same call may succeed when it is made again. A write may then have taken effect twice, unless [`Error::outcome`] is
+    /// Whether the same request may succeed if it is retried. A retried write may take effect twice, unless [`Error::outcome`] is
     /// [`Outcome::NotApplied`].
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -47,7 +47,7 @@ impl Error {
         }
     }
 
-    /// Whether a write that failed in this way took effect.
+    /// Returns whether a write that failed with this error took effect.
     pub fn outcome(&self) -> Outcome {
         match self {
             Error::Endpoint(_) | Error::Tls(_) => Outcome::NotApplied,
@@ -60,12 +60,12 @@ impl Error {
         }
     }
 
-    /// Whether the server has judged the change itself, and not only refused to look at it.
+    /// Whether the server evaluated the write itself, instead of rejecting the request before that.
     pub(super) fn is_definitive(&self) -> bool {
         matches!(self, Error::Refused(problem) if !problem.retryable && !matches!(problem.status, 401 | 403))
     }
 
-    /// Whether a read that failed in this way may find an answer soon.
+    /// Whether a read that failed with this error may succeed soon.
     pub(super) fn is_transient(&self) -> bool {
         match self {
             Error::Endpoint(_) | Error::Tls(_) => false,
@@ -81,7 +81,7 @@ fn never_sent(error: &reqwest::Error) -> bool {
     error.is_connect() || error.is_builder()
 }
 
-/// Without it, the write had no effect, or stands and waits for members that are late.
+/// Returns no hint if the write had no effect, or if it is committed and only waits for lagging members.
 fn outcome_hint(problem: &Problem) -> &'static str {
     match (problem.outcome, problem.current_revision) {
         (Some(Outcome::Unknown), None) => OUTCOME_HINT,

@@ -10,7 +10,7 @@ use super::{
     error::Error,
 };
 
-/// Parses a header that the result of the call depends on.
+/// Parses a header that the result depends on.
 pub(super) fn required<T>(response: &Response, name: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<T, Error> {
     let text = header_str(response, name);
     text.and_then(parse).ok_or_else(|| {
@@ -27,7 +27,7 @@ pub(super) fn response_revision(response: &Response) -> Result<u64, Error> {
     required(response, header::REVISION, |text| text.parse().ok())
 }
 
-/// Returns the revision in `ETag`. The `KV-Revision` of a read is no substitute: it is the member's revision.
+/// Returns the revision in `ETag`. The `KV-Revision` of a read cannot replace it, because that is the member's revision.
 pub(super) fn record_revision(response: &Response) -> Result<u64, Error> {
     required(response, "etag", |tag| {
         // A proxy that compresses a response makes its tag weak (nginx) or appends the coding (Apache, Caddy).
@@ -52,7 +52,7 @@ impl Client {
             && let Some(copy) = request.try_clone()
         {
             match self.send(effect, copy.header(header::METADATA, json_object(meta))).await {
-                // A member that does not know the header names it in lower case.
+                // A member that does not support the header rejects it under its lower-case name.
                 Err(Error::Refused(problem)) if problem.pointer.as_deref() == Some(header::METADATA) => {}
                 result => return result,
             }
@@ -64,13 +64,13 @@ impl Client {
     }
 }
 
-/// Whether an entry travels unchanged as a header of its own. nginx drops names with other characters.
+/// Whether an entry passes unchanged as a separate header. nginx drops header names with other characters.
 fn is_plain(name: &str, text: &str) -> bool {
     let is_plain_name = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     is_plain_name && text.trim_matches(' ') == text && !text.bytes().any(|byte| byte.is_ascii_control())
 }
 
-/// Names that differ only in case both stay, so that the server refuses them.
+/// Keeps names that differ only in case as duplicates, so that the server rejects them.
 fn json_object(meta: &BTreeMap<String, String>) -> String {
     let quoted = |text: &str| serde_json::Value::from(text).to_string().replace('\x7f', r"\u007f");
     let field = |(name, text): (&String, &String)| format!("{}:{}", quoted(&name.to_ascii_lowercase()), quoted(text));

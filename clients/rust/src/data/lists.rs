@@ -1,5 +1,4 @@
-//! Lists: strings in an order, to which elements are added and from which they are taken at both ends. A queue is a list that is pushed to at
-//! one end and popped at the other.
+//! Lists of strings that support push and pop at both ends. For a queue, push at one end and pop at the other.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,32 +13,32 @@ use super::{
     records::{format_millis, with_ack, with_condition, with_timestamp},
 };
 
-/// How a list is changed; the default changes its tail, whatever is there.
+/// Options for changing a list. The default changes its tail unconditionally.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ListOptions {
-    /// At which end.
+    /// The end to push to or pop from.
     pub end: End,
-    /// How long the list lives from now on; none = as before, and for a new one the tenant's default. Zero = no expiry.
+    /// The list's new TTL. Zero means no expiry. `None` keeps the expiry, or uses the tenant's default for a new list.
     pub ttl: Option<Duration>,
-    /// Change it only if it has this revision; 0 = only if it is absent.
+    /// Change the list only if it has this revision. 0 means only if it is absent.
     pub if_revision: Option<u64>,
-    /// When it happened, Unix milliseconds: refused if something later is there.
+    /// The client's time of the write in Unix milliseconds. The write is rejected if the key has a later timestamp.
     pub timestamp: Option<u64>,
-    /// When it is acknowledged.
+    /// The acknowledgement level.
     pub ack: Ack,
 }
 
 /// A list after a change.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct ChangedList {
-    /// How many elements it has now.
+    /// The new length.
     pub count: u64,
-    /// Its revision.
+    /// The list's revision.
     pub revision: u64,
-    /// What was taken off, in this order.
+    /// The popped elements, in order of removal.
     #[serde(default)]
     pub values: Vec<String>,
-    /// Names and values of its metadata.
+    /// The list's metadata.
     #[serde(default)]
     pub meta: BTreeMap<String, String>,
 }
@@ -57,36 +56,29 @@ struct ListRequest<'a> {
 }
 
 impl Client {
-    /// Adds elements to the tail of a list, one after the other, and makes the list where there is none. They are added once, also by a client
-    /// that repeats its calls.
+    /// Appends elements to a list in order, creating the list if it does not exist. They are added only once, even if the client retries.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's problem: `kind-mismatch` where there is another record, `value-too-large` when the list is full.
+    /// [`Error::Refused`] with `kind-mismatch` if the record is not a list, or `value-too-large` if the list is full.
     pub async fn push(&self, key: &str, values: &[&str]) -> Result<ChangedList, Error> {
         self.push_with(key, values, &ListOptions::default()).await
     }
 
-    /// The same as the options say.
-    ///
-    /// # Errors
-    /// As [`Client::push`].
+    /// Like [`Client::push`], with options.
     pub async fn push_with(&self, key: &str, values: &[&str], options: &ListOptions) -> Result<ChangedList, Error> {
         self.change_list(key, "push", Some(values), None, options).await
     }
 
-    /// Takes the last element off a list; none when it is empty. A client that repeats its calls takes no second one.
+    /// Removes and returns the last element of a list, or `None` if it is empty. A retry does not remove a second element.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's problem: `key-not-found`, `kind-mismatch`.
+    /// [`Error::Refused`] with `key-not-found` or `kind-mismatch`.
     pub async fn pop(&self, key: &str) -> Result<Option<String>, Error> {
         let changed = self.pop_with(key, 1, &ListOptions::default()).await?;
         Ok(changed.values.into_iter().next())
     }
 
-    /// Takes up to so many elements off a list, at most 1,000, one after the other.
-    ///
-    /// # Errors
-    /// As [`Client::pop`].
+    /// Removes up to `count` elements (at most 1,000) from a list, one at a time. Fails like [`Client::pop`].
     pub async fn pop_with(&self, key: &str, count: u32, options: &ListOptions) -> Result<ChangedList, Error> {
         self.change_list(key, "pop", None, Some(count), options).await
     }

@@ -1,4 +1,4 @@
-//! Operations and conditions as they travel in the body of a batch or a transaction.
+//! Builders for the operations and conditions of batches and transactions.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -8,14 +8,14 @@ use serde::Serialize;
 
 use super::records::{PutOptions, format_millis};
 
-/// A value in a JSON body. Text makes a record of the kind string, JSON one of the kind json, bytes one of the kind bytes.
+/// A value in a JSON body. The variant selects the record's kind: `string`, `json` or `bytes`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
-    /// UTF-8.
+    /// UTF-8 text.
     Text(String),
-    /// Any JSON, a string too.
+    /// Any JSON value, including a string.
     Json(serde_json::Value),
-    /// Anything; a third longer on the way.
+    /// Arbitrary bytes. They are sent in base64, which is a third larger.
     Bytes(Bytes),
 }
 
@@ -65,10 +65,10 @@ enum OpKind {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum End {
-    /// Behind the last element.
+    /// After the last element.
     #[default]
     Tail,
-    /// Before the first one.
+    /// Before the first element.
     Head,
 }
 
@@ -79,7 +79,7 @@ enum Condition {
     Exists(bool),
 }
 
-/// One operation of a batch or a transaction. The server refuses what does not belong to it, such as a value for a deletion.
+/// One operation of a batch or a transaction. The server rejects fields that do not apply, such as a value for a delete.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Operation {
     op: OpKind,
@@ -136,22 +136,22 @@ impl Operation {
         }
     }
 
-    /// Writes a record, whatever is there.
+    /// Creates or replaces a record.
     pub fn put(key: impl Into<String>, value: impl Into<Value>) -> Self {
         Operation::new(OpKind::Put, key).value(value)
     }
 
-    /// Writes a record where there is none.
+    /// Creates a record. Fails if the key exists.
     pub fn create(key: impl Into<String>, value: impl Into<Value>) -> Self {
         Operation::new(OpKind::Create, key).value(value)
     }
 
-    /// Changes a record that is there, by what is named after this: its value, metadata or time to live.
+    /// Updates an existing record. Only the value, metadata or TTL that is set on the operation changes.
     pub fn update(key: impl Into<String>) -> Self {
         Operation::new(OpKind::Update, key)
     }
 
-    /// Deletes a record, if it is there.
+    /// Deletes a record if it exists.
     pub fn delete(key: impl Into<String>) -> Self {
         Operation::new(OpKind::Delete, key)
     }
@@ -163,7 +163,7 @@ impl Operation {
         operation
     }
 
-    /// Adds elements to a list, one after the other.
+    /// Pushes elements to a list, one at a time.
     pub fn push(key: impl Into<String>, end: End, values: impl IntoIterator<Item = impl Into<String>>) -> Self {
         let mut operation = Operation::new(OpKind::Push, key);
         operation.values = Some(values.into_iter().map(Into::into).collect());
@@ -171,7 +171,7 @@ impl Operation {
         operation
     }
 
-    /// Takes up to so many elements off a list, one after the other.
+    /// Pops up to `count` elements from a list, one at a time.
     pub fn pop(key: impl Into<String>, end: End, count: u32) -> Self {
         let mut operation = Operation::new(OpKind::Pop, key);
         operation.count = Some(count);
@@ -179,7 +179,7 @@ impl Operation {
         operation
     }
 
-    /// With this value.
+    /// Sets the value.
     #[must_use]
     pub fn value(mut self, value: impl Into<Value>) -> Self {
         (self.value, self.value_base64, self.kind) = match value.into() {
@@ -190,63 +190,63 @@ impl Operation {
         self
     }
 
-    /// With this media type.
+    /// Sets the media type.
     #[must_use]
     pub fn content_type(mut self, content_type: impl Into<String>) -> Self {
         self.content_type = Some(content_type.into());
         self
     }
 
-    /// With this in the metadata; the name is in lower case.
+    /// Sets a metadata entry. The name must be in lower case.
     #[must_use]
     pub fn meta(mut self, name: impl Into<String>, text: impl Into<String>) -> Self {
         self.meta.insert(name.into(), text.into());
         self
     }
 
-    /// The record lives so long; zero = no expiry.
+    /// Sets the TTL. Zero means no expiry.
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = Some(format_millis(ttl));
         self
     }
 
-    /// The sum may not fall below this.
+    /// Sets the counter's lower bound.
     #[must_use]
     pub fn min(mut self, min: i64) -> Self {
         self.min = Some(min);
         self
     }
 
-    /// The sum may not rise above this.
+    /// Sets the counter's upper bound.
     #[must_use]
     pub fn max(mut self, max: i64) -> Self {
         self.max = Some(max);
         self
     }
 
-    /// Only if the record has this revision; 0 = only if it is absent.
+    /// Requires the record to have this revision. 0 requires it to be absent.
     #[must_use]
     pub fn if_revision(mut self, revision: u64) -> Self {
         self.condition = Some(Condition::Revision(revision));
         self
     }
 
-    /// It happened at this moment, Unix milliseconds: refused if something later is there.
+    /// Sets the client's time of the write in Unix milliseconds. The write is rejected if the key has a later timestamp.
     #[must_use]
     pub fn timestamp(mut self, timestamp: u64) -> Self {
         self.timestamp = Some(timestamp);
         self
     }
 
-    /// Only if the record is there.
+    /// Requires the record to exist.
     #[must_use]
     pub fn if_exists(mut self) -> Self {
         self.condition = Some(Condition::Exists(true));
         self
     }
 
-    /// As the options of a call of its own say, all but when it is acknowledged.
+    /// Applies all options except `ack`.
     pub(super) fn with_options(mut self, options: &PutOptions) -> Self {
         self.content_type = options.content_type.clone();
         self.meta = options.meta.clone();
@@ -257,7 +257,7 @@ impl Operation {
     }
 }
 
-/// What must hold of a record for the first list of a transaction to be done.
+/// A condition on one record in a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Check {
     key: String,
@@ -266,7 +266,7 @@ pub struct Check {
 }
 
 impl Check {
-    /// The record has this revision; 0 = it is absent.
+    /// Holds if the record has this revision. 0 means that it is absent.
     pub fn revision(key: impl Into<String>, revision: u64) -> Self {
         let condition = Condition::Revision(revision);
         Check {
@@ -275,7 +275,7 @@ impl Check {
         }
     }
 
-    /// The record is there.
+    /// Holds if the record exists.
     pub fn exists(key: impl Into<String>) -> Self {
         let condition = Condition::Exists(true);
         Check {
@@ -284,7 +284,7 @@ impl Check {
         }
     }
 
-    /// The record is not there.
+    /// Holds if the record does not exist.
     pub fn absent(key: impl Into<String>) -> Self {
         let condition = Condition::Exists(false);
         Check {

@@ -1,4 +1,4 @@
-//! Range deletes: all records whose keys begin with a prefix.
+//! Range deletes, which remove all records whose keys have a prefix.
 
 use kvfleet_api::range::{RangeDeleted, RangeLeft};
 use reqwest::Method;
@@ -8,31 +8,28 @@ use super::{
     error::Error,
 };
 
-/// Records that are absent from now on.
+/// The result of a range delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RangeDeletion {
-    /// How many there were; none when there were more than are removed at once.
+    /// Number of deleted records. `None` if there were too many to remove at once.
     pub deleted: Option<u64>,
-    /// The revision that it took; none when there was nothing to delete.
+    /// The revision of the deletion. `None` if there was nothing to delete.
     pub revision: Option<u64>,
 }
 
 impl Client {
-    /// Deletes all records whose keys begin with `prefix`. They are absent when this returns, however many they were; the bytes of more than
-    /// 1,000 are given back a little later: [`Client::left_to_delete`].
+    /// Deletes all records whose keys start with `prefix`. All of them are absent when this returns. If there are more than 1,000, their
+    /// space is freed shortly afterwards; see [`Client::left_to_delete`].
     ///
-    /// It is never repeated when its outcome is unknown: it would delete what was written since.
+    /// The request is never retried if its outcome is unknown, because a retry would delete records written in the meantime.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's problem: `invalid-parameter` for an empty prefix, which is every record.
+    /// [`Error::Refused`] with `invalid-parameter` for an empty prefix, which would match every record.
     pub async fn delete_range(&self, prefix: &str) -> Result<RangeDeletion, Error> {
         self.delete_keys(("prefix", prefix)).await
     }
 
-    /// Deletes all records of the tenant, as [`Client::delete_range`] does those of a prefix.
-    ///
-    /// # Errors
-    /// [`Error::Refused`] with the server's problem.
+    /// Deletes all records of the tenant. Otherwise like [`Client::delete_range`].
     pub async fn delete_all(&self) -> Result<RangeDeletion, Error> {
         self.delete_keys(("all", "true")).await
     }
@@ -46,10 +43,7 @@ impl Client {
         })
     }
 
-    /// How many records a range delete would delete; nothing is changed.
-    ///
-    /// # Errors
-    /// [`Error::Refused`] with the server's problem.
+    /// Counts the records that a range delete would delete, without changing anything.
     pub async fn would_delete(&self, prefix: &str) -> Result<u64, Error> {
         let query = [("prefix", prefix), ("dry_run", "true")];
         let response = self.send(Effect::Read, self.request(Method::DELETE, "keys").query(&query)).await?;
@@ -61,10 +55,7 @@ impl Client {
         })
     }
 
-    /// How many records of a range delete take room still, by the revision that it took: 0 when it is finished.
-    ///
-    /// # Errors
-    /// [`Error::Refused`] with the server's problem.
+    /// Returns the number of records of the range delete at `revision` that still use storage, or 0 once it is complete.
     pub async fn left_to_delete(&self, revision: u64) -> Result<RangeLeft, Error> {
         let request = self.request(Method::GET, &format!("deletions/{revision}"));
         Ok(self.send(Effect::Read, request).await?.json().await?)

@@ -1,4 +1,4 @@
-//! One record: write, read, create, change, delete.
+//! Operations on a single record: put, get, create, update and delete.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -17,29 +17,30 @@ use super::{
     scan::Record,
 };
 
-/// How a record is written; the default writes with the tenant's TTL, whatever is there.
+/// Options of a write. The default writes unconditionally, with the tenant's default TTL.
 #[derive(Clone, Debug, Default)]
 pub struct PutOptions {
-    /// How long the record lives; none = the tenant's default, and when a record is changed: as before. Zero = no expiry.
+    /// The record's TTL. Zero means no expiry. `None` uses the tenant's default, or keeps the expiry in an update.
     pub ttl: Option<Duration>,
-    /// The media type; none = `application/octet-stream`. When a record is created: by its value; when it is changed: as before.
+    /// The media type. With `None`, a put uses `application/octet-stream`, a create derives it from the value, and an update keeps it.
     pub content_type: Option<String>,
-    /// Metadata, by names in lower case. When a record is changed, only these names change, and an empty text removes one.
+    /// Metadata with lower-case names. An update changes only these entries, and an empty value removes one.
     pub meta: BTreeMap<String, String>,
-    /// Write only if the record has this revision; 0 = only if it is absent.
+    /// Write only if the record has this revision. 0 means only if it is absent.
     pub if_revision: Option<u64>,
-    /// When it happened, Unix milliseconds: refused if something later is there.
+    /// The client's time of the write in Unix milliseconds. The write is rejected if the key has a later timestamp.
     pub timestamp: Option<u64>,
-    /// When it is acknowledged.
+    /// The acknowledgement level.
     pub ack: Ack,
 }
 
-/// How a record is deleted; the default deletes whatever is there.
+/// Options of a delete. The default deletes unconditionally.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DeleteOptions {
-    /// When it happened, Unix milliseconds: refused if something later is there, and remembered, so that no older write brings the record back.
+    /// The client's time of the delete in Unix milliseconds. The delete is rejected if the key has a later timestamp. Otherwise a tombstone
+    /// keeps the timestamp, so that an older write cannot restore the record.
     pub timestamp: Option<u64>,
-    /// When it is acknowledged.
+    /// The acknowledgement level.
     pub ack: Ack,
 }
 
@@ -62,7 +63,7 @@ impl From<Ack> for DeleteOptions {
 }
 
 impl PutOptions {
-    /// All but the media type and the metadata.
+    /// Applies all options except the media type and the metadata.
     fn apply(&self, mut request: RequestBuilder) -> RequestBuilder {
         if let Some(ttl) = self.ttl {
             request = request.query(&[("ttl", format_millis(ttl))]);
@@ -71,12 +72,12 @@ impl PutOptions {
     }
 }
 
-/// How a record is read; the default sees everything acknowledged.
+/// Options of a read. The default is linearizable, so it sees every acknowledged write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GetOptions {
-    /// How fresh.
+    /// The consistency level.
     pub consistency: Consistency,
-    /// And not before this revision: that of a write of one's own, say.
+    /// The read must see at least this revision. Use it to read your own writes.
     pub min_revision: Option<u64>,
 }
 
@@ -93,55 +94,55 @@ impl GetOptions {
     }
 }
 
-/// A record that was written.
+/// The result of a put or a create.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
-    /// Its revision.
+    /// The record's new revision.
     pub revision: u64,
-    /// Whether it was absent before.
+    /// Whether the record was absent before.
     pub created: bool,
 }
 
-/// A record that was read.
+/// The result of a get.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
-    /// The value, as it was sent.
+    /// The value as it was written.
     pub value: Bytes,
-    /// Its media type, as it was sent.
+    /// The media type as it was written.
     pub content_type: Option<String>,
-    /// Its revision.
+    /// The record's revision.
     pub revision: u64,
-    /// With [`Consistency::Bounded`] and [`Consistency::Any`]: how old what the member has may be at most, as far as it knows.
+    /// With [`Consistency::Bounded`] and [`Consistency::Any`], an upper bound on the age of the member's data, if the member knows one.
     pub staleness: Option<Duration>,
 }
 
-/// What becomes of the value of a record that is there.
+/// A change to the value of an existing record.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Patch {
-    /// It stays: only the metadata and the time to live change.
+    /// Keeps the value. Only the metadata and the TTL change.
     Keep,
-    /// This takes its place. It must be valid for the record's kind, and so must the media type of the options, if they have one.
+    /// Replaces the value. The new value, and the media type in the options if there is one, must be valid for the record's kind.
     Value(Bytes),
-    /// Of a JSON value: a merge patch (RFC 7396).
+    /// Applies a merge patch (RFC 7396) to a JSON value.
     Merge(serde_json::Value),
-    /// Of a JSON value: a list of steps (RFC 6902), all done or none.
+    /// Applies a JSON patch (RFC 6902) to a JSON value, atomically.
     Steps(serde_json::Value),
 }
 
-/// A record that was changed.
+/// The result of an update or a patch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Patched {
-    /// The revision that the change took.
+    /// The revision of the change.
     pub revision: u64,
-    /// The record after the change; none when the server could not read it again in time.
+    /// The record after the change. `None` if the server could not read it back in time.
     pub record: Option<Record>,
 }
 
 impl Client {
-    /// Writes a record.
+    /// Creates or replaces a record.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's problem: a limit, the quota, a condition.
+    /// [`Error::Refused`] if the write exceeds a limit or the quota, or if a condition fails.
     pub async fn put(&self, key: &str, value: impl Into<Bytes>, options: &PutOptions) -> Result<Written, Error> {
         let request = options.apply(self.key_request(Method::PUT, "keys", key).body(value.into()));
         let media_type = options.content_type.as_deref().unwrap_or("application/octet-stream");
@@ -149,28 +150,28 @@ impl Client {
         parse_written(&self.send_with_metadata(Effect::Write, request, &options.meta).await?)
     }
 
-    /// Writes a record where there is none.
+    /// Creates a record.
     ///
     /// # Errors
-    /// [`Code::KeyExists`] when there is one; otherwise as [`Client::put`].
+    /// [`Code::KeyExists`] if the key exists, and the errors of [`Client::put`].
     pub async fn create(&self, key: &str, value: impl Into<Value>, options: &PutOptions) -> Result<Written, Error> {
         let envelope = Operation::create(key, value).with_options(options);
         let request = with_ack(self.request(Method::POST, "keys").json(&envelope), options.ack);
         parse_written(&self.send(Effect::Idempotent, request).await?)
     }
 
-    /// Replaces the value of a record that is there; what `options` does not name stays.
+    /// Replaces the value of an existing record. Properties that `options` does not set are kept.
     ///
     /// # Errors
-    /// [`Code::KeyNotFound`], [`Code::KindMismatch`]; otherwise as [`Client::put`].
+    /// [`Code::KeyNotFound`], [`Code::KindMismatch`], and the errors of [`Client::put`].
     pub async fn update(&self, key: &str, value: impl Into<Bytes>, options: &PutOptions) -> Result<Patched, Error> {
         self.patch(key, &Patch::Value(value.into()), options).await
     }
 
-    /// Changes a record that is there; what neither `patch` nor `options` names stays.
+    /// Updates an existing record. Properties that neither `patch` nor `options` sets are kept.
     ///
     /// # Errors
-    /// [`Code::KeyNotFound`], [`Code::KindMismatch`], [`Code::Conflict`], [`Code::UnsupportedPatch`]; otherwise as [`Client::put`].
+    /// [`Code::KeyNotFound`], [`Code::KindMismatch`], [`Code::Conflict`], [`Code::UnsupportedPatch`], and the errors of [`Client::put`].
     pub async fn patch(&self, key: &str, patch: &Patch, options: &PutOptions) -> Result<Patched, Error> {
         let send = |header: Option<(&'static str, &str)>, body: Bytes| {
             let mut request = options.apply(self.key_request(Method::PATCH, "keys", key)).body(body);
@@ -193,7 +194,7 @@ impl Client {
             (Patch::Merge(patch), _) => send(typed("application/merge-patch+json"), patch.to_string().into()).await?,
             (Patch::Steps(steps), _) => send(typed("application/json-patch+json"), steps.to_string().into()).await?,
         };
-        // The record may have changed again: then its entity tag is of a later revision.
+        // Not the entity tag, which has a later revision if the record has changed again.
         let revision = response_revision(&response)?;
         let record = match response.status() {
             StatusCode::NO_CONTENT => None,
@@ -202,18 +203,15 @@ impl Client {
         Ok(Patched { revision, record })
     }
 
-    /// Reads a record; none when it is absent or expired.
-    ///
-    /// # Errors
-    /// [`Error::Refused`] with the server's problem.
+    /// Reads a record. Returns `None` if it is absent or expired.
     pub async fn get(&self, key: &str) -> Result<Option<Item>, Error> {
         self.get_with(key, &GetOptions::default()).await
     }
 
-    /// The same as fresh as the options say.
+    /// Like [`Client::get`], with consistency options.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's problem: `too-stale` where the member has nothing so fresh.
+    /// [`Error::Refused`] with `too-stale` if the member's data is older than the options allow.
     pub async fn get_with(&self, key: &str, options: &GetOptions) -> Result<Option<Item>, Error> {
         let request = self.key_request(Method::GET, "keys", key).query(&options.query());
         let response = match self.send(Effect::Read, request).await {
@@ -228,18 +226,12 @@ impl Client {
         }))
     }
 
-    /// Deletes a record; says whether it was there.
-    ///
-    /// # Errors
-    /// [`Error::Refused`] with the server's problem.
+    /// Deletes a record, and returns whether it existed.
     pub async fn delete(&self, key: &str) -> Result<bool, Error> {
         self.delete_with(key, DeleteOptions::default()).await
     }
 
     /// Deletes a record with [`DeleteOptions`], or with only an [`Ack`].
-    ///
-    /// # Errors
-    /// [`Error::Refused`] with the server's problem.
     pub async fn delete_with(&self, key: &str, options: impl Into<DeleteOptions>) -> Result<bool, Error> {
         let options = options.into();
         let request = with_timestamp(self.key_request(Method::DELETE, "keys", key), options.timestamp);
@@ -249,13 +241,13 @@ impl Client {
     }
 }
 
-/// A duration as the server reads it.
+/// Formats a duration in the server's syntax.
 pub(super) fn format_millis(duration: Duration) -> String {
-    // Only zero may become 0, which means no expiry.
+    // Round a non-zero duration up to 1 ms, because 0 means no expiry.
     format!("{}ms", duration.as_millis().max(u128::from(!duration.is_zero())))
 }
 
-/// `ack=`, unless it is the server's default.
+/// Adds `ack=` unless it is the server's default.
 pub(super) fn with_ack(request: RequestBuilder, ack: Ack) -> RequestBuilder {
     match ack {
         Ack::Quorum => request,
@@ -263,7 +255,6 @@ pub(super) fn with_ack(request: RequestBuilder, ack: Ack) -> RequestBuilder {
     }
 }
 
-/// `timestamp=`, if the write has one.
 pub(super) fn with_timestamp(request: RequestBuilder, timestamp: Option<u64>) -> RequestBuilder {
     match timestamp {
         Some(timestamp) => request.query(&[("timestamp", timestamp)]),

@@ -1,4 +1,4 @@
-//! Pages of records, in the order of their keys.
+//! Reads of several records: paginated scans in key order, counts and multi-key gets.
 
 use std::collections::BTreeMap;
 
@@ -14,57 +14,57 @@ use super::{
     records::GetOptions,
 };
 
-/// Which records a page has; the default begins with the first key.
+/// Options of a scan. The default starts at the first key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScanOptions {
-    /// Only keys that begin so.
+    /// Only keys with this prefix.
     pub prefix: Option<String>,
-    /// From this key on.
+    /// The start of the key range, inclusive.
     pub start: Option<String>,
-    /// Up to this key, without it.
+    /// The end of the key range, exclusive.
     pub end: Option<String>,
-    /// From behind this key on, in the order of the scan.
+    /// Start after this key, in scan order.
     pub start_after: Option<String>,
-    /// The last key first.
+    /// Scan in descending key order.
     pub reverse: bool,
-    /// The most records; none = the cluster's page.
+    /// Maximum number of records in a page. `None` uses the cluster's default.
     pub limit: Option<u32>,
-    /// The most bytes of JSON; none = the cluster's page.
+    /// Maximum page size in bytes of JSON. `None` uses the cluster's default.
     pub max_bytes: Option<u64>,
-    /// Neither values nor metadata.
+    /// Omit values and metadata.
     pub keys_only: bool,
-    /// Keys that have this after `prefix` are shown as one of [`Page::prefixes`], up to it.
+    /// Group keys that contain this after `prefix` into [`Page::prefixes`], up to and including its first occurrence.
     pub delimiter: Option<String>,
-    /// From where the page before ended; all that says which records it has must be as before.
+    /// The cursor of the previous page. The options that select records must stay the same.
     pub cursor: Option<String>,
-    /// How fresh; each page is a read of its own.
+    /// The consistency options. Each page is a separate read.
     pub read: GetOptions,
 }
 
-/// A page of records. Continue until there is no `cursor`: a page may have fewer records than its limit, or none, and still a cursor.
+/// A page of records. Continue until there is no `cursor`: a page may be short or empty and still have one.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Page {
     /// The records.
     pub items: Vec<Record>,
-    /// With [`ScanOptions::delimiter`]: what the other keys begin with, each once.
+    /// With [`ScanOptions::delimiter`], the distinct common prefixes of the keys that are not in `items`.
     #[serde(default, deserialize_with = "common_prefixes")]
     pub prefixes: Vec<String>,
-    /// Where the next page begins.
+    /// The cursor for the next page.
     #[serde(default)]
     pub cursor: Option<String>,
-    /// The last revision that the page sees.
+    /// The revision at which the page was read.
     pub revision: u64,
 }
 
-/// Records that were asked for by their keys, all as of one moment.
+/// Records that were read by key from one snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct GetManyResponse {
-    /// Those that are there, in the order of the keys.
+    /// The records that exist, in the order of the keys.
     pub items: Vec<Record>,
-    /// Keys that the answer had no room for: ask for them in another call.
+    /// Keys that did not fit in the response. Read them with another request.
     #[serde(default)]
     pub left: Vec<String>,
-    /// The last revision that the answer sees.
+    /// The revision at which the records were read.
     pub revision: u64,
 }
 
@@ -75,35 +75,35 @@ struct CountPage {
     cursor: Option<String>,
 }
 
-/// A record with all that the server knows of it.
+/// A record with its value, revisions, times and metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Envelope")]
 pub struct Record {
-    /// Its key.
+    /// The key.
     pub key: String,
-    /// The kind of its value: `string`, `json`, `bytes`, `counter`, `list`; later servers may have more.
+    /// The kind of the value: `string`, `json`, `bytes`, `counter` or `list`. Later servers may add more kinds.
     pub kind: String,
-    /// Its value, as it was sent, a list as a JSON array; none with `keys_only`.
+    /// The value as it was written. A list is a JSON array. `None` with `keys_only`.
     pub value: Option<Bytes>,
-    /// Its media type, as it was sent.
+    /// The media type as it was written.
     pub content_type: Option<String>,
-    /// The revision of its last write.
+    /// The revision of the last write.
     pub revision: u64,
-    /// The revision that it came with.
+    /// The revision at which the record was created.
     pub create_revision: u64,
-    /// When it came, RFC 3339.
+    /// The creation time in RFC 3339.
     pub created_at: String,
-    /// When it was last written, RFC 3339.
+    /// The time of the last write in RFC 3339.
     pub updated_at: String,
-    /// When it expires, RFC 3339; none = never.
+    /// The expiry time in RFC 3339. `None` if the record never expires.
     pub expires_at: Option<String>,
-    /// Its metadata.
+    /// The metadata.
     pub meta: BTreeMap<String, String>,
-    /// In a change of a long list, which comes without its value: how many elements it has.
+    /// The length of a long list in a change, which omits the value.
     pub count: Option<u64>,
 }
 
-/// As it travels.
+/// The wire format of a record.
 #[derive(Deserialize)]
 pub(super) struct Envelope {
     key: String,
@@ -132,7 +132,7 @@ fn common_prefixes<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<
     Ok(prefixes.into_iter().map(|common| common.prefix).collect())
 }
 
-/// What is there, be it `null`.
+/// Deserializes a present field as `Some`, even if it is `null`.
 fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::deserialize(deserializer).map(Some)
 }
@@ -146,7 +146,7 @@ impl TryFrom<Envelope> for Record {
                 let text: String = serde_json::from_str(raw.get()).map_err(|error| format!("the value of {}: {error}", wire.key))?;
                 Some(text.into())
             }
-            // JSON as it was sent: its numbers are not parsed.
+            // Keep JSON verbatim, so that numbers do not lose precision.
             (Some(raw), _) => Some(String::from(Box::<str>::from(raw)).into()),
             (None, Some(text)) => {
                 let bytes = STANDARD.decode(text);
@@ -171,10 +171,10 @@ impl TryFrom<Envelope> for Record {
 }
 
 impl Client {
-    /// A page of records, in the order of their keys.
+    /// Returns a page of records in key order.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's problem: `invalid-cursor` when the cursor is of another scan.
+    /// [`Error::Refused`] with `invalid-cursor` if the cursor belongs to another scan.
     pub async fn scan(&self, options: &ScanOptions) -> Result<Page, Error> {
         let strings = [
             ("prefix", &options.prefix),
@@ -194,11 +194,8 @@ impl Client {
         Ok(self.send(Effect::Read, request).await?.json().await?)
     }
 
-    /// How many records a scan would find between its `prefix`, `start` and `end`; the other options have no part in it. Above 10,000 it
-    /// takes several reads, which may see different states.
-    ///
-    /// # Errors
-    /// [`Error::Refused`] with the server's problem.
+    /// Counts the records selected by `prefix`, `start` and `end`, ignoring the other options. More than 10,000 records take several reads,
+    /// which may see different states.
     pub async fn count(&self, options: &ScanOptions) -> Result<u64, Error> {
         let bounds = [("prefix", &options.prefix), ("start", &options.start), ("end", &options.end)];
         let bounds: Vec<_> = bounds.into_iter().filter_map(|(name, text)| Some((name, text.as_ref()?))).collect();
@@ -215,10 +212,10 @@ impl Client {
         }
     }
 
-    /// Reads up to 1,000 records by their keys, all as of one moment. Those that are absent are left out.
+    /// Reads up to 1,000 records by key from one snapshot. Absent records are omitted.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's problem: `invalid-key`, `batch-too-large`, `too-stale`.
+    /// [`Error::Refused`] with `invalid-key`, `batch-too-large` or `too-stale`.
     pub async fn get_many(&self, keys: &[impl AsRef<str>], options: &GetOptions) -> Result<GetManyResponse, Error> {
         let keys: Vec<_> = keys.iter().map(AsRef::as_ref).collect();
         let request = self.request(Method::POST, "batch/get").query(&options.query());

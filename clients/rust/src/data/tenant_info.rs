@@ -1,4 +1,4 @@
-//! What a tenant uses, and what its token is good for.
+//! Queries for a tenant's usage and for the identity of its token.
 
 use kvfleet_api::{path, token::Whoami, usage::Usage};
 use reqwest::{Method, header::ACCEPT};
@@ -9,20 +9,17 @@ use super::{
 };
 
 impl Client {
-    /// What the tenant uses, and its limits.
-    ///
-    /// # Errors
-    /// [`Error::Refused`] with the server's problem.
+    /// Returns the tenant's usage and limits.
     pub async fn usage(&self) -> Result<Usage, Error> {
-        // With reqwest's `*/*`, the server would respond as to the client of 0.1.0, and omit limits.
+        // With reqwest's default `*/*`, the server would assume a 0.1.0 client and omit some limits.
         let request = self.request(Method::GET, "usage").header(ACCEPT, "application/json");
         Ok(self.send(Effect::Read, request).await?.json().await?)
     }
 
-    /// Which cluster answers, and what the token is good for there.
+    /// Returns the cluster id, and the tenant and scopes of the token.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's problem: `token-invalid`, `token-expired`.
+    /// [`Error::Refused`] with `token-invalid` or `token-expired`.
     pub async fn whoami(&self) -> Result<Whoami, Error> {
         let request = self.root_request(Method::GET, path::WHOAMI);
         Ok(self.send(Effect::Read, request).await?.json().await?)

@@ -1,4 +1,4 @@
-//! What the client does with a refusal that says when to come back.
+//! Tests of retries after a 429 with `Retry-After`.
 
 mod records;
 mod scripted;
@@ -18,7 +18,7 @@ use super::{Client, Error};
 
 const RATE_LIMITED: &str = "HTTP/1.1 429 Too Many Requests\r\nRetry-After: 1\r\nConnection: close\r\n";
 
-/// Answers so many requests with 429, and then one with 204.
+/// Starts a server that responds with 429 `rejections` times, and then with 204.
 fn server(rejections: usize) -> (SocketAddr, JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -57,7 +57,7 @@ async fn rate_limited_request_is_retried_after_retry_after() {
 #[tokio::test]
 async fn no_retry_if_retry_after_exceeds_deadline() {
     let (address, _server) = server(1);
-    // If it were, the second answer would be good.
+    // A retry would succeed.
     let result = client(address, 1).delete("k").await;
     assert!(matches!(result, Err(Error::Refused(problem)) if problem.code == Code::RateLimited));
 }

@@ -1,4 +1,4 @@
-//! The bearer token of a client and its clones, and the file that a rotation replaces.
+//! The bearer token that a client shares with its clones, reloaded from a file after a rotation.
 
 use std::{
     fmt,
@@ -27,7 +27,7 @@ impl Token {
         self.file.is_some()
     }
 
-    /// Reads the file again, and returns its token if that differs from the refused one.
+    /// Reloads the file, and returns its token if that differs from the rejected one.
     pub(super) async fn reload(&self, rejected: &str) -> Option<Arc<str>> {
         let bytes = tokio::fs::read(self.file.as_ref()?).await.ok()?;
         let text = kvfleet_units::encoding::decode(&bytes).ok()?;

@@ -1,4 +1,4 @@
-//! All records of a tenant, one after the other, and records back into one. However many there are, both need the memory of a few.
+//! Streaming export and import of a tenant's records. Memory use does not depend on the number of records.
 
 use std::time::Duration;
 
@@ -18,51 +18,52 @@ use super::{
     scan::{Envelope, Record},
 };
 
-/// An export as a whole takes as long as it takes; its next part comes within this time, or it is asked for again.
+/// An export has practically no overall time limit. If the next chunk does not arrive within `CHUNK_TIMEOUT`, it must be requested again.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3_600);
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the server writes at once: a request of no more is done whole or not at all.
+/// The server writes up to this many records at once, so such a request is atomic.
 const MAX_IMPORT_RECORDS: usize = 500;
-/// Keeps a request, with its last line, within 1 MiB: one step of the server, and the default body limit of nginx.
+/// Keeps a request, including its end line, within 1 MiB: one write of the server, and the default body limit of nginx.
 const MAX_IMPORT_BYTES: usize = (1 << 20) - 64;
 
-/// Which records an export has; the default: all.
+/// Options of an export. The default exports all records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExportOptions {
-    /// Only keys that begin so.
+    /// Only keys with this prefix.
     pub prefix: Option<String>,
-    /// From behind this key on: where an earlier export had come ([`Export::last_key`]).
+    /// Start after this key, to resume an earlier export ([`Export::last_key`]).
     pub start_after: Option<String>,
-    /// How fresh.
+    /// The consistency options.
     pub read: GetOptions,
 }
 
-/// Records in the order of their keys.
+/// A stream of records in key order.
 #[derive(Debug)]
 pub struct Export {
     client: Client,
     options: ExportOptions,
     revision: Option<u64>,
-    /// None before the first record, and after a failure.
+    /// `None` before the first record and after a failure.
     response: Option<Response>,
-    /// What has come and was not handed out; before `searched` there is no end of a line.
+    /// Received bytes that are not parsed yet. The first `searched` bytes contain no newline.
     buffer: BytesMut,
     searched: usize,
     is_finished: bool,
     /// Records of the current response, to compare with the count in its last line.
     received: u64,
-    /// The count of a last line that differed from `received`. Resuming after the last key would leave a gap.
+    /// The count of an end line that differed from `received`. The error is permanent, because resuming after the last key would leave a
+    /// gap.
     mismatch: Option<u64>,
 }
 
-/// A record with everything that a copy of it needs.
+/// A record with all the data needed to copy it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ExportedRecord {
     /// The record.
     pub record: Record,
-    /// The timestamp that decides between late writes, RFC 3339; none if the record was never written with one.
+    /// The client timestamp that orders late writes, in RFC 3339. `None` if the record was never written with one.
     pub timestamp: Option<String>,
 }
 
@@ -75,7 +76,7 @@ struct EndLine {
 }
 
 impl Client {
-    /// Reads all records, or those below a prefix. What is written meanwhile may or may not be among them: [`Export::revision`].
+    /// Exports all records, or those with a prefix. Concurrent writes may or may not be included; see [`Export::revision`].
     pub fn export_records(&self, options: ExportOptions) -> Export {
         Export {
             client: self.clone(),
@@ -90,7 +91,7 @@ impl Client {
         }
     }
 
-    /// Writes records: those of an export, or others.
+    /// Starts an import of records from an export or another source.
     pub fn import_records(&self, on_conflict: OnConflict) -> Import {
         Import {
             client: self.clone(),
@@ -103,22 +104,20 @@ impl Client {
 }
 
 impl Export {
-    /// The next record; none behind the last one. After a failure that passes, a client that is [repeating](Client::repeating) goes on behind
-    /// the last record, and so does any client whose caller asks again.
+    /// Returns the next record, or `None` after the last one. After a transient failure, a client [with retries](Client::with_retries)
+    /// resumes after the last record. Any other client resumes there at the next call.
     ///
     /// A [`Record`] has no timestamp. To copy records, use [`Import::copy`] or [`Export::next_with_timestamp`].
     ///
     /// # Errors
-    /// [`Error::BrokenOff`] and [`Error::Transport`] when the rest did not come; [`Error::Refused`] with the server's problem;
-    /// [`Error::Unexpected`] when fewer records came than the server sent.
+    /// - [`Error::BrokenOff`] or [`Error::Transport`] if the response was interrupted.
+    /// - [`Error::Refused`] if the server reports a problem.
+    /// - [`Error::Unexpected`] if fewer records arrived than the server sent.
     pub async fn next(&mut self) -> Result<Option<Record>, Error> {
         Ok(self.next_with_timestamp().await?.map(|exported| exported.record))
     }
 
-    /// Returns the next record with its timestamp, for [`Import::add`].
-    ///
-    /// # Errors
-    /// As [`Export::next`].
+    /// Returns the next record with its timestamp, for [`Import::add`]. Fails like [`Export::next`].
     pub async fn next_with_timestamp(&mut self) -> Result<Option<ExportedRecord>, Error> {
         let mut may_reconnect = true;
         let deadline = Instant::now() + self.client.retry_timeout();
@@ -143,12 +142,13 @@ impl Export {
         }
     }
 
-    /// The key of the last record that was handed out: where another export would go on.
+    /// Returns the key of the last returned record, after which another export can resume.
     pub fn last_key(&self) -> Option<&str> {
         self.options.start_after.as_deref()
     }
 
-    /// After this revision, [changes](Client::changes) have all that was written during the export. None before the first record.
+    /// Returns the revision after which the [changes](Client::changes) include every write made during the export. `None` before the first
+    /// record.
     pub fn revision(&self) -> Option<u64> {
         self.revision
     }
@@ -240,15 +240,15 @@ async fn open_export(client: &Client, options: &ExportOptions) -> Result<Respons
     check_status(response?).await
 }
 
-/// What an import does about a key that is there.
+/// The action that an import takes for a key that already exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnConflict {
-    /// The new record takes its place.
+    /// Replace the existing record.
     #[default]
     Overwrite,
-    /// It stays, and the new record is left out.
+    /// Keep the existing record and skip the new one.
     Skip,
-    /// The import fails there.
+    /// Fail the import at this record.
     Fail,
 }
 
@@ -262,14 +262,14 @@ impl OnConflict {
     }
 }
 
-/// What has become of the records of an import.
+/// The totals of an import.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Imported {
-    /// Those that were written.
+    /// Number of records written.
     pub imported: u64,
-    /// Those that were left out: their keys were there, or their time was over.
+    /// Number of records skipped because their keys existed or they had expired.
     pub skipped: u64,
-    /// The last revision that was taken.
+    /// The last revision written.
     #[serde(default)]
     pub revision: Option<u64>,
 }
@@ -278,31 +278,31 @@ pub struct Imported {
 struct ImportResponse {
     #[serde(flatten)]
     written: Imported,
-    /// Whether the last line arrived. Members of earlier releases do not say.
+    /// Whether the end line arrived. Members of earlier releases do not report it.
     end_seen: Option<bool>,
 }
 
-/// Writes records, up to 500 in one request: all of them or none. Nothing is written before that many have come, or [`Import::finish`].
+/// Writes records in atomic requests of up to 500. Records are buffered until a request is full or [`Import::finish`] is called.
 ///
-/// An import that has failed can be made again from its beginning: with [`OnConflict::Skip`], what is in stays as it is.
+/// A failed import can be restarted from the beginning. With [`OnConflict::Skip`], records that were already imported stay unchanged.
 #[derive(Debug)]
 #[must_use = "the last records are written by `finish`"]
 pub struct Import {
     client: Client,
     on_conflict: OnConflict,
-    /// Lines that wait to be written, and the sum of their lengths.
+    /// Buffered lines. `bytes` is their total length.
     lines: Vec<String>,
     bytes: usize,
     progress: Imported,
 }
 
-/// A record on its way into an import: an [`ExportedRecord`], or [`Operation::put`]. A plain [`Record`] is written without a timestamp.
+/// A record to import: an [`ExportedRecord`] or an [`Operation::put`]. A plain [`Record`] is written without a timestamp.
 #[derive(Clone, Debug)]
 pub struct NewRecord(serde_json::Value);
 
 impl From<Record> for NewRecord {
     fn from(record: Record) -> Self {
-        // In base64, because JSON may have line breaks, and is to stay as it is.
+        // Use base64, because a JSON value may contain line breaks and must be preserved exactly.
         NewRecord(serde_json::json!({
             "key": record.key,
             "kind": record.kind,
@@ -327,7 +327,7 @@ impl From<ExportedRecord> for NewRecord {
 impl From<Operation> for NewRecord {
     fn from(operation: Operation) -> Self {
         let mut line = serde_json::json!(operation);
-        // The server refuses any other.
+        // Keep any other `op`, so that the server rejects the line.
         if line.get("op").is_some_and(|op| op == "put")
             && let Some(fields) = line.as_object_mut()
         {
@@ -338,11 +338,12 @@ impl From<Operation> for NewRecord {
 }
 
 impl Import {
-    /// Takes a record, and writes those that have come when they are many. After a failure they wait still, and are tried again with the next.
+    /// Buffers a record, and writes the buffer once it fills a request. After a failure, the records stay buffered and the next call
+    /// retries them.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's problem, which names a record by its place in the request: `key-exists`, `invalid-body`,
-    /// `storage-quota-exceeded`.
+    /// [`Error::Refused`] with `key-exists`, `invalid-body` or `storage-quota-exceeded`. The problem identifies the record by its position
+    /// in the request.
     pub async fn add(&mut self, record: impl Into<NewRecord>) -> Result<(), Error> {
         let NewRecord(line) = record.into();
         let line = format!("{line}\n");
@@ -354,10 +355,7 @@ impl Import {
         Ok(())
     }
 
-    /// Takes all of these records, as they come.
-    ///
-    /// # Errors
-    /// As [`Import::add`].
+    /// Calls [`Import::add`] for each record.
     pub async fn add_all<R: Into<NewRecord>>(&mut self, records: impl IntoIterator<Item = R>) -> Result<(), Error> {
         for record in records {
             self.add(record).await?;
@@ -365,10 +363,8 @@ impl Import {
         Ok(())
     }
 
-    /// Takes the remaining records of an export, with their timestamps. After a failure, the same call continues the copy.
-    ///
-    /// # Errors
-    /// As [`Export::next`] and [`Import::add`].
+    /// Imports the remaining records of an export, with their timestamps. Fails like [`Export::next`] and [`Import::add`]. After a failure,
+    /// call it again to continue the copy.
     pub async fn copy(&mut self, export: &mut Export) -> Result<(), Error> {
         while let Some(record) = export.next_with_timestamp().await? {
             self.add(record).await?;
@@ -376,15 +372,12 @@ impl Import {
         Ok(())
     }
 
-    /// What has been written so far.
+    /// Returns the totals so far.
     pub fn progress(&self) -> Imported {
         self.progress
     }
 
-    /// Writes the last records.
-    ///
-    /// # Errors
-    /// As [`Import::add`].
+    /// Writes the remaining buffered records, and returns the totals. Fails like [`Import::add`].
     pub async fn finish(mut self) -> Result<Imported, Error> {
         while !self.lines.is_empty() {
             self.write().await?;
@@ -403,7 +396,7 @@ impl Import {
             count += 1;
         }
         let bytes = body.len();
-        // The server refuses a request whose count differs from the lines that arrived.
+        // The server rejects a request whose count differs from the number of lines that arrived.
         body.push_str(&format!("{{\"end\":true,\"count\":{count}}}\n"));
         let request = self.client.request(Method::POST, "import");
         let request = request
@@ -441,7 +434,8 @@ mod tests {
         format!(r#"{{"key":"{key}","kind":"string","value":"x","revision":2,"create_revision":1,"created_at":"","updated_at":""}}"#) + "\n"
     }
 
-    /// Gives each connection the next of these bodies, all of which say to be longer than they are; the queries that came.
+    /// Starts a server that sends one of `bodies` per connection, each shorter than its `Content-Length`. The task returns the received
+    /// queries.
     async fn truncating_server(bodies: Vec<String>) -> (Client, tokio::task::JoinHandle<Vec<String>>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

@@ -1,13 +1,13 @@
-//! Where the members of another shard are. In: this member's own address. Out: theirs, which differ in two numbers. So a shard is added
-//! without a word to the members that run. Absent: trust in a name: certificate and greeting say who answers.
+//! Derives the addresses of other shards' members from this member's own. They differ only in shard and ordinal, so a shard can be added
+//! without reconfiguring running members. Host names are not trusted: the certificate and the probe identify the peer.
 
-/// No shard has more members.
+/// Maximum number of members in a shard.
 const MAX_MEMBERS: u32 = 7;
 
-/// The data ports that the members of a shard may have, as `host:port`, in the order in which they are tried.
+/// Returns the possible data ports of a shard's members as `host:port`, in the order to try them.
 pub type ShardAddresses = Box<dyn Fn(u32) -> Vec<String> + Send + Sync>;
 
-/// For a member that is advertised as `<cluster>-s<shard>-<ordinal>.<domain>:<port>`; none for any other.
+/// Returns `None` unless the member is advertised as `<cluster>-s<shard>-<ordinal>.<domain>:<port>`.
 pub fn derive_addresses(advertised: &str, own_shard: u32, data_port: u16) -> Option<ShardAddresses> {
     let (host, _) = advertised.rsplit_once(':')?;
     let (pod, domain) = host.split_once('.')?;
@@ -15,7 +15,7 @@ pub fn derive_addresses(advertised: &str, own_shard: u32, data_port: u16) -> Opt
     let own_ordinal: u32 = own_ordinal.parse().ok()?;
     let (cluster, domain) = (stateful_set.strip_suffix(&format!("-s{own_shard}"))?.to_owned(), domain.to_owned());
     Some(Box::new(move |shard| {
-        // Each member turns to its counterpart first, which spreads the load as the Service has spread it.
+        // Each member prefers the one with its own ordinal, which preserves the load distribution of the Service.
         let ordinals = std::iter::once(own_ordinal).chain((0..MAX_MEMBERS).filter(|ordinal| *ordinal != own_ordinal));
         ordinals
             .map(|ordinal| format!("{cluster}-s{shard}-{ordinal}.{domain}:{data_port}"))

@@ -1,4 +1,4 @@
-//! One connection to the data port of another shard's member: HTTP/1.1 over mutual TLS, one request at a time.
+//! A connection to the data port of another shard's member: HTTP/1.1 over mutual TLS, one request at a time.
 
 use std::{io, net::SocketAddr};
 
@@ -14,19 +14,18 @@ use tokio_rustls::TlsConnector;
 
 use crate::net::tls::TlsDirectory;
 
-/// What is buffered in each direction. The head of an answer fits.
+/// Buffer size in each direction; large enough for a response head.
 const BUFFER_BYTES: usize = 64 << 10;
-/// A record's metadata, 8 KiB at most, is a header for each entry.
+/// A record has up to 8 KiB of metadata, and each entry is a header.
 const MAX_HEADERS: usize = 4 << 10;
-/// One TLS record.
 const TLS_RECORD_BYTES: usize = 16 << 10;
 
-/// The path at which only a member of this shard answers, and only to members.
+/// The path of the probe. Only members of `shard` serve it, and only to other members.
 pub(super) fn probe_path(shard: u32) -> String {
     format!("/shards/{shard}")
 }
 
-/// Closed when it is dropped, whatever is under way.
+/// Dropping it closes the connection, even with a request in flight.
 pub(super) struct Connection {
     pub(super) sender: SendRequest<Body>,
     pub(super) address: SocketAddr,
@@ -38,7 +37,7 @@ impl Connection {
         let tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
         let address = tcp.peer_addr()?;
-        // The verifier looks at the URI in the certificate, not at this name.
+        // The verifier checks the URI in the certificate and ignores this name.
         let name = ServerName::try_from("member.kvfleet.invalid").map_err(io::Error::other)?;
         let mut stream = TlsConnector::from(tls.client()).connect(name, tcp).await?;
         stream.get_mut().1.set_buffer_limit(Some(TLS_RECORD_BYTES));
@@ -49,14 +48,14 @@ impl Connection {
         Ok(Connection { sender, address, task })
     }
 
-    /// Whether the member is ready; an error unless it is one of this shard.
+    /// Returns whether the member is ready. Fails unless it belongs to `shard`.
     pub(super) async fn probe(&mut self, shard: u32) -> io::Result<bool> {
         let request = Request::get(probe_path(shard)).body(Body::empty()).map_err(io::Error::other)?;
         self.sender.ready().await.map_err(io::Error::other)?;
         match self.sender.send_request(request).await.map_err(io::Error::other)?.status() {
             StatusCode::NO_CONTENT => Ok(true),
             StatusCode::SERVICE_UNAVAILABLE => Ok(false),
-            _ => Err(io::Error::other("a member of another shard answers at its address")),
+            _ => Err(io::Error::other("the member at this address belongs to another shard")),
         }
     }
 }

@@ -1,7 +1,7 @@
-//! The member of another shard that requests go to, and whether it is still there.
+//! Selects the member of another shard that requests go to, pools the connections to it, and checks its health.
 //!
-//! In: a shard. Out: a [`Link`] with its connections. A feed or an import may rightly be silent for long, so requests have no time-out here:
-//! the member that answers keeps their deadlines, and a health check beside them ends them when that member is lost.
+//! A feed or an import may be silent for a long time, so requests have no timeout here. The serving member enforces their deadlines, and
+//! the health check of the [`Link`] aborts them if that member is lost.
 
 use std::{
     collections::HashMap,
@@ -23,25 +23,25 @@ use tokio::{
 use super::{addresses::ShardAddresses, connection::Connection};
 use crate::{logging::LogSampler, net::tls::TlsDirectory};
 
-/// How long a member may take for a connection and a greeting.
+/// Time limit for connecting and probing.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The head start of each address before the next (RFC 8305).
+/// Head start of each address over the next one (RFC 8305).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(100);
-/// The period of the health check, and how long a search without result holds.
+/// Interval of the health check. A failed discovery is cached for the same time.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// A member that is silent for this long is lost.
+/// A member that does not respond for this long is lost.
 const LOST_TIMEOUT: Duration = Duration::from_secs(4);
-/// One that has closed its port finishes its requests within this (`lifecycle::draining`).
+/// A member that has closed its port finishes its requests within this time (`lifecycle::draining`).
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
-/// How long an unused connection is kept: less than the other side keeps it, so that it is not closed under a request.
+/// Lifetime of an idle connection. Shorter than the server's, so that the server does not close it just as a request is sent.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Links {
     addresses: ShardAddresses,
     tls: TlsDirectory,
-    /// One for each unused connection.
+    /// One permit per idle connection.
     idle_permits: Arc<Semaphore>,
-    /// By shard. Only a signed token adds one.
+    /// Keyed by shard. Only a signed token can add an entry.
     selections: Mutex<HashMap<u32, Arc<tokio::sync::Mutex<Selection>>>>,
     error_log: LogSampler,
 }
@@ -52,14 +52,14 @@ struct Selection {
     failed_at: Option<Instant>,
 }
 
-/// Held by its health check and by each request under way.
+/// A selected member and its idle connections. Held by its health check and by each request in flight.
 pub(super) struct Link {
     address: SocketAddr,
     tls: TlsDirectory,
     idle_permits: Arc<Semaphore>,
-    /// The one used last at the end.
+    /// The most recently used connection comes last.
     idle: Mutex<Vec<(Connection, Instant, OwnedSemaphorePermit)>>,
-    /// It gets no new requests.
+    /// A retired link gets no new requests.
     is_retired: AtomicBool,
     lost: watch::Sender<bool>,
 }
@@ -75,7 +75,7 @@ impl Links {
         }
     }
 
-    /// None when no member of the shard answers. One request searches, and the others of that shard wait for it.
+    /// Returns the link to `shard`, or `None` if no member responds. One request runs the discovery, and the others for that shard wait.
     pub(super) async fn get(&self, shard: u32) -> Option<Arc<Link>> {
         let selection = Arc::clone(lock(&self.selections).entry(shard).or_default());
         let mut selection = selection.lock().await;
@@ -98,13 +98,14 @@ impl Links {
             lost: watch::Sender::new(false),
         });
         selection.link = Arc::downgrade(&link);
-        // After a rolling restart all would otherwise stay with the member that was restarted first.
+        // A fallback link expires. Otherwise, after a rolling restart, all members would stay with the one that restarted first.
         let expires_at = (!is_first_choice).then(|| Instant::now() + IDLE_TIMEOUT);
         tokio::spawn(Arc::clone(&link).check_health(shard, connection, expires_at));
         Some(link)
     }
 
-    /// The first member that is ready; or else one that is not, as during an election: it waits for a leader as it does for its own clients.
+    /// Connects to the first ready member, and returns whether it is the preferred one. Falls back to an unready member, as during an
+    /// election: that member waits for a leader as it does for its own clients.
     async fn discover(&self, shard: u32) -> Option<(Connection, bool)> {
         let mut attempts = FuturesUnordered::new();
         for (rank, address) in (0u32..).zip((self.addresses)(shard)) {
@@ -132,7 +133,7 @@ impl Links {
                 shard,
                 errors = errors.join("; "),
                 left_out,
-                "no member of another shard answers at its data port"
+                "no member of another shard responds on its data port"
             );
         }
         unready
@@ -140,7 +141,7 @@ impl Links {
 }
 
 impl Link {
-    /// A connection on which nothing is under way; none when the member takes none, and then another member is chosen.
+    /// Returns an idle or new connection. If connecting fails, retires the link so that another member is selected, and returns `None`.
     pub(super) async fn connection(&self) -> Option<Connection> {
         {
             let mut idle = lock(&self.idle);
@@ -152,14 +153,14 @@ impl Link {
         opened.inspect_err(|_| self.retire()).ok()
     }
 
-    /// Keeps a connection whose answer was read to its end.
+    /// Returns a connection to the pool. Its response must have been read to the end.
     pub(super) fn release(&self, connection: Connection) {
         if let Ok(permit) = Arc::clone(&self.idle_permits).try_acquire_owned() {
             lock(&self.idle).push((connection, Instant::now(), permit));
         }
     }
 
-    /// Resolves when no answer is to be expected any more.
+    /// Resolves when the member is considered lost.
     pub(super) fn lost(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut lost = self.lost.subscribe();
         async move {
@@ -172,7 +173,7 @@ impl Link {
         lock(&self.idle).clear();
     }
 
-    /// Ends when the member is lost, or the link is no longer used.
+    /// Runs until the member is lost or the link is unused.
     async fn check_health(self: Arc<Self>, shard: u32, connection: Connection, expires_at: Option<Instant>) {
         let (mut cached, mut last_seen) = (Some(connection), Instant::now());
         loop {
@@ -180,7 +181,7 @@ impl Link {
             lock(&self.idle).retain(|(connection, since, _)| since.elapsed() < IDLE_TIMEOUT && !connection.sender.is_closed());
             let is_unused = Arc::strong_count(&self) == 1 && lock(&self.idle).is_empty();
             if is_unused || self.is_retired.load(Ordering::SeqCst) || expires_at.is_some_and(|expires_at| expires_at <= Instant::now()) {
-                // In this order: a request first takes the link and then looks whether it is retired.
+                // Order matters: a request first takes a reference to the link, then checks whether it is retired.
                 self.retire();
                 if Arc::strong_count(&self) == 1 {
                     return;
@@ -195,7 +196,7 @@ impl Link {
                 Err(error) if error.kind() == io::ErrorKind::ConnectionRefused && last_seen.elapsed() < DRAIN_TIMEOUT => {}
                 Err(_) if last_seen.elapsed() < LOST_TIMEOUT => {}
                 Err(error) => {
-                    tracing::warn!(shard, address = %self.address, %error, "a member of another shard is lost; its requests are ended");
+                    tracing::warn!(shard, address = %self.address, %error, "lost a member of another shard; aborting the requests to it");
                     self.lost.send_replace(true);
                     return;
                 }

@@ -1,5 +1,5 @@
-//! Another shard's answer on its way to the client. It is read only as fast as the client takes it, and one that breaks off there breaks off
-//! here: half an export never looks whole.
+//! Streams another shard's response to the client, with backpressure. If the upstream response is aborted, so is this one: a truncated
+//! export never appears complete.
 
 use std::{
     io,
@@ -16,22 +16,22 @@ use hyper::body::{Body as _, Frame, Incoming};
 use super::{connection::Connection, link::Link};
 use crate::limits::fair_share::Share;
 
-/// It tells no length, though `Content-Length` may: the server takes a body that does for one that is whole in memory.
+/// Has no size hint, even if `Content-Length` is set: the server assumes that a body with an exact size is entirely in memory.
 pub(super) struct RelayedBody {
     body: Incoming,
     link: Arc<Link>,
     connection: Option<Connection>,
     is_complete: bool,
-    /// Whether it is a stream of lines that are not compressed, and whether the last one is complete.
+    /// Whether the body is uncompressed, so that line boundaries are visible, and whether the last line is complete.
     has_lines: bool,
     at_line_boundary: bool,
-    /// None once it has resolved.
+    /// `None` once it has resolved.
     stop: Option<BoxFuture<'static, StopReason>>,
     _slot: Share,
 }
 
 enum StopReason {
-    /// This member goes, and the answer is a feed.
+    /// This member is shutting down, and the response is a feed.
     Closed,
     Lost,
 }
@@ -46,7 +46,7 @@ impl RelayedBody {
     ) -> Response {
         let (mut head, body) = response.into_parts();
         let is_stream = head.headers.remove(header::TRANSFER_ENCODING).is_some();
-        // It concerns the other connection. This member's server decides about the client's.
+        // The header applies to the upstream connection. This member's server manages the client's connection.
         head.headers.remove(header::CONNECTION);
         let lost = link.lost();
         let stop = async move {

@@ -1,5 +1,7 @@
-//! Whose places a forwarded request takes. Only the tenant's shard knows whether a token is revoked, but any member sees that it has a
-//! successor. So a tenant has two accounts: one for the newest token seen here, and one for all before it, however many somebody has kept.
+//! Maps a token to the fair-share key that its forwarded requests are charged to.
+//!
+//! Only the tenant's shard knows whether a token is revoked, but any member can see that a newer one exists. So each tenant has two keys:
+//! one for the newest token seen here, and one shared by all older tokens, however many there are.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -8,18 +10,18 @@ use quick_cache::unsync::Cache;
 
 use crate::state::TenantId;
 
-/// Tenants that are remembered, in about 1 MiB. One that is forgotten is learned again from its next request.
+/// Cache capacity; takes about 1 MiB. An evicted tenant is added again by its next request.
 const MAX_TENANTS: usize = 8_192;
 
-/// Tells a tenant's two accounts apart: above the ids of tenants, and below the shard.
+/// Distinguishes a tenant's two keys. Lies above the tenant id and below the bits of the shard.
 const ALTERNATE_BIT: u32 = 1 << 24;
 
-/// By shard and name, so that the tokens of a former tenant of that name are earlier ones too.
+/// Keyed by shard and tenant name, so that the tokens of a deleted tenant of the same name also count as older.
 pub(super) struct ShareKeys(Mutex<Cache<(u32, String), NewestToken>>);
 
 #[derive(Clone, Copy)]
 struct NewestToken {
-    /// Tenant id, time of issue, generation.
+    /// Tenant id, issue time and generation.
     token: (u32, u64, u64),
     key: u32,
 }
@@ -35,9 +37,9 @@ impl ShareKeys {
         let key = match cache.get(&tenant) {
             Some(newest) if token == newest.token => return TenantId(newest.key),
             Some(newest) if token < newest.token => return TenantId(newest.key ^ ALTERNATE_BIT),
-            // The accounts change roles: what the token before still holds must not count against this one.
+            // Swap the two keys: slots that the previous token still holds must not count against this one.
             Some(outdated) => outdated.key ^ ALTERNATE_BIT,
-            // Each shard counts its tenants from 1: the shard goes into the high bits.
+            // Each shard numbers its tenants from 1, so the shard goes into the high bits.
             None => claims.shard.reverse_bits() ^ claims.tid,
         };
         cache.insert(tenant, NewestToken { token, key });

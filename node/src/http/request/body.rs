@@ -1,10 +1,9 @@
-//! A request's body, read up to a limit. In: the stream. Out: the bytes, or why not. Nothing above the limit is kept in memory, and a
-//! body that does not come in time is given up.
+//! Reads a request body within a size limit and a time limit. Nothing beyond the size limit is buffered.
 //!
-//! A large body takes from its tenant's share of the member's memory as its bytes arrive: what a client has announced and not sent
-//! yet holds nothing, so slow clients keep no other out.
+//! A large body is charged to its tenant's share of the member's memory as its bytes arrive. Bytes that are announced but not yet sent hold
+//! nothing, so slow clients cannot starve others.
 //!
-//! A compressed body is decoded as it arrives. Every limit is one of decoded bytes, and the decoder's own memory is counted with them.
+//! A compressed body is decoded as it arrives. All limits apply to the decoded bytes, and the decoder's memory is charged too.
 
 use std::time::Duration;
 
@@ -23,48 +22,45 @@ use crate::{
     protocol::problem::Failure,
 };
 
-/// How long a body may take to come.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BodyTimeouts {
-    /// Its next part.
+    /// Limit for each chunk.
     pub(super) chunk: Duration,
-    /// All of it.
+    /// Limit for the whole body.
     pub(super) total: Duration,
 }
 
-/// The whole is the largest value at 1 Mbit/s.
+/// The total allows for the largest value at 1 Mbit/s.
 const TIMEOUTS: BodyTimeouts = BodyTimeouts {
     chunk: Duration::from_secs(10),
     total: Duration::from_secs(75),
 };
 
-/// Compressed bytes for a limit of decoded ones. What does not compress becomes a little longer, and a sender may flush often; beyond this,
-/// nothing comes of what is sent.
+/// Limit on the compressed bytes, given the limit on the decoded ones. Incompressible data grows a little, and a sender may flush often;
+/// input beyond this bound is only padding.
 const fn max_encoded_bytes(limit: u64) -> u64 {
     limit.saturating_mul(2).saturating_add(64 << 10)
 }
 
-/// A body that has been read.
 #[derive(Debug)]
 pub(in crate::http) struct BufferedBody {
     pub(in crate::http) value: Bytes,
-    /// What it holds of its tenant's memory; small ones hold nothing. To be kept as long as the value.
+    /// The tenant memory that the body holds; `None` for a small body. Keep it as long as the value.
     pub(in crate::http) share: Option<Share>,
 }
 
-/// A body that may not have been read yet.
 pub(in crate::http) struct RequestBody {
     body: Body,
     timeouts: BodyTimeouts,
-    /// What it is compressed with. Whether that is known here is told when it is read: only then does it matter.
+    /// The content coding. An unsupported one fails only when the body is read.
     coding: Result<Option<Coding>, Failure>,
-    /// Bytes of it that have come and are not counted yet.
+    /// Bytes received but not yet charged to the rate limit.
     received: u64,
 }
 
 impl RequestBody {
     pub(in crate::http) fn new(body: Body, headers: &HeaderMap) -> Self {
-        // Most requests have no body, and pay for no look.
+        // Most requests have no body, and skip the header lookup.
         let coding = if body.is_end_stream() {
             Ok(None)
         } else {
@@ -78,27 +74,29 @@ impl RequestBody {
         }
     }
 
-    /// The bytes that have been read of it and are to be counted.
+    /// Bytes received but not yet charged to the rate limit.
     pub(in crate::http) fn received(&self) -> u64 {
         self.received
     }
 
-    /// The bytes that have been read so far are counted otherwise.
+    /// Excludes the bytes received so far, which the caller charges itself.
     pub(super) fn reset_received(&mut self) {
         self.received = 0;
     }
 
-    /// The length that the client has announced; 0 when it has announced none.
+    /// The length that the client has declared, or 0.
     pub(in crate::http) fn declared_len(&self) -> u64 {
         self.body.size_hint().lower()
     }
 
-    /// The whole body, decoded, in memory of this tenant (none for one that takes no memory).
+    /// Reads and decodes the whole body, and charges it to `memory`, if given.
     ///
     /// # Errors
-    /// The failure that `too_large` gives, as soon as it is known that the body is longer than `limit`: from its `Content-Length` before a
-    /// byte is read, else at the byte that is one too many. 408 when it does not come, 503 when the tenant's share of memory is used up and
-    /// nothing of it comes back for a moment. 415 for a coding that is not known, 400 for a body that is not what it says.
+    /// - `too_large()` as soon as the body is known to exceed `limit`: from `Content-Length` before any byte is read, or else at the first
+    ///   excess byte.
+    /// - 408 if the body does not arrive in time.
+    /// - 503 if the tenant's memory is exhausted and none is released within a short wait.
+    /// - 415 for an unknown coding, 400 for a malformed body.
     pub(in crate::http) async fn read(
         &mut self,
         limit: u64,
@@ -108,7 +106,7 @@ impl RequestBody {
         let coding = std::mem::replace(&mut self.coding, Ok(None))?;
         let deadline = Instant::now() + self.timeouts.total;
         if let Some(coding) = coding {
-            // Boxed: it is rare, and every write would carry the room for it.
+            // Boxed: compression is rare, and would otherwise enlarge the future of every write.
             return Box::pin(self.decode(coding, limit, memory, deadline, too_large)).await;
         }
         let expected = self.body.size_hint();
@@ -126,7 +124,7 @@ impl RequestBody {
         Ok(buffer.finish())
     }
 
-    /// The same of a compressed body. At most a piece above the limit is ever decoded.
+    /// Reads a compressed body. Decodes at most one chunk beyond the limit.
     async fn decode(
         &mut self,
         coding: Coding,
@@ -163,21 +161,18 @@ impl RequestBody {
                 buffer.decoder_bytes = coding.decoder_bytes(length);
                 buffer.push(decoded, memory).await?;
                 buffer.reserve(buffer.all.capacity() as u64, memory).await?;
-                // Others go on between two pieces, however much stands in a part.
+                // Yield between decoded chunks, however much one input chunk expands.
                 tokio::task::yield_now().await;
             }
         }
         match decoder {
             Some(decoder) => decoder.finish()?,
-            None => return Err(coding.malformed("there is nothing")),
+            None => return Err(coding.malformed("it is empty")),
         }
         Ok(buffer.finish())
     }
 
-    /// What it is compressed with, for who reads it part by part.
-    ///
-    /// # Errors
-    /// 415 for a coding that is not known.
+    /// Takes the content coding, for callers that read chunk by chunk. Fails with 415 for an unknown coding.
     pub(super) fn coding(&mut self) -> Result<Option<Coding>, Failure> {
         std::mem::replace(&mut self.coding, Ok(None))
     }
@@ -191,7 +186,7 @@ impl RequestBody {
         self.next_chunk(self.timeouts, deadline, memory, wait_slot).await
     }
 
-    /// The next part, as it was sent; none at the end. Once it has to be waited for, the request keeps a place to wait in.
+    /// Returns the next chunk as sent, or `None` at the end. Once the request has to wait for a chunk, it holds a `wait_slot`.
     pub(super) async fn next_chunk(
         &mut self,
         BodyTimeouts {
@@ -218,16 +213,16 @@ impl RequestBody {
                         self.received += data.len() as u64;
                         return Ok(Some(data));
                     }
-                    // Trailers say nothing that we obey.
+                    // Trailers are ignored.
                     Err(_) => continue,
                 },
                 Ok(Ok(None)) => return Ok(None),
                 Ok(Ok(Some(Err(_)))) => {
-                    return Err(Failure::new(Code::InvalidBody, "the body broke off, or its framing is wrong"));
+                    return Err(Failure::new(Code::InvalidBody, "the body is truncated, or its framing is invalid"));
                 }
                 Ok(Err(_)) | Err(_) => {
                     let detail = format!(
-                        "the body did not come: {} s for a part, {} s for the whole",
+                        "timed out reading the body: the limits are {} s for each chunk and {} s in total",
                         chunk_timeout.as_secs(),
                         total.as_secs()
                     );
@@ -237,27 +232,25 @@ impl RequestBody {
         }
     }
 
-    /// The body as it was sent, for another member to read.
+    /// Takes the body as sent, to forward it to another member.
     pub(in crate::http) fn take_raw(&mut self) -> Body {
         std::mem::take(&mut self.body)
     }
 
-    /// For calls that take no body: an empty one.
+    /// Fails unless the body is empty.
     pub(in crate::http) async fn expect_empty(&mut self) -> Result<(), Failure> {
         self.coding = Ok(None);
-        let reject = || Failure::new(Code::InvalidBody, "this call takes no body");
+        let reject = || Failure::new(Code::InvalidBody, "this endpoint takes no body");
         self.read(0, None, reject).await.map(drop)
     }
 }
 
-/// What has come of a body.
 struct BodyBuffer {
-    /// Most bodies come in one piece, which is passed on as it is.
+    /// Most bodies arrive in one chunk, which is returned without a copy.
     first: Bytes,
     all: Vec<u8>,
-    /// How long it may become.
     max_len: u64,
-    /// What its decoder takes beside it.
+    /// Additional memory of the decoder.
     decoder_bytes: u64,
     share: Option<Share>,
 }
@@ -295,10 +288,10 @@ impl BodyBuffer {
         Ok(())
     }
 
-    /// Twice what there is, so that few copies are made, and no more than will be needed.
+    /// Doubles the length to limit copying, but never beyond the expected size.
     fn next_capacity(&self, length: u64) -> u64 {
         let doubled = (2 * length).min(self.max_len).max(length);
-        // A small one does not count as large for what has not come yet.
+        // Spare capacity must not make a small body count as large.
         if length <= UNTRACKED_BYTES {
             doubled.min(UNTRACKED_BYTES)
         } else {
@@ -306,7 +299,7 @@ impl BodyBuffer {
         }
     }
 
-    /// Takes the memory before it is used.
+    /// Charges the memory before it is allocated.
     async fn reserve(&mut self, bytes: u64, memory: Option<TenantMemory<'_>>) -> Result<(), Failure> {
         match memory {
             Some(memory) if bytes > UNTRACKED_BYTES || self.decoder_bytes > 0 => {
@@ -366,7 +359,7 @@ mod tests {
         assert_eq!(read(Body::from("abcd"), 3).await, Err(Code::ValueTooLarge));
         assert_eq!(read(Body::from_stream(chunks(10)), 100).await.map(|body| body.len()), Ok(100));
         assert_eq!(read(Body::from_stream(chunks(10)), 99).await, Err(Code::ValueTooLarge));
-        // An endless one is cut off at the limit.
+        // An endless body is cut off at the limit.
         let endless = futures::stream::repeat_with(|| Ok::<_, std::io::Error>(Bytes::from_static(b"0123456789")));
         assert_eq!(read(Body::from_stream(endless), 1_000_000).await, Err(Code::ValueTooLarge));
         let broken = chunks(2).chain(futures::stream::iter([Err(std::io::Error::other("gone"))]));
@@ -379,7 +372,7 @@ mod tests {
             read(Body::from_stream(chunks(1).chain(futures::stream::pending())), 100).await,
             Err(Code::RequestTimeout)
         );
-        // A part comes now and then, the whole never.
+        // Chunks keep arriving, but the body never ends.
         let drip = futures::stream::unfold((), |()| async {
             tokio::time::sleep(Duration::from_millis(20)).await;
             Some((Ok::<_, std::io::Error>(Bytes::from_static(b"x")), ()))
@@ -420,14 +413,14 @@ mod tests {
         drop(sender);
         let received = reading.await.unwrap();
         assert_eq!((received.value.len() as u64, held()), (LENGTH, LENGTH));
-        assert_eq!(peak, LENGTH, "never more than it may become");
+        assert_eq!(peak, LENGTH, "never more than the limit");
         drop(received.value);
-        assert_eq!(held(), LENGTH, "until the answer");
+        assert_eq!(held(), LENGTH, "held until the response");
         drop(received.share);
         assert_eq!(held(), 0);
     }
 
-    /// A bomb of a gigabyte never holds more than the limit and its decoder, whatever it stands for.
+    /// A bomb that expands to a gigabyte never holds more than the limit plus its decoder.
     #[tokio::test]
     async fn decompression_bomb_is_bounded_by_the_limit() {
         const LIMIT: u64 = 1 << 20;
@@ -457,7 +450,7 @@ mod tests {
         let (memory, waiting) = (SharePool::new(8 << 20), SharePool::new(256));
         let memory_of = |tenant| TenantMemory::new(&memory, &waiting, TenantId(tenant));
         let (busy, other) = (memory_of(1), memory_of(2));
-        // As many as could fill the memory many times, if what they announce counted.
+        // Enough to fill the memory many times over, if uploads were charged up front.
         let mut slow: Vec<_> = (0..128)
             .map(|_| {
                 let drip = futures::stream::iter([Ok::<_, std::io::Error>(Bytes::from_static(b"x"))]).chain(futures::stream::pending());
@@ -468,7 +461,7 @@ mod tests {
         for slow in &mut slow {
             assert!(futures::poll!(slow.as_mut()).is_pending());
         }
-        // And as many as do fill the tenant's share.
+        // These do fill the tenant's share.
         let body = || Body::from(vec![1; 1 << 20]);
         let mut full = Vec::new();
         for _ in 0..4 {

@@ -1,4 +1,4 @@
-//! A boolean in a JSON body. Templates and shells often send one as `"True"` or `1`, so it has the spellings of a query's booleans.
+//! Lenient booleans in JSON bodies. Templates and shells often send `"True"` or `1`, so the spellings of a query parameter are accepted.
 
 use serde::{Deserialize, Deserializer, de};
 

@@ -21,7 +21,7 @@ const COUNTER_ORDER: &str = "op,key,add,min,max,values,count,end,ttl,path,value,
 /// Member order, and the separators after an element and after a name.
 const LAYOUTS: [(&str, &str, &str); 3] = [(OPERATION_ORDER, ",", ":"), (COUNTER_ORDER, ",", ":"), (COUNTER_ORDER, ", ", ": ")];
 
-/// Returns the canonical forms, the default first. Returns none for a body that is no JSON, too long or too deeply nested.
+/// Returns the canonical forms, the default first. A body that is not JSON, too long or too deeply nested has none.
 pub(super) fn forms(body: &[u8]) -> Vec<String> {
     let mut forms: Vec<String> = Vec::new();
     let value = (body.len() <= MAX_BODY_BYTES).then(|| serde_json::from_slice::<&RawValue>(body));

@@ -1,5 +1,5 @@
-//! Content codings: gzip and zstd. In: `Content-Encoding` of a request, `Accept-Encoding` for its answer. Out: which one. Absent: the bytes
-//! (`decoder`, `reply::compressed`).
+//! Selects a content coding, gzip or zstd, from `Content-Encoding` and `Accept-Encoding`. The codecs are in `decoder` and
+//! `response::compression`.
 
 use axum::http::{HeaderMap, HeaderName, header};
 use kvfleet_api::Code;
@@ -7,7 +7,7 @@ use kvfleet_api::Code;
 use super::reject;
 use crate::protocol::{accept, problem::Failure};
 
-/// What bodies may be compressed with.
+/// A supported content coding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::http) enum Coding {
     /// RFC 1952.
@@ -17,7 +17,7 @@ pub(in crate::http) enum Coding {
 }
 
 impl Coding {
-    /// As the headers name it.
+    /// The name in headers.
     pub(in crate::http) fn name(self) -> &'static str {
         match self {
             Coding::Gzip => "gzip",
@@ -34,7 +34,7 @@ impl Coding {
         }
     }
 
-    /// That of a request's body; none when it comes as it is.
+    /// The coding of the request body; `None` if it is not compressed.
     pub(in crate::http) fn for_request(headers: &HeaderMap) -> Result<Option<Self>, Failure> {
         if !headers.contains_key(header::CONTENT_ENCODING) {
             return Ok(None);
@@ -46,14 +46,14 @@ impl Coding {
             (Some(name), None) => match Self::parse(name) {
                 Some(coding) => Ok(Some(coding)),
                 None => reject(format!(
-                    "{name} is not understood here; compress the body with gzip or zstd, or send it as it is"
+                    "{name} is not supported; compress the body with gzip or zstd, or send it uncompressed"
                 )),
             },
             (Some(_), Some(_)) => reject("the body is encoded more than once; compress it once, with gzip or zstd".to_owned()),
         }
     }
 
-    /// The one that an answer should have: what the caller likes best, and of two that it likes as much, zstd, which is faster and smaller.
+    /// The coding that the client prefers for the response. A tie goes to zstd, which is faster and smaller.
     pub(in crate::http) fn for_response(headers: &HeaderMap) -> Option<Self> {
         let (gzip, zstd) = Self::weights(headers);
         (gzip.max(zstd) > 0).then_some(if zstd >= gzip { Coding::Zstd } else { Coding::Gzip })
@@ -64,7 +64,7 @@ impl Coding {
         !headers.contains_key(header::ACCEPT_ENCODING) || Self::weights(headers).0 > 0
     }
 
-    /// The weights of gzip and zstd in `Accept-Encoding`; 0 for a coding that the client likes less than none.
+    /// The weights of gzip and zstd in `Accept-Encoding`; 0 for a coding that ranks below `identity`.
     fn weights(headers: &HeaderMap) -> (u16, u16) {
         let (mut gzip, mut zstd, mut identity, mut others) = (None, None, None, None);
         for item in list_items(headers, &header::ACCEPT_ENCODING) {
@@ -84,9 +84,9 @@ impl Coding {
     }
 }
 
-/// The members of a list, whichever lines of the head they stand in.
+/// The items of a comma-separated header, across all of its lines.
 fn list_items<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'a str> {
-    // What is no text is no coding that we know, and must not look like none.
+    // A value that is not text must count as an unknown coding, not as an absent one.
     let values = headers.get_all(name).into_iter().map(|value| value.to_str().unwrap_or("?"));
     values
         .flat_map(|value| value.split(','))
@@ -94,7 +94,7 @@ fn list_items<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<It
         .filter(|item| !item.is_empty())
 }
 
-/// `q=0.5` in thousandths. What is no quality is 0: then the answer is plain, which is always understood.
+/// Parses `q=0.5` into thousandths. A malformed weight counts as 0, because an uncompressed response is always safe.
 fn parse_quality(parameter: &str) -> u16 {
     let parameter = parameter.trim();
     if parameter.is_empty() {

@@ -1,5 +1,5 @@
-//! Conditions on a record. In: `If-Match`, `If-None-Match`, `KV-If-Revision`. Out: what the state machine is to check, or whether a read
-//! is to be answered.
+//! Conditional requests: parses `If-Match`, `If-None-Match` and `KV-If-Revision`, and evaluates them for reads. The state machine evaluates
+//! them for writes.
 
 use axum::http::{HeaderMap, HeaderName, header};
 use kvfleet_api::header as kv;
@@ -12,7 +12,7 @@ use crate::{
     state::Condition,
 };
 
-/// A revision that no record has: for entity tags that are well formed and none of ours, and for weak ones.
+/// A revision that no record has. It stands for weak entity tags and for well-formed ones that the server never issues.
 const NO_REVISION: u64 = u64::MAX;
 
 /// The conditions of a write. The state machine checks one revision, so lists of entity tags must be resolved first.
@@ -50,7 +50,7 @@ impl WriteConditions {
             Condition::Revision(expected) => current == expected,
         };
         if !holds || self.none_of.contains(&current) || !(self.one_of.is_empty() || self.one_of.contains(&current)) {
-            // The state machine refuses it, unless it knows the request by its `Idempotency-Key`.
+            // The state machine refuses this, unless it recognizes the request by its `Idempotency-Key`.
             Condition::Revision(NO_REVISION)
         } else if self.one_of.is_empty() && self.none_of.iter().all(|excluded| *excluded <= latest) {
             // Revisions are never reused, so no later write can give the record an excluded one.
@@ -63,13 +63,13 @@ impl WriteConditions {
     }
 }
 
-/// The conditions of a write. Two single ones that say the same are one; two that differ are refused.
+/// Parses the conditions of a write. Equal single conditions are merged; conflicting ones are rejected.
 pub(in crate::http) fn for_write(headers: &HeaderMap) -> Result<WriteConditions, Failure> {
     let (mut one_of, mut none_of) = (Vec::new(), Vec::new());
     let mut merged = Condition::None;
     let mut add = |name: &str, condition: Condition| {
         if merged != Condition::None && merged != condition {
-            let detail = "it contradicts another condition of this request; give one";
+            let detail = "contradicts another condition of this request; send only one";
             return Err(reject::parameter(name, detail));
         }
         merged = condition;
@@ -92,7 +92,7 @@ pub(in crate::http) fn for_write(headers: &HeaderMap) -> Result<WriteConditions,
         Some(Tags::Listed(tags)) => none_of.extend(tags.iter().filter_map(|tag| tag.revision).filter(|revision| *revision != 0)),
     }
     if let Some(text) = headers::text(headers, &HeaderName::from_static(kv::IF_REVISION))? {
-        let detail = "it is a revision in decimal digits; 0 = the record must be absent";
+        let detail = "must be a revision in decimal digits; 0 = the record must be absent";
         let revision: u64 = text.parse().map_err(|_| reject::parameter("KV-If-Revision", detail))?;
         let condition = match revision {
             0 => Condition::Absent,
@@ -112,18 +112,17 @@ pub(in crate::http) fn has_only_weak_tags(headers: &HeaderMap) -> bool {
     matches!(parse(headers, &header::IF_MATCH, "If-Match"), Ok(Some(Tags::Listed(tags))) if tags.iter().all(|tag| tag.weak))
 }
 
-/// What the conditions of a read make of a record that is there.
+/// The result of a read's conditions for an existing record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::http) enum ReadVerdict {
-    /// Answer it.
+    /// 200.
     Send,
-    /// The caller has it already: 304.
+    /// 304: the client already has this revision.
     NotModified,
-    /// It is not the one that was asked for: 412.
+    /// 412: `If-Match` does not match.
     Failed,
 }
 
-/// The conditions of a read, parsed.
 pub(in crate::http) struct ReadConditions {
     if_match: Option<Tags>,
     if_none_match: Option<Tags>,
@@ -137,7 +136,7 @@ impl ReadConditions {
         })
     }
 
-    /// In the order of RFC 9110, 13.2.2.
+    /// Evaluates the conditions in the order of RFC 9110, 13.2.2.
     pub(in crate::http) fn evaluate(&self, revision: u64) -> ReadVerdict {
         let strong = |tag: &Tag| tag.strong_revision() == Some(revision);
         let weak = |tag: &Tag| tag.revision == Some(revision);
@@ -152,7 +151,7 @@ impl ReadConditions {
         }
     }
 
-    /// Whether the record had to be there.
+    /// Tests whether the conditions require the record to exist.
     pub(in crate::http) fn needs_record(&self) -> bool {
         self.if_match.is_some()
     }
@@ -165,7 +164,7 @@ enum Tags {
 
 struct Tag {
     weak: bool,
-    /// None for a tag that is none of ours.
+    /// `None` for a tag that the server never issues.
     revision: Option<u64>,
 }
 
@@ -177,9 +176,9 @@ impl Tag {
     }
 }
 
-/// The tags of a header that may be there; `label` is its name for people.
+/// Parses the tags of an optional header. `label` is the header's name in error messages.
 fn parse(headers: &HeaderMap, name: &HeaderName, label: &str) -> Result<Option<Tags>, Failure> {
-    let reject = || reject::parameter(label, "it is `*` or an entity tag in quotes, as the ETag of an answer");
+    let reject = || reject::parameter(label, "must be `*` or a quoted entity tag, like the ETag of a response");
     let mut lines = headers
         .get_all(name)
         .into_iter()
@@ -192,7 +191,7 @@ fn parse(headers: &HeaderMap, name: &HeaderName, label: &str) -> Result<Option<T
     parse_tags(text.trim()).map(Some).ok_or_else(reject)
 }
 
-/// `*`, or entity tags with commas between them (RFC 9110, 8.8.3); none when it is neither.
+/// Parses `*` or a comma-separated list of entity tags (RFC 9110, 8.8.3).
 fn parse_tags(text: &str) -> Option<Tags> {
     if text == "*" {
         return Some(Tags::Any);
@@ -204,7 +203,7 @@ fn parse_tags(text: &str) -> Option<Tags> {
     loop {
         let (weak, quoted) = rest.strip_prefix("W/").map_or((false, rest), |quoted| (true, quoted));
         let (opaque, after) = quoted.strip_prefix('"')?.split_once('"')?;
-        // Only the very text that we send is ours: `"042"` is another tag.
+        // Only the exact text that the server sends names a revision: `"042"` is a different tag.
         let revision = opaque.parse::<u64>().ok().filter(|revision| revision.to_string() == opaque);
         tags.push(Tag { weak, revision });
         rest = after.trim_start();
@@ -243,7 +242,7 @@ mod tests {
             (&[("kv-if-revision", "7")], Some(Condition::Revision(7))),
             (&[("kv-if-revision", "7"), ("if-match", "\"7\"")], Some(Condition::Revision(7))),
             (&[("kv-if-revision", "0"), ("if-none-match", "*")], Some(Condition::Absent)),
-            // Absent records are not at revision 0 for If-Match: it fails, whatever is there.
+            // For If-Match, revision 0 does not mean absent: it always fails.
             (&[("if-match", "\"0\"")], Some(Condition::Revision(NO_REVISION))),
             (&[("kv-if-revision", "7"), ("if-match", "\"8\"")], None),
             (&[("if-match", "*"), ("if-none-match", "*")], None),

@@ -1,4 +1,4 @@
-//! What every handler does with a request before its own work: who calls, which parameters, how long.
+//! The state of a request while it is handled, and the steps that all handlers share: authentication, common parameters and the deadline.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,7 +23,7 @@ use crate::{
     state::TenantId,
 };
 
-/// What the token in these headers says, if it is good now.
+/// Verifies the token in these headers and returns its claims.
 pub(in crate::http) fn authenticate(auth: &Authenticator, headers: &HeaderMap) -> Result<Arc<Claims>, Failure> {
     auth.authenticate(headers).map_err(|rejection| {
         let code = match rejection {
@@ -35,21 +35,20 @@ pub(in crate::http) fn authenticate(auth: &Authenticator, headers: &HeaderMap) -
     })
 }
 
-/// A request under way.
 pub(in crate::http) struct RequestContext {
     pub(in crate::http) port: Arc<DataPort>,
     pub(in crate::http) head: Parts,
     pub(in crate::http) body: RequestBody,
     pub(in crate::http) trace: TraceContext,
-    /// What a read speaks of, once it is known: the state's revision.
+    /// The revision that a read observed, once it is known.
     pub(in crate::http) revision: Option<u64>,
-    /// Whose token came with it.
+    /// The tenant of the request's token.
     pub(in crate::http) tenant: Option<TenantId>,
-    /// Whether the answer came from this member alone, and how old what it saw may have been, if that is known.
+    /// `Some` if this member served the read alone. Holds the maximum age of the data, if that is known.
     pub(in crate::http) local_read: Option<Option<Duration>>,
-    /// Whose memory a large answer may take to be compressed, once that is known.
+    /// The tenant whose memory the compression of a large response is charged to, once it is known.
     pub(in crate::http) memory_tenant: Option<TenantId>,
-    /// The token, if it is genuine and names another shard.
+    /// Set if the token is valid and names another shard.
     pub(in crate::http) forward_claims: Option<Arc<Claims>>,
 }
 
@@ -73,18 +72,18 @@ impl RequestContext {
         &self.head.headers
     }
 
-    /// The parameters; before anything else is looked at, so that a misspelled one is told from a refused one.
+    /// Parses the query. Handlers do this before anything else but authentication, so that a misspelled parameter is reported as such.
     pub(in crate::http) fn query(&self) -> Result<Query, Failure> {
         Query::parse(self.head.uri.query())
     }
 
-    /// How many members of this name the query has.
+    /// Counts the query parameters of this name.
     pub(in crate::http) fn query_count(&self, name: &str) -> usize {
         let pairs = self.head.uri.query().unwrap_or_default().split('&');
         pairs.filter(|pair| pair.split('=').next() == Some(name)).count()
     }
 
-    /// Who calls; the token is genuine.
+    /// Authenticates the caller.
     pub(in crate::http) fn principal(&mut self) -> Result<Principal, Failure> {
         self.claims().map(Principal::Bearer)
     }
@@ -92,7 +91,8 @@ impl RequestContext {
     pub(in crate::http) fn claims(&mut self) -> Result<Arc<Claims>, Failure> {
         let claims = authenticate(&self.port.auth, self.headers())?;
         if !self.port.relay.is_own_shard(claims.shard, &self.head) {
-            // Its numbers mean another tenant here, so no handler gets it. Each begins with this call, and leaves the body to be forwarded.
+            // The tenant id means another tenant on this shard, so no handler may see it. Every handler authenticates first, which leaves
+            // the body unread for forwarding.
             self.forward_claims = Some(claims);
             return Err(Failure::new(Code::TokenInvalid, "the token is for another shard"));
         }
@@ -100,7 +100,7 @@ impl RequestContext {
         Ok(claims)
     }
 
-    /// Where it counts in its tenant's rate.
+    /// The rate limit scope that the request is charged to.
     pub(in crate::http) fn rate_scope(&self) -> RateScope {
         if self.local_read.is_some() {
             RateScope::Local
@@ -109,14 +109,14 @@ impl RequestContext {
         }
     }
 
-    /// How long the caller waits: `KV-Timeout`, else the cluster's default.
+    /// The deadline from `KV-Timeout`, or else from the cluster's default.
     pub(in crate::http) fn deadline(&self) -> Result<Instant, Failure> {
         let requested = headers::text(self.headers(), &HeaderName::from_static(kv::TIMEOUT))?;
         let parse = |text| expiry::duration(text).ok_or_else(|| reject::parameter("KV-Timeout", "write a duration such as 500ms or 2s"));
         self.port.app.deadline(requested.map(parse).transpose()?)
     }
 
-    /// `consistency=`, `max_staleness=` and `min_revision=`; reads only.
+    /// Parses `consistency`, `max_staleness` and `min_revision` of a read.
     pub(in crate::http) fn read_options(&mut self, query: &mut Query) -> Result<ReadOptions, Failure> {
         let parse = |text: String| {
             expiry::duration(&text).ok_or_else(|| reject::parameter("max_staleness", "write a duration such as 500ms or 5s"))
@@ -126,10 +126,10 @@ impl RequestContext {
         let consistency = match query.take("consistency")? {
             None => Consistency::Linearizable,
             Some(name) => Consistency::parse(&name, bound)
-                .ok_or_else(|| reject::parameter("consistency", "it is linearizable, leader, bounded or any"))?,
+                .ok_or_else(|| reject::parameter("consistency", "must be linearizable, leader, bounded or any"))?,
         };
         if requested.is_some() && !matches!(consistency, Consistency::Bounded(_)) {
-            return Err(reject::parameter("max_staleness", "it goes with consistency=bounded only"));
+            return Err(reject::parameter("max_staleness", "requires consistency=bounded"));
         }
         if matches!(consistency, Consistency::Bounded(_) | Consistency::Any) {
             self.local_read = Some(None);
@@ -141,15 +141,15 @@ impl RequestContext {
         })
     }
 
-    /// `ack=`; writes only.
+    /// Parses `ack` of a write.
     pub(in crate::http) fn ack(&self, query: &mut Query) -> Result<Ack, Failure> {
         let name = query.take("ack")?;
         name.map_or(Ok(Ack::Quorum), |name| {
-            Ack::parse(&name).ok_or_else(|| reject::parameter("ack", "it is quorum or all"))
+            Ack::parse(&name).ok_or_else(|| reject::parameter("ack", "must be quorum or all"))
         })
     }
 
-    /// Keeps what a read saw, for the headers.
+    /// Stores the revision, tenant and staleness of a read for the response.
     pub(in crate::http) fn record_read(&mut self, info: &ReadInfo) {
         self.revision = Some(info.revision);
         self.memory_tenant = Some(info.tenant);

@@ -1,7 +1,7 @@
-//! Where a scan goes on. In: the scan and what a page looked at last. Out: text that only this scan accepts, and the place back.
+//! Encodes and decodes scan cursors. A cursor holds the last position of a page, and is valid only for the same scan.
 //!
-//! A cursor is no secret and no permission: it is a key of the caller's own tenant. The digest is there because a cursor used with another
-//! range, or cut off on its way, would give a page that looks right and is not.
+//! A cursor is not a secret and grants no access: it holds a key of the caller's own tenant. It has a digest because a truncated cursor, or
+//! one used with another range, would otherwise return a plausible but wrong page.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use kvfleet_api::Code;
@@ -13,15 +13,15 @@ use crate::{
     state::{ScanPosition, ScanRange},
 };
 
-/// The forms of a cursor; another would begin with another number.
+/// The first byte of a cursor is its format tag.
 const AFTER_KEY: u8 = 1;
-/// Only of a scan with a delimiter.
+/// Used only by a scan with a delimiter.
 const AFTER_PREFIX: u8 = 2;
 
-/// Bytes of the digest that are kept.
+/// Length of the truncated digest.
 const DIGEST_BYTES: usize = 12;
 
-/// The tenant as its cursors name it: with its shard. Those of the first shard stay as earlier programs gave them out.
+/// The tenant's identity in a cursor, which includes its shard. Shard 0 is omitted, so that cursors of earlier releases stay valid.
 pub(in crate::http) fn owner(tenant: &str, shard: u32) -> String {
     match shard {
         0 => tenant.to_owned(),
@@ -29,7 +29,7 @@ pub(in crate::http) fn owner(tenant: &str, shard: u32) -> String {
     }
 }
 
-/// The cursor after what was reached in this scan of this tenant.
+/// Encodes the cursor that continues this tenant's scan after `position`.
 pub(in crate::http) fn encode(tenant: &str, range: &ScanRange, position: &ScanPosition) -> String {
     let (tag, last) = match position {
         ScanPosition::Key(key) => (AFTER_KEY, key),
@@ -41,11 +41,11 @@ pub(in crate::http) fn encode(tenant: &str, range: &ScanRange, position: &ScanPo
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// What to go on after.
+/// Decodes a cursor into the position to continue after.
 pub(in crate::http) fn decode(tenant: &str, range: &ScanRange, cursor: &str) -> Result<ScanPosition, Failure> {
     let reject = || {
-        let detail =
-            "it is not of this scan; send it as it came, with the same tenant, prefix, start, end, start_after, reverse and delimiter";
+        let detail = "does not belong to this scan; send it unchanged, with the same tenant, prefix, start, end, start_after, reverse and \
+             delimiter";
         reject::field(Code::InvalidCursor, "cursor", detail)
     };
     let bytes = URL_SAFE_NO_PAD.decode(cursor).map_err(|_| reject())?;
@@ -81,13 +81,13 @@ fn digest(tenant: &str, range: &ScanRange, tag: u8, last: &str) -> [u8; DIGEST_B
         start_after.as_deref(),
         Some(last),
     ] {
-        // A length before each part: no two scans have the same bytes. An absent part is no empty one.
+        // Length prefixes make the encoding unambiguous, and distinguish an absent part from an empty one.
         let length = part.map_or(u64::MAX, |part| part.len() as u64);
         context.update(&length.to_be_bytes());
         context.update(part.unwrap_or_default().as_bytes());
     }
     context.update(&[u8::from(*reverse)]);
-    // Without a delimiter, these are the bytes of programs that know none.
+    // Without a delimiter, the digest equals that of releases without delimiter support.
     if let Some(delimiter) = delimiter {
         context.update(&[tag]);
         context.update(delimiter.as_bytes());

@@ -1,5 +1,5 @@
-//! What a compressed body stands for. In: its bytes, as they arrive. Out: the decoded ones, in pieces of a bounded size, made only when they are
-//! asked for: so a few bytes that stand for gigabytes cost no more than one piece at a time. Absent: how long a body may be (`body`).
+//! Incremental decompression of request bodies. Output is produced on demand in bounded chunks, so a decompression bomb costs only one
+//! chunk at a time. `body` limits the total length.
 
 use bytes::{Buf, Bytes};
 use flate2::{Decompress, FlushDecompress, Status};
@@ -9,30 +9,28 @@ use zstd_safe::{DCtx, DParameter, InBuffer, OutBuffer, get_error_name};
 use super::{coding::Coding, reject};
 use crate::protocol::problem::Failure;
 
-/// The most bytes that are made at a time.
+/// Maximum size of a decoded chunk.
 pub(in crate::http) const CHUNK_BYTES: usize = 64 << 10;
 
-/// What a gzip decoder needs: its window of 32 KiB, tables, and the piece that is being made.
+/// Memory of a gzip decoder: its 32 KiB window, tables, and the output chunk.
 const GZIP_BYTES: u64 = 128 << 10;
 
-/// What a zstd decoder needs beside its window: tables, one block of 128 KiB, coming and going, and the piece that is being made.
+/// Memory of a zstd decoder besides its window: tables, a 128 KiB block each for input and output, and the output chunk.
 const ZSTD_BYTES: u64 = 512 << 10;
 
-/// The largest window of zstd, as a power of two: 8 MiB, which RFC 9659 sets for HTTP.
+/// The largest zstd window as a power of two: 8 MiB, the limit that RFC 9659 sets for HTTP.
 const ZSTD_WINDOW_LOG: u32 = 23;
 
-/// How many gzip streams a body may consist of, one after the other: tools that compress in blocks of 64 KiB need 128 for 8 MiB. Each costs
-/// a new window, however short it is.
+/// Limit on concatenated gzip streams, each of which costs a new window. Tools that compress in 64 KiB blocks need 128 for 8 MiB.
 const MAX_STREAMS: u32 = 1_000;
 
-/// A body that is being decoded.
 pub(in crate::http) struct Decoder {
     engine: Engine,
-    /// Streams that have begun.
+    /// Number of streams started.
     streams: u32,
-    /// The last of them has not ended.
+    /// The last stream has not ended.
     in_stream: bool,
-    /// The last piece was full, so there may be more without more input.
+    /// The last chunk was full, so more output may be available without more input.
     has_more: bool,
 }
 
@@ -62,7 +60,7 @@ impl Decoder {
         })
     }
 
-    /// The next piece, from the front of `input`; none when it needs more input.
+    /// Decodes the next chunk from the front of `input`. Returns `None` if it needs more input.
     pub(in crate::http) fn next(&mut self, input: &mut Bytes) -> Result<Option<Bytes>, Failure> {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
         while chunk.len() < CHUNK_BYTES && (self.has_more || !input.is_empty()) {
@@ -70,21 +68,21 @@ impl Decoder {
             self.step(input, &mut chunk)?;
             self.has_more = chunk.len() >= CHUNK_BYTES;
             if input.len() == input_len && chunk.len() == before && !input.is_empty() {
-                return Err(self.malformed("it does not go on"));
+                return Err(self.malformed("the decoder makes no progress"));
             }
         }
         if chunk.is_empty() {
             return Ok(None);
         }
-        // It may be all of a value, and be kept for long.
+        // The chunk may be a whole value, which is kept for a long time.
         chunk.shrink_to_fit();
         Ok(Some(chunk.into()))
     }
 
-    /// At the end of the input: whether that was the end of the body, too.
+    /// Checks at the end of the input that the last stream is complete.
     pub(in crate::http) fn finish(&self) -> Result<(), Failure> {
         if self.in_stream || self.streams == 0 {
-            return Err(self.malformed("it ends too early"));
+            return Err(self.malformed("it is truncated"));
         }
         Ok(())
     }
@@ -96,7 +94,7 @@ impl Decoder {
             self.in_stream = true;
         }
         let outcome = match &mut self.engine {
-            Engine::Gzip(_) if starts_stream && self.streams > MAX_STREAMS => Err("it consists of too many streams".to_owned()),
+            Engine::Gzip(_) if starts_stream && self.streams > MAX_STREAMS => Err("it has too many streams".to_owned()),
             Engine::Gzip(stream) => {
                 if starts_stream && self.streams > 1 {
                     *stream = gzip();
@@ -134,8 +132,8 @@ impl Decoder {
 }
 
 impl Coding {
-    /// What a decoder takes of the memory beside a body of which so much is decoded. A zstd window is as large as its sender says, but only
-    /// what has been written to it is really there.
+    /// Memory of a decoder that has produced `decoded` bytes. The sender chooses the size of a zstd window, but only the part that has been
+    /// written is resident.
     pub(super) fn decoder_bytes(self, decoded: u64) -> u64 {
         match self {
             Coding::Gzip => GZIP_BYTES,
@@ -143,10 +141,10 @@ impl Coding {
         }
     }
 
-    /// A body that is not what it says.
+    /// The failure for a body that is not valid in this coding.
     pub(super) fn malformed(self, reason: &str) -> Failure {
         let detail = format!(
-            "the body is no whole {}: {reason}; compress it again, or send it as it is, without this header",
+            "the body is not valid {}: {reason}; compress it again, or send it uncompressed and without this header",
             self.name()
         );
         reject::field(Code::InvalidBody, "Content-Encoding", detail)

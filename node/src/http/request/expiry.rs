@@ -1,5 +1,5 @@
-//! How long a record is to live. In: `ttl=` and `expires_at=`. Out: the wish, for the state machine to weigh against the tenant's limits.
-//! Absent: those limits, and the stamp that a length counts from.
+//! Parses `ttl` and `expires_at` into the requested expiry. The state machine applies the tenant's limits, and counts a TTL from the
+//! leader's timestamp.
 
 use std::time::Duration;
 
@@ -8,12 +8,12 @@ use kvfleet_api::{Code, tenant::bounds};
 use super::{query::Query, reject};
 use crate::{http::time, protocol::problem::Failure, state::Ttl};
 
-/// The wish of a write; `now_ms` is asked when a moment has to be weighed.
+/// Parses the expiry of a write. `now_ms` is called only for `expires_at`.
 pub(crate) fn from_query(query: &mut Query, now_ms: impl FnOnce() -> u64) -> Result<Ttl, Failure> {
     parse(query.take("ttl")?.as_deref(), query.take("expires_at")?.as_deref(), now_ms)
 }
 
-/// The same of texts that came in another way.
+/// Parses an expiry from the texts of its two parameters or fields.
 pub(in crate::http) fn parse(ttl: Option<&str>, expires_at: Option<&str>, now_ms: impl FnOnce() -> u64) -> Result<Ttl, Failure> {
     match (ttl, expires_at) {
         (None, None) => Ok(Ttl::Default),
@@ -40,48 +40,49 @@ fn parse_ttl(text: &str) -> Result<Ttl, Failure> {
             "write seconds (90) or a duration such as 90s, 1.5h or 1d12h (units: w, d, h, m, s, ms); 0 = no expiry",
         )),
         Some(0) => Ok(Ttl::Never),
-        Some(ms) if ms < bounds::TTL_MIN_MS => Err(invalid("ttl", "a record lives at least one second; 0 = no expiry")),
-        Some(ms) if ms > bounds::TTL_MAX_MS => Err(invalid("ttl", "a record lives at most ten years (87600h), or without end: 0")),
+        Some(ms) if ms < bounds::TTL_MIN_MS => Err(invalid("ttl", "must be at least one second; 0 = no expiry")),
+        Some(ms) if ms > bounds::TTL_MAX_MS => Err(invalid("ttl", "must be at most ten years (87600h); 0 = no expiry")),
         Some(ms) => Ok(Ttl::For(ms)),
     }
 }
 
-/// `now_ms` is the shard's time as this member knows it, which is good enough to tell a mistake (its own clock is not: one that is wrong
-/// would refuse what all others take). Whether the moment is a second ahead is for the leader's stamp to say.
+/// `now_ms` is this member's view of the shard's time, which is good enough to catch mistakes. The local clock is not: if it were wrong,
+/// this member would reject what all others accept. The leader's timestamp decides whether the expiry is at least a second ahead.
 fn parse_expires_at(text: &str, now_ms: u64) -> Result<Ttl, Failure> {
     if matches!(text, "null" | "0") {
         return Ok(Ttl::Never);
     }
-    let detail = "write a moment in RFC 3339, with its time zone (2030-01-31T12:00:00Z), or in Unix milliseconds; 0 = never";
+    let detail = "write a time in RFC 3339, with its time zone (2030-01-31T12:00:00Z), or in Unix milliseconds; 0 = never";
     let expiry_ms = time::parse(text).ok_or_else(|| invalid("expires_at", detail))?;
     if expiry_ms <= now_ms {
         return Err(invalid(
             "expires_at",
-            "the moment has passed (a number is Unix milliseconds, not seconds)",
+            "the time is in the past (a number is Unix milliseconds, not seconds)",
         ));
     }
     if expiry_ms - now_ms > bounds::TTL_MAX_MS + MAX_CLOCK_LAG_MS {
-        return Err(invalid("expires_at", "a record lives at most ten years, or without end: 0"));
+        return Err(invalid("expires_at", "must be at most ten years ahead; 0 = no expiry"));
     }
     Ok(Ttl::Until(expiry_ms))
 }
 
-/// Whether a record of an export has expired since. A number is no export's: one that has passed is a mistake, seconds for milliseconds.
+/// Tests whether an exported record has expired, or does so within the minimum TTL. Exports never use numbers, so a number in the past does
+/// not count: it is a mistake, seconds instead of milliseconds.
 pub(in crate::http) fn has_passed(expires_at: &str, now_ms: u64) -> bool {
     let is_number = expires_at.bytes().all(|byte| byte.is_ascii_digit());
     let expiry_ms = time::parse(expires_at).filter(|expiry_ms| *expiry_ms > now_ms || !is_number);
     expiry_ms.is_some_and(|expiry_ms| expiry_ms < now_ms.saturating_add(bounds::TTL_MIN_MS))
 }
 
-/// How far this member may be behind the shard's time before a moment just under the limit is refused here and not there.
+/// Tolerance for this member lagging behind the shard's time, so that it does not reject an expiry that the leader would accept.
 const MAX_CLOCK_LAG_MS: u64 = 60_000;
 
-/// A duration in milliseconds. None for any other text: the caller says what to write in its place.
+/// Parses a duration into milliseconds. Returns `None` for invalid text; the caller supplies the error message.
 pub(in crate::http) fn duration_ms(text: &str) -> Option<u64> {
     kvfleet_units::duration::milliseconds(text).ok()
 }
 
-/// A duration above zero.
+/// Parses a duration above zero.
 pub(in crate::http) fn duration(text: &str) -> Option<Duration> {
     duration_ms(text).filter(|ms| *ms > 0).map(Duration::from_millis)
 }

@@ -1,4 +1,4 @@
-//! The parsers of what strangers send to the data port, as functions of any bytes (`crate::fuzzing`).
+//! Fuzz targets for the parsers of untrusted input on the data port (`crate::fuzzing`).
 
 use axum::{
     body::Body,
@@ -46,7 +46,7 @@ pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[
 
 const NOW_MS: u64 = 1_800_000_000_000;
 
-/// The target of a request in the first line, a header in each other one.
+/// Input: the request target on the first line, and a header on each further line.
 fn head(bytes: &[u8]) {
     let mut lines = bytes.split(|byte| *byte == b'\n');
     let Ok(target) = Uri::try_from(lines.next().unwrap_or_default()) else {
@@ -73,24 +73,24 @@ fn head(bytes: &[u8]) {
         assert_eq!(
             metadata::from_headers(&emitted).as_ref().ok(),
             Some(&sent),
-            "metadata comes back as it was sent"
+            "metadata does not round-trip"
         );
         let exported = sent.iter().cloned().collect();
         assert_eq!(
             metadata::from_body(Some(exported), "").ok(),
             Some(sent),
-            "an import refuses what was exported"
+            "an import rejects exported metadata"
         );
     }
     if let Ok(Condition::Revision(revision)) = condition::for_write(&headers).map(|conditions| conditions.single) {
-        assert_ne!(revision, 0, "no record has it");
+        assert_ne!(revision, 0, "no record has revision 0");
     }
     let _ = condition::ReadConditions::parse(&headers).map(|conditions| conditions.evaluate(42));
     if let Ok(DeclaredKind {
         content_type: Some(text), ..
     }) = DeclaredKind::parse(&headers)
     {
-        assert!(kind::is_media_type(&text), "an import refuses what was exported");
+        assert!(kind::is_media_type(&text), "an import rejects an exported media type");
     }
     let _ = (headers::check(&headers, &[], &[]), PreferReturn::parse(&headers));
     let _ = (Coding::for_request(&headers), Coding::for_response(&headers));
@@ -103,7 +103,7 @@ fn header(line: &[u8]) -> Option<(HeaderName, HeaderValue)> {
     Some((name, HeaderValue::from_bytes(line[colon + 1..].trim_ascii()).ok()?))
 }
 
-/// The key of the one record that a target names.
+/// The key of the single record that a request target names.
 fn key_of(target: &Uri) -> Option<String> {
     let mut query = Query::parse(target.query()).ok()?;
     match Route::parse(target.path()).ok()?.resource {
@@ -113,7 +113,7 @@ fn key_of(target: &Uri) -> Option<String> {
     }
 }
 
-/// In lines: a cursor; the tenant; prefix, start, end and delimiter, none where the line is empty; the key that was reached.
+/// Input, one per line: a cursor, the tenant, prefix, start, end and delimiter (empty if unset), and the last key.
 fn cursor(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     let mut lines = text.split('\n');
@@ -128,20 +128,27 @@ fn cursor(bytes: &[u8]) {
         ..ScanRange::default()
     };
     if let Ok(position) = cursor::decode(tenant, &range, sent) {
-        assert_eq!(cursor::encode(tenant, &range, &position), sent, "another text for the same place");
+        assert_eq!(
+            cursor::encode(tenant, &range, &position),
+            sent,
+            "two cursors encode the same position"
+        );
     }
     let position = ScanPosition::Key(line().to_owned());
     let encoded = cursor::encode(tenant, &range, &position);
     assert_eq!(cursor::decode(tenant, &range, &encoded).ok(), Some(position));
     assert!(
         cursor::decode(&format!("{tenant}x"), &range, &encoded).is_err(),
-        "it opens for another tenant"
+        "the cursor is accepted for another tenant"
     );
     let reversed = ScanRange { reverse: true, ..range };
-    assert!(cursor::decode(tenant, &reversed, &encoded).is_err(), "it opens another scan");
+    assert!(
+        cursor::decode(tenant, &reversed, &encoded).is_err(),
+        "the cursor is accepted for another scan"
+    );
 }
 
-/// A JSON body of any call that writes.
+/// Input: the JSON body of any write request.
 fn operations(bytes: &[u8]) {
     let body = Bytes::copy_from_slice(bytes);
     for form in canonical::forms(bytes) {
@@ -168,7 +175,7 @@ fn operations(bytes: &[u8]) {
     let _ = json::parse::<RawCheck>(&body).map(|sent| sent.into_check("/if/0"));
 }
 
-/// What is taken from a request is the same on every member.
+/// Checks that a parsed operation survives the log encoding, so that every member applies the same one.
 fn check_round_trip(operation: Result<Operation, Failure>) {
     if let Ok(operation) = operation {
         let proposal = Proposal {
@@ -179,7 +186,7 @@ fn check_round_trip(operation: Result<Operation, Failure>) {
     }
 }
 
-/// A JSON value and, behind a NUL, a patch of it.
+/// Input: a JSON value, a NUL, and a patch.
 fn patch(bytes: &[u8]) {
     let Some((value, patch)) = std::str::from_utf8(bytes).ok().and_then(|text| text.split_once('\0')) else {
         return;
@@ -191,19 +198,19 @@ fn patch(bytes: &[u8]) {
     if let Ok(steps) = json::parse::<Vec<PatchStep<'_>>>(patch.as_bytes())
         && let Ok(patched) = Patch::Json(steps).apply(value)
     {
-        assert!(serde_json::from_str::<&RawValue>(&patched).is_ok(), "no JSON: {patched}");
+        assert!(serde_json::from_str::<&RawValue>(&patched).is_ok(), "invalid JSON: {patched}");
     }
     if let Ok(merge) = json::parse::<&RawValue>(patch.as_bytes())
         && let Ok(patched) = Patch::Merge(merge).apply(value)
     {
-        assert!(serde_json::from_str::<&RawValue>(&patched).is_ok(), "no JSON: {patched}");
+        assert!(serde_json::from_str::<&RawValue>(&patched).is_ok(), "invalid JSON: {patched}");
         if let (Some(value), Some(patch)) = (parsed(value), parsed(patch)) {
             assert_eq!(parsed(&patched), Some(reference_merge(value, patch)), "RFC 7396");
         }
     }
 }
 
-/// `MergePatch` as RFC 7396 writes it.
+/// The `MergePatch` algorithm of RFC 7396.
 fn reference_merge(target: Value, patch: Value) -> Value {
     let Value::Object(patch) = patch else { return patch };
     let mut members = match target {
@@ -219,7 +226,7 @@ fn reference_merge(target: Value, patch: Value) -> Value {
     members.into()
 }
 
-/// A value, of whatever kind it may be; and a moment.
+/// Input: a value of any kind, which is also parsed as a time.
 fn value(bytes: &[u8]) {
     for kind in kind::valid_kinds(bytes) {
         if kind == kvfleet_api::record::Kind::List {
@@ -235,13 +242,13 @@ fn value(bytes: &[u8]) {
     }
 }
 
-/// A compressed body; the first byte says with what.
+/// Input: one byte that selects the coding, then a compressed body.
 fn compressed(bytes: &[u8]) {
     let Some((coding, bytes)) = bytes.split_first() else { return };
     let coding = if coding % 2 == 0 { Coding::Gzip } else { Coding::Zstd };
     let mut decoder = Decoder::new(coding).unwrap();
     let mut input = Bytes::copy_from_slice(bytes);
-    // A body is read up to its limit: so few bytes may stand for gigabytes.
+    // Stop early, as a body's limit would: a few bytes may expand to gigabytes.
     for _ in 0..4 {
         match decoder.next(&mut input) {
             Ok(Some(chunk)) => assert!(chunk.len() <= CHUNK_BYTES && !chunk.is_empty()),
@@ -254,7 +261,7 @@ fn compressed(bytes: &[u8]) {
     }
 }
 
-/// A body of lines that comes in parts; the first byte says how long they are.
+/// Input: one byte that selects the chunk size, then a body of lines.
 fn lines(bytes: &[u8]) {
     const MAX_LINE_BYTES: u64 = 256;
     let Some((part, bytes)) = bytes.split_first() else { return };
@@ -276,7 +283,7 @@ fn lines(bytes: &[u8]) {
         while let Ok(line) = lines.next(|_| Failure::new(kvfleet_api::Code::ValueTooLarge, "")).await {
             let next = expected.next();
             let Some(line) = line else {
-                assert!(next.is_none_or(<[u8]>::is_empty) && expected.peek().is_none(), "lines are left out");
+                assert!(next.is_none_or(<[u8]>::is_empty) && expected.peek().is_none(), "lines are missing");
                 return;
             };
             assert_eq!(Some(line.as_ref()), next);

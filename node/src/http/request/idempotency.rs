@@ -1,7 +1,7 @@
-//! `Idempotency-Key` (draft-ietf-httpapi-idempotency-key-header). In: a request with its body. Out: by what the request is known when it is sent
-//! again. Absent: what happens then (`state::request_id`).
+//! Parses `Idempotency-Key` (draft-ietf-httpapi-idempotency-key-header), and computes the ids by which a retry is recognized.
+//! `state::request_id` handles the retry.
 //!
-//! The draft has the key as a quoted string. Many clients send it without the quotes, so that is understood too, and both are the same key.
+//! The draft defines the key as a quoted string. Many clients omit the quotes, so both spellings are accepted as the same key.
 
 use axum::http::{HeaderMap, HeaderName, Method, header};
 use kvfleet_api::{Code, header as kv};
@@ -10,20 +10,18 @@ use ring::digest::{Context, SHA256};
 use super::{canonical, context::RequestContext, headers, reject};
 use crate::{protocol::problem::Failure, state::RequestId};
 
-/// The longest key, bytes.
 const MAX_KEY_BYTES: usize = 255;
 
-/// The key of this request, if it has one.
 fn parse_key(headers: &HeaderMap) -> Result<Option<String>, Failure> {
     let Some(text) = headers::text(headers, &const { HeaderName::from_static(kv::IDEMPOTENCY_KEY) })? else {
         return Ok(None);
     };
-    let detail = "it is a string of 1 to 255 visible ASCII characters, such as \"6f1c9f0e\"; a random UUID for each new request is best";
+    let detail = "must be 1 to 255 visible ASCII characters, such as \"6f1c9f0e\"; use a random UUID for each new request";
     let key = unquote(text).filter(|key| (1..=MAX_KEY_BYTES).contains(&key.len()));
     key.map(Some).ok_or_else(|| reject::parameter("Idempotency-Key", detail))
 }
 
-/// What stands in quotes, or the whole where there are none.
+/// Returns the content of a quoted string, or the text itself if it has no quotes. Returns `None` if it is malformed.
 fn unquote(text: &str) -> Option<String> {
     let Some(quoted) = text.strip_prefix('"') else {
         return text
@@ -58,7 +56,7 @@ impl Payload<'_> {
     pub(in crate::http) const JSON: Self = Payload::Command("application/json");
 }
 
-/// The ids under which a request may be remembered; empty without a key. A new request is remembered under the first.
+/// The ids under which a request may be cached; empty without a key. A new request is cached under the first.
 ///
 /// They differ in the content hash: one for each canonical form, and one for the request as it was sent, which release 5c8ae2d stores.
 #[derive(Debug)]
@@ -82,7 +80,7 @@ impl RequestIds {
 }
 
 impl RequestContext {
-    /// Computes the ids of this request. `shows_record` says whether the answer has the record.
+    /// Computes the ids of this request. `returns_record` is whether the response includes the record.
     pub(in crate::http) fn request_ids(&self, body: (&[u8], Payload<'_>), returns_record: bool) -> Result<RequestIds, Failure> {
         let Some(key) = parse_key(self.headers())? else {
             return Ok(RequestIds(Vec::new()));
@@ -101,7 +99,7 @@ impl RequestContext {
     }
 }
 
-/// Hashes all that says what the request does. How it is acknowledged, how long its sender waits and which answer is preferred may differ.
+/// Hashes everything that determines the request's effect. A retry may differ in `ack`, the timeout and the preferred response.
 fn content_hashes(
     method: &Method,
     path: &str,
@@ -122,7 +120,7 @@ fn content_hashes(
     let mut params: Vec<&str> = params.collect();
     let as_sent = content_hash(method, path, &relevant, &params, body);
 
-    // The canonical query is that of the clients: `timestamp` comes last, and no query is one empty member.
+    // The canonical query is that of the clients: `timestamp` comes last, and an absent query is one empty parameter.
     params.retain(|param| !param.is_empty());
     params.sort_unstable_by_key(|param| (param.starts_with("timestamp="), *param));
     params.resize(params.len().max(1), "");
@@ -151,7 +149,7 @@ fn content_hash(method: &Method, path: &str, headers: &[(&str, &[u8])], query: &
     hash_parts(parts.chain(headers).chain(query.iter().map(|param| param.as_bytes())).chain([body]))
 }
 
-/// A number for which no other parts can be found.
+/// A collision-resistant hash: the first 128 bits of SHA-256 over the length-prefixed parts.
 fn hash_parts<'p>(parts: impl IntoIterator<Item = &'p [u8]>) -> u128 {
     let mut context = Context::new(&SHA256);
     for part in parts {

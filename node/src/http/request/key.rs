@@ -1,4 +1,4 @@
-//! Keys as they come in. In: a path's rest, or the query. Out: the key. Absent: the tenant's limit on its length.
+//! Parses keys from the path or the query, and builds `Location`. The tenant's limit on key length is checked later.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use kvfleet_api::{Code, path::TENANTS};
@@ -13,26 +13,26 @@ use crate::protocol::problem::Failure;
 /// Everything but RFC 3986's unreserved characters and `/`.
 const PATH_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
 
-/// A longer key goes into `Location` as base64url, at most 2,731 bytes: nginx answers 502 if the response headers exceed 4 KiB.
+/// A longer key goes into `Location` as base64url, at most 2,731 bytes: nginx returns 502 if the response headers exceed 4 KiB.
 const MAX_PERCENT_ENCODED: usize = 3 << 10;
 
-/// The key that a request for one record names: in its path, or as `key=`; as base64url with `key_encoding=base64url`.
+/// Parses the key of a single-record request, from the path or from `key=`. With `key_encoding=base64url` it is base64url.
 pub(in crate::http) fn parse(path_key: Option<&str>, query: &mut Query) -> Result<String, Failure> {
     let in_query = query.take("key")?;
     let encoding = query.take("key_encoding")?;
     let text = match (path_key, in_query) {
         (Some(raw), None) => decode(raw)?,
         (None, Some(key)) => key,
-        (Some(_), Some(_)) => return Err(reject::parameter("key", "the path names a key already; leave key= out")),
+        (Some(_), Some(_)) => return Err(reject::parameter("key", "the path already names a key; omit key=")),
         (None, None) => {
-            let detail = "this call is for one record: put its key after /keys/, or give it as key=";
+            let detail = "this request needs a key: put it after /keys/, or pass it as key=";
             return Err(reject::parameter("key", detail));
         }
     };
     apply_encoding(text, encoding.as_deref())
 }
 
-/// The keys of a request for many records, in their order: each as `key=`, all encoded alike.
+/// Parses every `key=` of a multi-record request, in order. All keys have the same encoding.
 pub(in crate::http) fn parse_all(query: &mut Query) -> Result<Vec<String>, Failure> {
     let encoding = query.take("key_encoding")?;
     let in_query = query.take_all("key").into_iter();
@@ -45,7 +45,7 @@ fn apply_encoding(text: String, encoding: Option<&str>) -> Result<String, Failur
         Some("base64url") => {
             let bytes = URL_SAFE_NO_PAD
                 .decode(text.trim_end_matches('='))
-                .map_err(|_| invalid("the key is no base64url, as key_encoding says"))?;
+                .map_err(|_| invalid("the key is not valid base64url, which key_encoding requires"))?;
             String::from_utf8(bytes).map_err(|_| invalid("the key must be UTF-8"))?
         }
         Some(_) => return Err(reject::parameter("key_encoding", "the only encoding is base64url")),
@@ -53,10 +53,10 @@ fn apply_encoding(text: String, encoding: Option<&str>) -> Result<String, Failur
     check(key)
 }
 
-/// A key or a bound of a scan: what every tenant's keys have in common.
+/// Checks the rules that apply to the keys of all tenants.
 fn check(key: String) -> Result<String, Failure> {
     if key.is_empty() {
-        return Err(invalid("the key is empty; it has at least one character"));
+        return Err(invalid("the key is empty; it must have at least one character"));
     }
     if key.contains('\0') {
         return Err(invalid("the key must not contain NUL (%00)"));
@@ -64,7 +64,7 @@ fn check(key: String) -> Result<String, Failure> {
     Ok(key)
 }
 
-/// Percent-decodes once. `+` is itself: this is a path, no form.
+/// Percent-decodes once. `+` stays as it is, because this is a path and not a form.
 pub(in crate::http) fn decode(raw: &str) -> Result<String, Failure> {
     if !has_valid_escapes(raw) {
         return Err(invalid(
@@ -77,7 +77,7 @@ pub(in crate::http) fn decode(raw: &str) -> Result<String, Failure> {
     Ok(decoded.into_owned())
 }
 
-/// Where the record is, for `Location`.
+/// The record's URL for `Location`.
 pub(in crate::http) fn location(tenant: &str, key: &str) -> String {
     // A client's URL library would resolve dot segments; in a query they stay.
     let suffix = if key.split('/').any(|segment| matches!(segment, "." | "..")) {

@@ -1,5 +1,5 @@
-//! The kind of a value. In: `KV-Kind`, else `Content-Type`; and the value. Out: the kind, when the value fits it. Only the text encoding
-//! of JSON and of a list is ever changed.
+//! Determines the kind of a value from `KV-Kind`, or else from `Content-Type`, and validates the value against it. A value is never
+//! changed, except for the text encoding of JSON and lists.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use kvfleet_api::{Code, header as kv};
@@ -14,14 +14,13 @@ use crate::{
 /// The media type of an envelope.
 pub(in crate::http) const ITEM_TYPE: &str = "application/vnd.kv.item+json";
 
-/// A media type is kept with the record and charged to no quota, so it is short.
+/// A media type is stored with the record but not charged to the quota, so it must be short.
 const MAX_TYPE_BYTES: usize = 256;
 
-/// Objects and lists that a JSON value may have inside each other: as many as serde and a patch go into. Most programs that read JSON have a limit
-/// of that kind, or run out of stack.
+/// Nesting limit of a JSON value, equal to that of serde and of patches. Most JSON parsers have such a limit, or overflow their stack.
 pub(in crate::http) const MAX_DEPTH: usize = 128;
 
-/// What the head of a write says of its value.
+/// The kind and media type that the headers of a write declare.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::http) struct DeclaredKind {
     pub(in crate::http) kind: Kind,
@@ -39,13 +38,13 @@ impl DeclaredKind {
         Ok(value)
     }
 
-    /// Before the body is read.
+    /// Needs only the headers, so it runs before the body is read.
     pub(in crate::http) fn parse(headers: &HeaderMap) -> Result<Self, Failure> {
         let content_type = headers::text(headers, &header::CONTENT_TYPE)?;
         if content_type.is_some_and(|text| text.len() > MAX_TYPE_BYTES) {
             return Err(reject::parameter(
                 "Content-Type",
-                format!("it may have at most {MAX_TYPE_BYTES} characters"),
+                format!("must have at most {MAX_TYPE_BYTES} characters"),
             ));
         }
         let media = content_type.map(media_type).unwrap_or_default();
@@ -55,7 +54,7 @@ impl DeclaredKind {
         }
         let kind = match headers::text(headers, &HeaderName::from_static(kv::KIND))? {
             None => kind_for_media(&media),
-            Some(name) => Kind::parse(name).ok_or_else(|| reject::parameter("KV-Kind", "it is string, json, bytes, counter or list"))?,
+            Some(name) => Kind::parse(name).ok_or_else(|| reject::parameter("KV-Kind", "must be string, json, bytes, counter or list"))?,
         };
         Ok(DeclaredKind {
             kind,
@@ -64,28 +63,28 @@ impl DeclaredKind {
     }
 }
 
-/// Whether a media type that came in a body can go out as a header.
+/// Tests whether a media type from a JSON body can be sent as a header.
 pub(in crate::http) fn is_media_type(text: &str) -> bool {
-    // No more is asked of it than of a header: what was taken from there comes back in an import.
+    // No stricter than for a header, because an import must accept every media type that a header has set.
     text.len() <= MAX_TYPE_BYTES && text.trim() == text && HeaderValue::from_str(text).is_ok() && media_type(text) != ITEM_TYPE
 }
 
-/// Refuses a body that says to be something else than JSON.
+/// Rejects a body whose `Content-Type` is set and is not JSON.
 pub(in crate::http) fn check_json(headers: &HeaderMap) -> Result<(), Failure> {
     check_media(headers, "application/json")
 }
 
-/// Refuses a body that says to be something else than this.
+/// Rejects a body whose `Content-Type` is set and is not `expected`.
 pub(in crate::http) fn check_media(headers: &HeaderMap, expected: &str) -> Result<(), Failure> {
     let media = headers::text(headers, &header::CONTENT_TYPE)?.map(media_type);
     if media.is_none_or(|media| media == expected) {
         return Ok(());
     }
-    let detail = format!("this call takes {expected}");
+    let detail = format!("this endpoint takes {expected}");
     Err(reject::field(Code::UnsupportedMediaType, "Content-Type", detail))
 }
 
-/// Whether a value is of this kind.
+/// Checks that a value is valid for this kind.
 pub(in crate::http) fn check(kind: Kind, value: &[u8]) -> Result<(), Failure> {
     let reject = |detail: String| Failure::new(Code::InvalidBody, detail).pointer("");
     if kind == Kind::Bytes {
@@ -100,13 +99,13 @@ pub(in crate::http) fn check(kind: Kind, value: &[u8]) -> Result<(), Failure> {
     if kind == Kind::Json {
         let not_json = |error| {
             reject(format!(
-                "the value is no JSON: {error}; send it with KV-Kind: string, or correct it"
+                "the value is not valid JSON: {error}; send it with KV-Kind: string, or correct it"
             ))
         };
         serde_json::from_str::<IgnoredAny>(text).map_err(not_json)?;
         if is_too_deep(value) {
             return Err(reject(format!(
-                "the value is more than {MAX_DEPTH} objects and lists deep; send it with KV-Kind: string, or make it flatter"
+                "the value is nested more than {MAX_DEPTH} levels deep; send it with KV-Kind: string, or flatten it"
             )));
         }
     }
@@ -120,15 +119,15 @@ pub(in crate::http) fn check(kind: Kind, value: &[u8]) -> Result<(), Failure> {
     }
     if kind == Kind::Counter && parse_counter(value).is_none() {
         return Err(reject(
-            "a counter is a whole number of 64 bits, such as -17, without a plus or leading zeros".to_owned(),
+            "a counter must be a 64-bit integer, such as -17, without a plus sign or leading zeros".to_owned(),
         ));
     }
     Ok(())
 }
 
-/// Whether JSON goes deeper than [`MAX_DEPTH`].
+/// Tests whether JSON is nested deeper than [`MAX_DEPTH`].
 pub(in crate::http) fn is_too_deep(json: &[u8]) -> bool {
-    // Nearly every value has no more of them in all.
+    // Fast path: nearly every value has fewer opening brackets than that in total.
     if json.iter().filter(|byte| matches!(byte, b'[' | b'{')).count() <= MAX_DEPTH {
         return false;
     }
@@ -146,12 +145,12 @@ pub(in crate::http) fn is_too_deep(json: &[u8]) -> bool {
     })
 }
 
-/// The kinds that a value may be of.
+/// The kinds for which a value is valid.
 pub(in crate::http) fn valid_kinds(value: &[u8]) -> Vec<Kind> {
     Kind::ALL.iter().copied().filter(|kind| check(*kind, value).is_ok()).collect()
 }
 
-/// The type without its parameters, lower case.
+/// The media type in lower case, without parameters.
 pub(in crate::http) fn media_type(text: &str) -> String {
     text.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
 }
@@ -222,7 +221,7 @@ mod tests {
         assert!(fits(Kind::Json, deep(MAX_DEPTH).as_bytes()) && !fits(Kind::Json, deep(MAX_DEPTH + 1).as_bytes()));
         assert!(
             fits(Kind::Json, format!("[{}1]", "[],".repeat(MAX_DEPTH)).as_bytes()),
-            "many, and not deep"
+            "wide but not deep"
         );
         for (kind, value) in [
             (Kind::String, &[0xff][..]),

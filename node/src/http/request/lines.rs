@@ -1,4 +1,4 @@
-//! A body of lines, read as it comes. In: the upload. Out: one line after the other, however long the body is. Absent: what a line says.
+//! Reads a request body of any length line by line, as it arrives.
 
 use bytes::{Bytes, BytesMut};
 use tokio::time::{Duration, Instant};
@@ -14,38 +14,37 @@ use crate::{
     protocol::{json::Transcoder, problem::Failure},
 };
 
-/// How long a body may take to come: its next part as any other, all of it as long as a large tenant's takes.
+/// The usual timeout for each chunk, and a total that suffices for the import of a large tenant.
 const TIMEOUTS: BodyTimeouts = BodyTimeouts {
     chunk: Duration::from_secs(10),
     total: Duration::from_secs(6 * 3_600),
 };
 
-/// The lines of a body.
 pub(in crate::http) struct LineReader<'u> {
     body: &'u mut RequestBody,
     memory: TenantMemory<'u>,
-    /// The longest line.
     max_line_bytes: usize,
     decoder: Option<Decoder>,
     transcoder: Transcoder,
     deadline: Instant,
-    /// What has come and is not decoded.
+    /// Input that is not decompressed yet.
     encoded: Bytes,
-    /// What has come and is not handed out.
+    /// Text that has not been returned yet.
     buffer: BytesMut,
-    /// Before this there is no end of a line in the buffer.
+    /// The buffer has no line break before this offset.
     searched: usize,
     is_eof: bool,
-    /// Decoded bytes that have not been asked for yet.
+    /// Decoded bytes received since the last `take_uncharged`.
     uncharged: u64,
     share: Option<Share>,
     wait_slot: Option<Share>,
 }
 
 impl<'u> LineReader<'u> {
+    /// Acquires the wait slot up front, because the request also waits for things other than its body.
+    ///
     /// # Errors
-    /// For a coding that is not known; when too many requests of the tenant wait. This one has its place from the beginning: it waits for more than
-    /// its body.
+    /// Fails for an unknown coding, or if too many requests of the tenant are waiting.
     pub(in crate::http) fn new(body: &'u mut RequestBody, memory: TenantMemory<'u>, max_line_bytes: u64) -> Result<Self, Failure> {
         let coding = body.coding()?;
         Ok(LineReader {
@@ -65,20 +64,21 @@ impl<'u> LineReader<'u> {
         })
     }
 
-    /// When the body is given up, whatever has come of it.
+    /// The time by which the whole body must have arrived.
     pub(in crate::http) fn deadline(&self) -> Instant {
         self.deadline
     }
 
-    /// Bytes that have come since this was last asked, decoded. They count in the tenant's rate here, and not as those of other bodies do.
+    /// Returns the decoded bytes received since the last call. The caller charges them to the rate limit; they are not charged with the
+    /// response, as other bodies are.
     pub(in crate::http) fn take_uncharged(&mut self) -> u64 {
         std::mem::take(&mut self.uncharged)
     }
 
-    /// The next line as UTF-8, without its end; none behind the last one.
+    /// Returns the next line as UTF-8, without its line break, or `None` after the last line.
     ///
     /// # Errors
-    /// `too_long`, given the start of the line; those of [`RequestBody::read`] and of [`Transcoder`].
+    /// `too_long`, called with the start of the line; the errors of [`RequestBody::read`] and of [`Transcoder`].
     pub(in crate::http) async fn next(&mut self, too_long: impl Fn(&[u8]) -> Failure) -> Result<Option<Bytes>, Failure> {
         loop {
             let rest = self.buffer.get(self.searched..).unwrap_or_default();
@@ -107,12 +107,12 @@ impl<'u> LineReader<'u> {
         &self.buffer
     }
 
-    /// Takes what comes next into the buffer.
+    /// Appends the next chunk to the buffer.
     async fn fill(&mut self) -> Result<(), Failure> {
         if let Some(decoder) = &mut self.decoder
             && let Some(decoded) = decoder.next(&mut self.encoded)?
         {
-            // Others go on between two pieces, however much stands in a part.
+            // Yield between decoded chunks, however much one input chunk expands.
             tokio::task::yield_now().await;
             return self.push(&decoded).await;
         }
@@ -134,7 +134,7 @@ impl<'u> LineReader<'u> {
     async fn push(&mut self, chunk: &[u8]) -> Result<(), Failure> {
         self.uncharged += chunk.len() as u64;
         let chunk = self.transcoder.push(chunk)?;
-        // The lines that were handed out are in the same memory until they are let go, so twice as much is counted.
+        // Returned lines keep their allocation alive until they are dropped, so charge twice the size.
         let needed = 2 * (self.buffer.len() + chunk.len()) as u64 + Coding::Zstd.decoder_bytes(0);
         self.memory.reserve(&mut self.share, needed).await?;
         self.buffer.extend_from_slice(&chunk);

@@ -1,5 +1,5 @@
-//! Metadata of a record. In: `KV-Meta-*` and `KV-Metadata` headers, or the member `meta` of an envelope. Out: names without the prefix,
-//! sorted, and back to headers.
+//! Converts record metadata from `KV-Meta-*` and `KV-Metadata` headers, or from the `meta` field of an envelope, and back to headers. Names
+//! are stored sorted and without the prefix.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -13,7 +13,6 @@ use serde::{
 use super::reject;
 use crate::protocol::{json::invalid, problem::Failure};
 
-/// The metadata that a write sends.
 pub(in crate::http) fn from_headers(headers: &HeaderMap) -> Result<Vec<(String, String)>, Failure> {
     let mut metadata = Vec::new();
     for (name, value) in headers {
@@ -30,7 +29,7 @@ pub(in crate::http) fn from_headers(headers: &HeaderMap) -> Result<Vec<(String, 
     metadata.sort();
     let repeated = |name: &&HeaderName| name.as_str().starts_with(kv::META_PREFIX) && headers.get_all(*name).iter().nth(1).is_some();
     match headers.keys().find(repeated) {
-        Some(name) => Err(reject::parameter(name.as_str(), "the header may be sent once")),
+        Some(name) => Err(reject::parameter(name.as_str(), "the header may be sent only once")),
         None => Ok(metadata),
     }
 }
@@ -56,7 +55,7 @@ fn add_object(headers: &HeaderMap, metadata: &mut Vec<(String, String)>) -> Resu
     Ok(())
 }
 
-/// Texts by name, each name once.
+/// Deserializes an object of strings, and rejects duplicate names.
 pub(super) fn string_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<BTreeMap<String, String>>, D::Error> {
     struct MapVisitor;
 
@@ -64,7 +63,7 @@ pub(super) fn string_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<O
         type Value = Option<BTreeMap<String, String>>;
 
         fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-            formatter.write_str("an object of texts")
+            formatter.write_str("an object of strings")
         }
 
         fn visit_unit<E>(self) -> Result<Self::Value, E> {
@@ -75,7 +74,7 @@ pub(super) fn string_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<O
             let mut string_map = BTreeMap::new();
             while let Some((name, text)) = entries.next_entry::<String, String>()? {
                 if string_map.insert(name, text).is_some() {
-                    return Err(A::Error::custom("a name is there twice"));
+                    return Err(A::Error::custom("duplicate name"));
                 }
             }
             Ok(Some(string_map))
@@ -84,7 +83,7 @@ pub(super) fn string_map<'de, D: Deserializer<'de>>(deserializer: D) -> Result<O
     deserializer.deserialize_any(MapVisitor)
 }
 
-/// The metadata of an envelope that stands at `at`. Only what can go out as a header comes in.
+/// Validates the metadata of the envelope at `pointer`. Accepts only entries that can be sent as headers.
 pub(in crate::http) fn from_body(meta: Option<BTreeMap<String, String>>, pointer: &str) -> Result<Vec<(String, String)>, Failure> {
     let meta = meta.unwrap_or_default();
     for (name, value) in &meta {
@@ -93,24 +92,23 @@ pub(in crate::http) fn from_body(meta: Option<BTreeMap<String, String>>, pointer
         if name.is_empty() || header.is_err() || name.bytes().any(|byte| byte.is_ascii_uppercase()) {
             return Err(invalid(
                 &pointer,
-                "a name is part of a header's: lower case letters, digits, `-`, `_` and `.`",
+                "a name becomes part of a header name: use lower case letters, digits, `-`, `_` and `.`",
             ));
         }
         if value.trim_matches([' ', '\t']) != value || HeaderValue::from_bytes(value.as_bytes()).is_err() {
             return Err(invalid(
                 &pointer,
-                "it travels as a header, so it has no line breaks, and no spaces at its ends",
+                "the value is sent as a header, so it must not have line breaks, or leading or trailing spaces",
             ));
         }
     }
     Ok(meta.into_iter().collect())
 }
 
-/// Adds a record's metadata to an answer.
 pub(in crate::http) fn to_headers(metadata: &[(String, String)], headers: &mut HeaderMap) {
     for (name, value) in metadata {
         let name = HeaderName::try_from(format!("{}{name}", kv::META_PREFIX));
-        // What came as a header goes as one.
+        // Always succeeds, because metadata is validated when it is written.
         if let (Ok(name), Ok(value)) = (name, HeaderValue::from_bytes(value.as_bytes())) {
             headers.insert(name, value);
         }

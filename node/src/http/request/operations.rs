@@ -1,7 +1,7 @@
-//! Operations that come in a JSON body: those of a batch and of a transaction, and the one of a `POST /keys`. In: the body. Out: what the
-//! state machine is to do, in their order, each fault with a pointer to its place. Absent: limits of the tenant.
+//! Parses the operations in a JSON body (batch, transaction, `POST /keys`) into operations of the state machine. Each error has a JSON
+//! pointer to its field. The tenant's limits are checked later.
 //!
-//! A value goes from the body into the operation as it stands there: a JSON value is never parsed, so its numbers stay what they are.
+//! Values are taken from the body verbatim: a JSON value is never re-encoded, so its numbers keep their digits.
 
 pub(in crate::http) mod import_line;
 
@@ -30,7 +30,7 @@ use crate::{
     state::{Add, Check, Condition, Delete, ListEnd, NewValue, Operation, Pop, Push, Put, Ttl, Update, each_element},
 };
 
-/// One operation, as it is sent.
+/// An operation as sent by the client.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct RawOperation<'b> {
@@ -49,26 +49,26 @@ pub(in crate::http) struct RawOperation<'b> {
     #[serde(borrow, default, deserialize_with = "present")]
     expires_at: Option<&'b RawValue>,
     r#if: Option<Object<RawCondition>>,
-    /// Of `add`: how much, and between which bounds the sum must stay. Digits, in quotes or not.
+    /// For `add`: the amount, and the bounds that the result must stay within. Integers, optionally quoted.
     #[serde(borrow, default, deserialize_with = "present")]
     add: Option<&'b RawValue>,
     #[serde(borrow)]
     min: Option<&'b RawValue>,
     #[serde(borrow)]
     max: Option<&'b RawValue>,
-    /// Of `push`: an array of strings.
+    /// For `push`: an array of strings.
     #[serde(borrow, default, deserialize_with = "present")]
     values: Option<&'b RawValue>,
-    /// Of `pop`: how many.
+    /// For `pop`: the number of elements.
     count: Option<u32>,
-    /// Of both: where.
+    /// For `push` and `pop`: the end of the list.
     end: Option<ListEnd>,
-    /// When it happened, says the client.
+    /// The client's time of the write.
     #[serde(borrow)]
     timestamp: Option<&'b RawValue>,
 }
 
-/// A list of a batch. What is beyond the limit of any call is counted and not kept.
+/// A list in a batch. Items beyond the hard limit of any request are counted but not kept.
 #[derive(Debug)]
 pub(in crate::http) struct BoundedList<T> {
     items: Vec<T>,
@@ -114,10 +114,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for BoundedList<T> {
 }
 
 impl<T> BoundedList<T> {
-    /// All of it.
-    ///
-    /// # Errors
-    /// When there is more than the call may have.
+    /// Returns the items, or fails if there are more than `max`.
     pub(in crate::http) fn into_vec(self, max: u64) -> Result<Vec<T>, Failure> {
         if self.excess == 0 && self.items.len() as u64 <= max {
             Ok(self.items)
@@ -127,15 +124,15 @@ impl<T> BoundedList<T> {
     }
 }
 
-/// What is done.
+/// The `op` field of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(in crate::http) enum OpType {
-    /// Writes a record, whatever is there.
+    /// Creates or replaces a record.
     Put,
-    /// Writes a record where there is none.
+    /// Creates a record that must not exist.
     Create,
-    /// Changes a record that is there.
+    /// Changes a record that must exist.
     Update,
     /// Deletes a record.
     Delete,
@@ -143,11 +140,11 @@ pub(in crate::http) enum OpType {
     Add,
     /// Adds elements to a list.
     Push,
-    /// Takes elements off a list.
+    /// Removes elements from a list.
     Pop,
 }
 
-/// What must hold of a record: one of the two.
+/// The condition of an operation. Exactly one field must be set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct RawCondition {
@@ -166,26 +163,25 @@ pub(in crate::http) struct RawCheck {
     exists: Option<bool>,
 }
 
-/// What is there, be it `null`.
+/// Deserializes a present field as `Some`, even if it is `null`.
 pub(super) fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de RawValue>, D::Error> {
     <&RawValue>::deserialize(deserializer).map(Some)
 }
 
 impl RawCondition {
-    /// # Errors
-    /// When it says nothing, or two things.
+    /// Fails unless exactly one field is set.
     fn condition(self, pointer: &str) -> Result<Condition, Failure> {
         match (self.revision, self.exists) {
             (Some(0), None) | (None, Some(false)) => Ok(Condition::Absent),
             (Some(revision), None) => Ok(Condition::Revision(revision)),
             (None, Some(true)) => Ok(Condition::Present),
-            (None, None) | (Some(_), Some(_)) => Err(invalid(pointer, "say either `revision` (0 = absent) or `exists`")),
+            (None, None) | (Some(_), Some(_)) => Err(invalid(pointer, "set exactly one of `revision` (0 = absent) and `exists`")),
         }
     }
 }
 
 impl RawCheck {
-    /// The check that stands at `at`.
+    /// Converts the check at `pointer`.
     pub(in crate::http) fn into_check(self, pointer: &str) -> Result<Check, Failure> {
         let RawCheck { key, revision, exists } = self;
         let condition = RawCondition { revision, exists }.condition(pointer)?;
@@ -195,40 +191,40 @@ impl RawCheck {
 }
 
 impl<'b> RawOperation<'b> {
-    /// The same for a call that does only this.
+    /// Sets `op` for an endpoint that has only this operation, and rejects any other.
     pub(in crate::http) fn require_op(mut self, op_type: OpType) -> Result<Self, Failure> {
         match self.op.replace(op_type) {
             Some(other) if other != op_type => Err(invalid(
                 "/op",
-                "this call does only one thing; leave `op` out, or send it to /batch",
+                "this endpoint has only one operation; omit `op`, or send the operation to /batch",
             )),
             _ => Ok(self),
         }
     }
 
-    /// Whether a record that is there already is the reason for a refusal.
+    /// For a create, a failed condition is reported as `key-exists`.
     pub(in crate::http) fn is_create(&self) -> bool {
         self.op == Some(OpType::Create)
     }
 
-    /// The operation that stands at `at`, a JSON pointer.
+    /// Converts the operation at the JSON pointer `pointer`.
     pub(in crate::http) fn into_operation(self, body: &Bytes, pointer: &str, now_ms: u64) -> Result<Operation, Failure> {
         let timestamp_ms = timestamp::from_field(self.timestamp.map(unquote).as_deref(), pointer)?;
         Ok(self.into_untimed(body, pointer, now_ms)?.with_timestamp(timestamp_ms))
     }
 
-    /// The same without its timestamp.
+    /// Converts everything but the timestamp.
     fn into_untimed(mut self, body: &Bytes, pointer: &str, now_ms: u64) -> Result<Operation, Failure> {
         let op_type = self
             .op
-            .ok_or_else(|| invalid(pointer, "`op` is put, create, update, delete, add, push or pop"))?;
+            .ok_or_else(|| invalid(pointer, "`op` must be put, create, update, delete, add, push or pop"))?;
         check_key(&self.key, pointer)?;
         let condition = self
             .r#if
             .map_or(Ok(Condition::None), |Object(guard)| guard.condition(&format!("{pointer}/if")))?;
         let ttl = parse_expiry(self.ttl, self.expires_at, pointer, now_ms)?;
         let reject_if = |name: &str, is_present: bool| match is_present {
-            true => Err(invalid(&format!("{pointer}/{name}"), "this operation has no such member")),
+            true => Err(invalid(&format!("{pointer}/{name}"), "this operation has no such field")),
             false => Ok(()),
         };
         if op_type != OpType::Add {
@@ -251,7 +247,7 @@ impl<'b> RawOperation<'b> {
             let pointer = format!("{pointer}/content_type");
             return Err(invalid(
                 &pointer,
-                "it is a media type of at most 256 characters, such as text/plain",
+                "must be a media type of at most 256 characters, such as text/plain",
             ));
         }
         let metadata = metadata::from_body(self.meta.take(), pointer)?;
@@ -263,7 +259,7 @@ impl<'b> RawOperation<'b> {
             }
             OpType::Add => {
                 let number = |name: &str, raw: Option<&RawValue>| raw.map(|raw| parse_i64(raw, &format!("{pointer}/{name}"))).transpose();
-                let amount = number("add", self.add)?.ok_or_else(|| invalid(pointer, "`add` says how much is added"))?;
+                let amount = number("add", self.add)?.ok_or_else(|| invalid(pointer, "`add` is missing: set it to the amount to add"))?;
                 Ok(Operation::Add(Add {
                     key,
                     amount,
@@ -288,7 +284,7 @@ impl<'b> RawOperation<'b> {
                     (OpType::Create, _) => {
                         return Err(invalid(
                             &format!("{pointer}/if"),
-                            "create has a condition of its own: the record is absent",
+                            "create takes no condition: it always requires the record to be absent",
                         ));
                     }
                     (_, condition) => condition,
@@ -310,7 +306,7 @@ impl<'b> RawOperation<'b> {
                 let value = self.value(body, pointer)?;
                 reject_if("kind", value.is_none() && self.kind.is_some())?;
                 reject_if("content_type", value.is_none() && self.content_type.is_some())?;
-                // A string in quotes never becomes JSON, nor the reverse; digits may be a counter's either way.
+                // A quoted string never becomes JSON, nor the reverse. A counter accepts digits in either form.
                 let fits = |kind: Kind, sent_kind: Kind, value: &Bytes| match sent_kind {
                     _ if self.kind.is_some() => kind == sent_kind,
                     Kind::Json => kind == Kind::Json || kind == Kind::Counter && kind::check(kind, value).is_ok(),
@@ -332,27 +328,24 @@ impl<'b> RawOperation<'b> {
         }
     }
 
-    /// The value and its kind: a string is text, an array of strings a list, anything else JSON, unless `kind` says otherwise.
+    /// Returns the value and its kind. Unless `kind` is set, a string is text, an array of strings is a list, and anything else is JSON.
     fn value(&self, body: &Bytes, pointer: &str) -> Result<Option<(Bytes, Kind)>, Failure> {
-        let declared = self
-            .kind
-            .as_deref()
-            .map(|name| Kind::parse(name).ok_or_else(|| invalid(&format!("{pointer}/kind"), "it is string, json, bytes, counter or list")));
+        let declared = self.kind.as_deref().map(|name| {
+            Kind::parse(name).ok_or_else(|| invalid(&format!("{pointer}/kind"), "must be string, json, bytes, counter or list"))
+        });
         let declared = declared.transpose()?;
         let (value, kind) = match (self.value, &self.value_base64) {
             (None, None) => return Ok(None),
             (Some(_), Some(_)) => return Err(invalid(pointer, "give `value` or `value_base64`, not both")),
             (None, Some(text)) => {
                 let decoded = STANDARD.decode(text);
-                let bytes =
-                    decoded.map_err(|_| invalid(&format!("{pointer}/value_base64"), "it is not base64 (RFC 4648, with padding)"))?;
+                let bytes = decoded.map_err(|_| invalid(&format!("{pointer}/value_base64"), "must be base64 (RFC 4648, with padding)"))?;
                 (Bytes::from(bytes), declared.unwrap_or(Kind::Bytes))
             }
             (Some(raw), None) => match (raw.get().starts_with('"'), declared) {
                 (true, None | Some(Kind::String | Kind::Bytes | Kind::Counter)) => {
                     let text = serde_json::from_str::<String>(raw.get());
-                    let text =
-                        text.map_err(|_| invalid(&format!("{pointer}/value"), "it is no text: half of a surrogate pair is in it"))?;
+                    let text = text.map_err(|_| invalid(&format!("{pointer}/value"), "the string has an unpaired surrogate"))?;
                     (Bytes::from(text), declared.unwrap_or(Kind::String))
                 }
                 (_, kind) => {
@@ -371,7 +364,7 @@ impl<'b> RawOperation<'b> {
     }
 }
 
-/// A string without its quotes; anything else as it stands there.
+/// Returns the content of a JSON string, or any other value verbatim.
 fn unquote(raw: &RawValue) -> std::borrow::Cow<'_, str> {
     match serde_json::from_str::<std::borrow::Cow<'_, str>>(raw.get()) {
         Ok(text) => text.into_owned().into(),
@@ -382,24 +375,24 @@ fn unquote(raw: &RawValue) -> std::borrow::Cow<'_, str> {
 fn parse_i64(raw: &RawValue, pointer: &str) -> Result<i64, Failure> {
     unquote(raw)
         .parse()
-        .map_err(|_| invalid(pointer, "it is a whole number of 64 bits, in quotes or not"))
+        .map_err(|_| invalid(pointer, "must be a 64-bit integer, optionally quoted"))
 }
 
-/// What every tenant's keys have in common; `at` is where this one stands.
+/// Checks the rules that apply to the keys of all tenants. `pointer` locates the object with the key.
 pub(in crate::http) fn check_key(key: &str, pointer: &str) -> Result<(), Failure> {
     if key.is_empty() || key.contains('\0') {
-        let detail = format!("{pointer}/key: a key has at least one character, and no NUL");
+        let detail = format!("{pointer}/key: a key must have at least one character, and no NUL");
         return Err(Failure::new(Code::InvalidKey, detail).pointer(format!("{pointer}/key")));
     }
-    // No tenant has longer ones, and the store could not look for much longer ones.
+    // No tenant allows longer keys, and the store cannot look up much longer ones.
     if key.len() > bounds::KEY_LENGTH_MAX as usize {
-        let detail = format!("{pointer}/key: a key has at most {} bytes", bounds::KEY_LENGTH_MAX);
+        let detail = format!("{pointer}/key: a key must have at most {} bytes", bounds::KEY_LENGTH_MAX);
         return Err(Failure::new(Code::InvalidKey, detail).pointer(format!("{pointer}/key")));
     }
     Ok(())
 }
 
-/// What a `POST` to a list says.
+/// The body of `POST /lists/{key}`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct RawListChange<'b> {
@@ -415,7 +408,6 @@ pub(in crate::http) struct RawListChange<'b> {
 }
 
 impl RawListChange<'_> {
-    /// The operation on the list of this key.
     pub(in crate::http) fn into_operation(
         self,
         body: &Bytes,
@@ -434,7 +426,7 @@ impl RawListChange<'_> {
     }
 }
 
-/// A change of a list.
+/// A push or a pop.
 struct ListChange<'b> {
     op_type: OpType,
     values: Option<&'b RawValue>,
@@ -456,11 +448,11 @@ impl ListChange<'_> {
                 if count.is_some() {
                     return Err(invalid(&field("count"), "push adds all of `values`; `count` is for pop"));
                 }
-                let values = values.ok_or_else(|| invalid(pointer, "`values` is an array of the strings that are added"))?;
+                let values = values.ok_or_else(|| invalid(pointer, "`values` is missing: set it to an array of the strings to add"))?;
                 let values = body.slice_ref(values.get().as_bytes());
                 let max = bounds::LIST_LENGTH_MAX;
                 each_element(&values, |_| {})
-                    .map_err(|_| invalid(&field("values"), &format!("it is an array of at most {max} strings")))?;
+                    .map_err(|_| invalid(&field("values"), &format!("must be an array of at most {max} strings")))?;
                 Ok(Operation::Push(Push {
                     key,
                     values,
@@ -473,12 +465,12 @@ impl ListChange<'_> {
                 if values.is_some() {
                     return Err(invalid(
                         &field("values"),
-                        "pop answers with what it takes off; `values` is for push",
+                        "pop returns the elements that it removes; `values` is for push",
                     ));
                 }
                 let count = count.unwrap_or(1);
                 if !(1..=Pop::MAX_COUNT).contains(&count) {
-                    return Err(invalid(&field("count"), &format!("it is from 1 to {}", Pop::MAX_COUNT)));
+                    return Err(invalid(&field("count"), &format!("must be from 1 to {}", Pop::MAX_COUNT)));
                 }
                 Ok(Operation::Pop(Pop {
                     key,
@@ -493,7 +485,7 @@ impl ListChange<'_> {
     }
 }
 
-/// What a `POST` to a counter says.
+/// The body of `POST /counters/{key}`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct RawAdd<'b> {
@@ -510,7 +502,6 @@ pub(in crate::http) struct RawAdd<'b> {
 }
 
 impl RawAdd<'_> {
-    /// The operation on the counter of this key.
     pub(in crate::http) fn into_operation(self, key: String, condition: Condition, now_ms: u64) -> Result<Operation, Failure> {
         Ok(Operation::Add(Add {
             key,
@@ -523,7 +514,7 @@ impl RawAdd<'_> {
     }
 }
 
-/// How long a record is to live, as the members at `at` say.
+/// Parses the `ttl` and `expires_at` fields of the object at `pointer`.
 fn parse_expiry(ttl: Option<&RawValue>, expires_at: Option<&RawValue>, pointer: &str, now_ms: u64) -> Result<Ttl, Failure> {
     let (ttl, expires_at) = (ttl.map(unquote), expires_at.map(unquote));
     expiry::parse(ttl.as_deref(), expires_at.as_deref(), || now_ms).map_err(|Failure(mut problem)| {

@@ -1,6 +1,5 @@
-//! Patches of JSON values: merge patches (RFC 7396) and lists of steps (RFC 6902). In: the value and the patch, as text. Out: the value as it
-//! is to be. What a patch does not touch stays as it was sent, to the last digit: only the objects and lists on the way to a change are taken
-//! apart.
+//! JSON Merge Patch (RFC 7396) and JSON Patch (RFC 6902), applied to JSON text. Only the objects and arrays on the path to a change are
+//! parsed, so everything else is preserved verbatim, including the digits of numbers.
 
 use std::{
     borrow::{Borrow, Cow},
@@ -14,21 +13,21 @@ use serde_json::value::RawValue;
 use super::operations::present;
 use crate::protocol::json::ObjectDeserializer;
 
-/// Objects and lists inside each other that a patch may go into: each is a call on the stack.
+/// Nesting limit of a patch. Each level is a stack frame.
 const MAX_DEPTH: usize = 128;
 
-/// What a patch may cost, beside eight looks at the value and at the patch: bytes that are read or copied, and members that are passed.
+/// Work budget of a patch, in addition to eight times the size of the value and the patch. One unit is a byte read or copied, or a member
+/// visited.
 const BASE_WORK: usize = 8 << 20;
 
-/// Members and items of all that is taken apart; each takes up to 100 bytes of memory.
+/// Limit on parsed members and array items. Each takes up to 100 bytes of memory.
 const MAX_NODES: usize = 1_000_000;
 
-/// What a patch does.
 #[derive(Debug)]
 pub(in crate::http) enum Patch<'p> {
-    /// Members of the patch take the place of those of the value; `null` takes one away.
+    /// Members of the patch replace those of the value; `null` removes one.
     Merge(&'p RawValue),
-    /// Steps, one after the other; all or none.
+    /// Steps that are applied in order, all or none.
     Json(Vec<PatchStep<'p>>),
 }
 
@@ -45,7 +44,7 @@ pub(in crate::http) enum PatchStep<'p> {
 
 impl<'de: 'p, 'p> Deserialize<'de> for PatchStep<'p> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        // The RFC has members that it does not name ignored.
+        // The RFC requires unknown members to be ignored.
         #[derive(Deserialize)]
         struct RawStep<'p> {
             op: Cow<'p, str>,
@@ -75,24 +74,22 @@ impl<'de: 'p, 'p> Deserialize<'de> for PatchStep<'p> {
     }
 }
 
-/// Why a patch cannot be done.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::http) enum PatchError {
-    /// There is nothing at this path, or nothing that can hold what it names.
+    /// The path does not exist, or its parent cannot contain it.
     PathNotFound(String),
-    /// The path fits no document: it is no JSON pointer, is too long, or lies inside the value that is moved.
+    /// The path is invalid for any document: it is not a JSON pointer, is too long, or lies inside the value that is moved.
     InvalidPath(String),
-    /// A test does not hold.
     TestFailed(String),
-    /// It goes deeper than [`MAX_DEPTH`].
+    /// The patch exceeds [`MAX_DEPTH`].
     TooDeep,
-    /// It costs more than [`BASE_WORK`], or goes into more than [`MAX_NODES`].
+    /// The patch exceeds its work budget ([`BASE_WORK`]) or [`MAX_NODES`].
     TooCostly,
-    /// The value, or the patch, has a name that is no text: half of a surrogate pair.
+    /// The value or the patch has a name with an unpaired surrogate.
     InvalidName,
 }
 
-/// What is left of what a patch may cost.
+/// The remaining budget of a patch.
 struct Budget {
     work: usize,
     nodes: usize,
@@ -104,14 +101,13 @@ impl Budget {
         Ok(())
     }
 
-    /// After a text was taken apart.
+    /// Charges the nodes that parsing has created.
     fn add_nodes(&mut self, count: usize) -> Result<(), PatchError> {
         self.nodes = self.nodes.checked_sub(count).ok_or(PatchError::TooCostly)?;
         Ok(())
     }
 }
 
-/// The name of a member.
 #[derive(PartialEq, Eq, Hash, Deserialize)]
 #[serde(transparent)]
 struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
@@ -124,9 +120,9 @@ impl Borrow<str> for Name<'_> {
 
 type Members<'a, T> = IndexMap<Name<'a>, T>;
 
-/// A value, taken apart as far as was needed.
+/// A JSON value that is parsed lazily, one level at a time.
 enum Node<'a> {
-    /// A member that was taken away; what comes to its name again stands in its place.
+    /// A removed member. If its name is added again, it keeps its position.
     Removed,
     Raw(Cow<'a, str>),
     Object(Box<Members<'a, Node<'a>>>),
@@ -140,10 +136,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Node<'a> {
 }
 
 impl Patch<'_> {
-    /// The value after the patch. `text` is JSON.
-    ///
-    /// # Errors
-    /// When it cannot be done to this value; then nothing of it is.
+    /// Applies the patch to the JSON `text` and returns the result. A failed patch has no effect.
     pub(in crate::http) fn apply(&self, text: &str) -> Result<String, PatchError> {
         let mut budget = Budget {
             work: BASE_WORK + 8 * (text.len() + self.size()),
@@ -158,12 +151,12 @@ impl Patch<'_> {
                 }
             }
         }
-        // It costs no more than what was spent to take it apart.
+        // Serializing costs no more than the parsing that has been charged.
         budget.work = usize::MAX;
         node.to_text(&mut budget)
     }
 
-    /// How much was sent, about.
+    /// Approximate size of the patch in bytes.
     fn size(&self) -> usize {
         match self {
             Patch::Merge(patch) => patch.get().len(),
@@ -247,7 +240,7 @@ impl<'a> Node<'a> {
         Node::Raw(Cow::Borrowed(raw.get()))
     }
 
-    /// Takes it apart by one level, if it has any.
+    /// Parses one level of a raw object or array.
     fn expand(&mut self, budget: &mut Budget) -> Result<(), PatchError> {
         if let Node::Raw(text) = self
             && text.starts_with(['{', '['])
@@ -271,7 +264,7 @@ impl<'a> Node<'a> {
         node.map_err(|_| PatchError::InvalidName)
     }
 
-    /// Of this level, with those that were taken away.
+    /// Number of direct children, including removed ones.
     fn child_count(&self) -> usize {
         match self {
             Node::Removed | Node::Raw(_) => 0,
@@ -293,7 +286,7 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// How many levels of it are taken apart.
+    /// Number of parsed levels.
     fn height(&self, budget: &mut Budget) -> Result<usize, PatchError> {
         let mut max_height = |nodes: &mut dyn Iterator<Item = &Node<'a>>| {
             let mut max_height = 0;
@@ -310,7 +303,7 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// What a JSON pointer leads to.
+    /// Resolves a JSON pointer.
     fn resolve(&mut self, path: &str, budget: &mut Budget) -> Result<&mut Node<'a>, PatchError> {
         let not_found = || PatchError::PathNotFound(path.to_owned());
         let mut node = self;
@@ -327,7 +320,7 @@ impl<'a> Node<'a> {
         Ok(node)
     }
 
-    /// What holds the last part of a path, and that part.
+    /// Returns the container of a path's last segment, and that segment.
     fn parent(&mut self, path: &str, budget: &mut Budget) -> Result<(&mut Node<'a>, String), PatchError> {
         let parts = path.rsplit_once('/').zip(parse_pointer(path).and_then(|mut names| names.pop()));
         let ((before, _), name) = parts.ok_or_else(|| PatchError::InvalidPath(path.to_owned()))?;
@@ -421,7 +414,7 @@ impl<'a> Node<'a> {
     }
 }
 
-/// As RFC 6902 compares: objects whatever the order of their members, numbers by what they are worth.
+/// Compares as RFC 6902 specifies: objects regardless of member order, numbers by value.
 fn is_equal(one: &str, other: &str, depth: usize, budget: &mut Budget) -> Result<bool, PatchError> {
     if one == other {
         return Ok(true);
@@ -467,7 +460,7 @@ fn is_equal(one: &str, other: &str, depth: usize, budget: &mut Budget) -> Result
     }
 }
 
-/// The sign, the digits without zeros at either end, and the power of ten behind them: equal for equal numbers, however they are written.
+/// Returns the sign, the significant digits and the exponent, which are equal for equal numbers in any notation.
 fn normalize_number(number: &str) -> Option<(bool, String, i64)> {
     let (number, exponent) = match number.split_once(['e', 'E']) {
         Some((number, exponent)) => (number, exponent.parse::<i64>().ok()?),
@@ -488,7 +481,7 @@ fn normalize_number(number: &str) -> Option<(bool, String, i64)> {
     Some((is_negative, significant.to_owned(), exponent.checked_add(shift)?))
 }
 
-/// The parts of a JSON pointer (RFC 6901); none when it is none, or longer than [`MAX_DEPTH`].
+/// Splits a JSON pointer (RFC 6901) into segments. Returns `None` if it is invalid or longer than [`MAX_DEPTH`].
 fn parse_pointer(path: &str) -> Option<Vec<String>> {
     if path.is_empty() {
         return Some(Vec::new());
@@ -498,7 +491,7 @@ fn parse_pointer(path: &str) -> Option<Vec<String>> {
     (names.len() <= MAX_DEPTH).then_some(names)
 }
 
-/// Digits without a leading zero.
+/// Parses an array index: digits without a leading zero.
 fn parse_index(name: &str) -> Option<usize> {
     name.parse().ok().filter(|index: &usize| index.to_string() == name)
 }
@@ -635,7 +628,7 @@ mod tests {
         }
     }
 
-    /// Each of these once ended the member, kept it busy for minutes, or lost the record.
+    /// Without the limits, each of these would crash the member, occupy it for minutes, or lose the record.
     #[test]
     fn patch_cost_is_bounded() {
         let doubled = vec![r#"{"op":"copy","from":"","path":"/-"}"#; 40].join(",");
@@ -645,7 +638,7 @@ mod tests {
         let copies = vec![r#"{"op":"copy","from":"/a","path":"/b"}"#; 1_000].join(",");
         assert_eq!(apply_steps(&long, &format!("[{copies}]")), Err(PatchError::TooCostly));
 
-        // What is moved below what was moved below, and so on.
+        // Each move nests the previous result one document deeper.
         let nested = |levels: usize| format!("{}0{}", r#"{"":"#.repeat(levels), "}".repeat(levels));
         let mut steps = vec![format!(r#"{{"op":"add","path":"/0","value":{}}}"#, nested(120))];
         for round in 0..10 {
@@ -663,7 +656,7 @@ mod tests {
                 .ends_with(",4]}}}")
         );
 
-        // Members that were taken away are passed again and again.
+        // Removed members are visited again by every test step.
         let members: Vec<String> = (0..50_000).map(|number| format!(r#""{number}":0"#)).collect();
         let mut steps: Vec<String> = (0..50_000)
             .map(|number| format!(r#"{{"op":"remove","path":"/{number}"}}"#))

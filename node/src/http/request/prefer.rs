@@ -1,9 +1,9 @@
-//! `Prefer` (RFC 7240). In: the headers. Out: whether the caller wants the record that it has written. Preferences that are not known are ignored,
-//! as that standard has it; those that were obeyed are named in `Preference-Applied`.
+//! Parses the `return` preference of `Prefer` (RFC 7240). Unknown preferences are ignored, as the RFC requires. Applied ones are confirmed
+//! in `Preference-Applied`.
 
 use axum::http::HeaderMap;
 
-/// What the answer to a write brings.
+/// The content of the response to a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::http) enum PreferReturn {
     /// Headers only.
@@ -13,7 +13,7 @@ pub(in crate::http) enum PreferReturn {
 }
 
 impl PreferReturn {
-    /// What the caller prefers, if it says so. The first one counts.
+    /// Returns the client's first valid preference, if any.
     pub(in crate::http) fn parse(headers: &HeaderMap) -> Option<Self> {
         let values = headers.get_all("prefer").into_iter().filter_map(|value| value.to_str().ok());
         values.flat_map(|value| value.split([',', ';'])).find_map(|preference| {
@@ -29,7 +29,7 @@ impl PreferReturn {
         })
     }
 
-    /// As it is confirmed.
+    /// The value for `Preference-Applied`.
     pub(in crate::http) fn as_str(self) -> &'static str {
         match self {
             PreferReturn::Minimal => "return=minimal",

@@ -1,12 +1,12 @@
-//! A query, read strictly. In: its text. Out: each member at most once, by name. A member that the call did not take is refused by name: a wish
-//! that is not obeyed must not look obeyed.
+//! Strict parsing of query strings. A handler takes each parameter by name, and any parameter left over is rejected, so that an unsupported
+//! option never appears to have worked.
 
 use percent_encoding::percent_decode;
 
 use super::reject;
 use crate::protocol::problem::Failure;
 
-/// The members that have not been taken yet.
+/// The parameters that have not been taken yet.
 pub(in crate::http) struct Query {
     params: Vec<(String, String)>,
 }
@@ -23,19 +23,19 @@ impl Query {
         })
     }
 
-    /// The value of the only member of this name.
+    /// Takes the value of a parameter that may occur only once.
     pub(in crate::http) fn take(&mut self, name: &str) -> Result<Option<String>, Failure> {
         let Some(index) = self.params.iter().position(|(key, _)| key == name) else {
             return Ok(None);
         };
         let (_, value) = self.params.remove(index);
         if self.params.iter().any(|(key, _)| key == name) {
-            return Err(reject::parameter(name, "it may be given once"));
+            return Err(reject::parameter(name, "may be given only once"));
         }
         Ok(Some(value))
     }
 
-    /// The values of all members of this name, in their order.
+    /// Takes all values of a parameter, in order.
     pub(in crate::http) fn take_all(&mut self, name: &str) -> Vec<String> {
         let all = std::mem::take(&mut self.params).into_iter();
         let (taken, rest): (Vec<_>, Vec<_>) = all.partition(|(key, _)| key == name);
@@ -43,31 +43,31 @@ impl Query {
         taken.into_iter().map(|(_, value)| value).collect()
     }
 
-    /// A whole number.
+    /// Takes an unsigned integer.
     pub(in crate::http) fn number(&mut self, name: &str) -> Result<Option<u64>, Failure> {
         let Some(text) = self.take(name)? else { return Ok(None) };
         let number = text
             .parse()
-            .map_err(|_| reject::parameter(name, "it is a whole number, in decimal digits"))?;
+            .map_err(|_| reject::parameter(name, "must be a whole number, in decimal digits"))?;
         Ok(Some(number))
     }
 
-    /// A boolean in any common spelling; false if absent.
+    /// Takes a boolean in any common spelling; false if absent.
     pub(in crate::http) fn flag(&mut self, name: &str) -> Result<bool, Failure> {
         let Some(text) = self.take(name)? else { return Ok(false) };
-        kvfleet_units::boolean::parse(&text).map_err(|_| reject::parameter(name, "it is true or false"))
+        kvfleet_units::boolean::parse(&text).map_err(|_| reject::parameter(name, "must be true or false"))
     }
 
-    /// Refuses what is left.
+    /// Rejects any parameter that was not taken.
     pub(in crate::http) fn finish(self) -> Result<(), Failure> {
         match self.params.first() {
             None => Ok(()),
-            Some((name, _)) => Err(reject::parameter(name, "this call has no such parameter")),
+            Some((name, _)) => Err(reject::parameter(name, "this endpoint has no such parameter")),
         }
     }
 }
 
-/// As forms are decoded: `+` is a space, which is what every library sends for one.
+/// Decodes form encoding: `+` is a space, which is how every library encodes one.
 fn decode(name: &str, text: &str) -> Result<String, Failure> {
     if !text.bytes().any(|byte| matches!(byte, b'%' | b'+')) {
         return Ok(text.to_owned());
@@ -77,7 +77,7 @@ fn decode(name: &str, text: &str) -> Result<String, Failure> {
     }
     let spaced = text.replace('+', " ");
     let decoded = percent_decode(spaced.as_bytes()).decode_utf8();
-    Ok(decoded.map_err(|_| reject::parameter(name, "it must be UTF-8"))?.into_owned())
+    Ok(decoded.map_err(|_| reject::parameter(name, "must be UTF-8"))?.into_owned())
 }
 
 /// Whether every `%` is followed by two hexadecimal digits.

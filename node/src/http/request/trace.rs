@@ -1,4 +1,4 @@
-//! The trace id of a request: the caller's own (W3C Trace Context, `traceparent`), or one that is made when it is needed.
+//! The trace id of a request: taken from `traceparent` (W3C Trace Context), or generated on demand.
 
 use std::sync::OnceLock;
 
@@ -6,10 +6,10 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::{protocol::problem, telemetry::otlp::SpanIds};
 
-/// An id that is made at most once, and only for requests that show it.
+/// The id is generated at most once, and only if it is needed.
 pub(in crate::http) struct TraceContext {
     id: OnceLock<String>,
-    /// Who sent the request, if it records the trace.
+    /// The caller's span, if the trace is sampled.
     pub(in crate::http) caller: Option<SpanIds>,
 }
 
@@ -21,7 +21,7 @@ impl TraceContext {
             .and_then(|value| value.to_str().ok())
             .and_then(parse);
         let caller = parsed.and_then(|(id, parent)| {
-            // The cell is new.
+            // Cannot fail: the cell is new.
             let _ = cell.set(id.to_owned());
             let span = problem::random_id();
             parent.map(|parent| SpanIds { parent, span })
@@ -29,18 +29,18 @@ impl TraceContext {
         TraceContext { id: cell, caller }
     }
 
-    /// Thirty-two hexadecimal digits.
+    /// The trace id: 32 hexadecimal digits.
     pub(in crate::http) fn id(&self) -> &str {
         self.id.get_or_init(problem::new_trace_id)
     }
 
-    /// The header for an answer: this trace, and a span of this request's own.
+    /// The `traceparent` of the response: this trace, and the request's own span.
     pub(in crate::http) fn traceparent(&self) -> HeaderValue {
         let mut parent = String::with_capacity(55);
         parent.push_str("00-");
         match self.id.get() {
             Some(id) => parent.push_str(id),
-            // It has not been asked for, and will not be after this.
+            // Nothing has read the id, and nothing will after this, so it need not be stored.
             None => {
                 problem::push_random_hex(&mut parent);
                 problem::push_random_hex(&mut parent);
@@ -58,8 +58,8 @@ impl TraceContext {
     }
 }
 
-/// The second of four fields, and the third if the caller records the trace, where the header has the form of version 00 or of a later one that
-/// begins alike.
+/// Parses a header of version 00, or of a later version that starts with the same fields. Returns the trace id and, if the trace is
+/// sampled, the parent span id.
 fn parse(header: &str) -> Option<(&str, Option<u64>)> {
     let mut fields = header.split('-');
     let (version, trace, parent, flags) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);
@@ -82,7 +82,7 @@ mod tests {
         let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
         let good = format!("00-{trace}-00f067aa0ba902b7-01");
         assert_eq!(parse(&good), Some((trace, Some(0x00f0_67aa_0ba9_02b7))));
-        assert_eq!(parse(&good.replace("-01", "-02")), Some((trace, None)), "not recorded");
+        assert_eq!(parse(&good.replace("-01", "-02")), Some((trace, None)), "not sampled");
         for bad in [
             "",
             "00",

@@ -1,12 +1,12 @@
-//! `POST /batch` and `POST /txn`: many operations in one entry of the log. A batch is done as a whole unless it says `"atomic": false`; a
-//! transaction does one of two lists, whichever its conditions choose, and that as a whole.
+//! `POST /batch` and `POST /txn`: several operations in one log entry. A batch is atomic unless it sets `"atomic": false`. A transaction
+//! atomically runs one of two lists, selected by its conditions.
 
 use std::collections::BTreeSet;
 
 use axum::{http::StatusCode, response::Response};
 use bytes::Bytes;
 use kvfleet_api::{
-    batch::{BatchResponse, OperationResult as Told, TransactionResponse},
+    batch::{BatchResponse, OperationResult, TransactionResponse},
     header as kv,
     tenant::TenantLimits,
 };
@@ -29,7 +29,8 @@ use crate::{
     state::{Check, OpOutcome, OpResponse, Operation, Otherwise, Refusal, RequestId, Write, WritePart},
 };
 
-/// What the JSON of a batch may have beside twice its values: keys, names, metadata. Twice, because text is escaped and bytes are base64.
+/// Allowance for the keys, names and metadata in a body, in addition to twice the limit on values. Twice, because text is escaped and bytes
+/// are base64.
 const BODY_OVERHEAD: u64 = 1 << 20;
 
 #[derive(Deserialize)]
@@ -56,7 +57,6 @@ struct TransactionBody<'b> {
     r#else: BoundedList<RawOperation<'b>>,
 }
 
-/// What a body asks for.
 struct ParsedRequest {
     checks: Vec<Check>,
     operations: Vec<(OpInfo, Operation)>,
@@ -64,13 +64,13 @@ struct ParsedRequest {
     atomic: bool,
 }
 
-/// What is kept of an operation for its answer.
+/// The parts of an operation that its result needs.
 struct OpInfo {
     key: String,
     is_create: bool,
 }
 
-/// What became of a call, with the names of both lists.
+/// The outcome of a write, with the operations of both branches.
 struct Executed {
     operations: Vec<OpInfo>,
     otherwise: Vec<OpInfo>,
@@ -140,7 +140,7 @@ pub(in crate::http) async fn transaction(ctx: &mut RequestContext, tenant: Strin
     })
 }
 
-/// Reads the body and has it done. `parse` is told the time, and how many operations a list may have.
+/// Reads the body and executes it. `parse` gets the current time and the limit on operations per list.
 async fn execute(
     ctx: &mut RequestContext,
     tenant: String,
@@ -183,7 +183,7 @@ async fn execute(
         victims: Vec::new(),
         all_or_nothing: parsed.atomic,
     };
-    // The client's upload took its own time; what it waits for now is the answer.
+    // Restart the deadline: the time of the upload does not count against it.
     let deadline = ctx.deadline()?;
     let app = &ctx.port.app;
     let propose = |write, request: Option<RequestId>| {
@@ -202,7 +202,7 @@ async fn execute(
     })
 }
 
-/// Of a transaction both lists count: both are logged, whichever is done.
+/// Both branches of a transaction count towards the size, because both are logged.
 fn check_size<'o>(limits: &TenantLimits, parts: usize, operations: impl Iterator<Item = &'o Operation>) -> Result<(), Failure> {
     if parts as u64 > limits.max_batch_operations {
         return Err(batch_too_large("operations", limits.max_batch_operations));
@@ -225,15 +225,15 @@ fn convert(raw: Vec<RawOperation<'_>>, body: &Bytes, list: &str, now_ms: u64) ->
         .collect()
 }
 
-fn to_results(infos: Vec<OpInfo>, outcomes: Vec<OpOutcome>) -> Vec<Told> {
+fn to_results(infos: Vec<OpInfo>, outcomes: Vec<OpOutcome>) -> Vec<OperationResult> {
     let both = infos.into_iter().zip(outcomes);
     both.map(|(OpInfo { key, is_create }, outcome)| to_result(key, is_create, outcome))
         .collect()
 }
 
-/// As the operation alone would have been answered.
-pub(super) fn to_result(key: String, is_create: bool, outcome: OpOutcome) -> Told {
-    let result = |status: StatusCode, revision: Option<u64>| Told {
+/// Maps an outcome to the result that the operation would have had as a request of its own.
+pub(super) fn to_result(key: String, is_create: bool, outcome: OpOutcome) -> OperationResult {
+    let result = |status: StatusCode, revision: Option<u64>| OperationResult {
         key: key.clone(),
         status: status.as_u16(),
         revision,
@@ -248,14 +248,14 @@ pub(super) fn to_result(key: String, is_create: bool, outcome: OpOutcome) -> Tol
         Ok(OpResponse::Put(put)) => result(status_for(put.created), Some(put.revision)),
         Ok(OpResponse::PutRecord(header)) => result(status_for(header.revision == header.create_revision), Some(header.revision)),
         Ok(OpResponse::Delete(deletion)) => result(StatusCode::NO_CONTENT, deletion.revision),
-        Ok(OpResponse::Counter(counted)) => Told {
+        Ok(OpResponse::Counter(counted)) => OperationResult {
             value: Some(counted.value.to_string()),
             ..result(status_for(counted.written.created), Some(counted.written.revision))
         },
         Ok(OpResponse::List(listed)) => {
             let revision = listed.changed.then_some(listed.header.revision);
             let popped = [b"[", listed.popped.as_ref(), b"]"].concat();
-            Told {
+            OperationResult {
                 count: Some(listed.count),
                 values: serde_json::from_slice(&popped).ok(),
                 ..result(status_for(listed.created && listed.changed), revision)
@@ -263,7 +263,7 @@ pub(super) fn to_result(key: String, is_create: bool, outcome: OpOutcome) -> Tol
         }
         Err(refusal) => {
             let Failure(problem) = to_failure(is_create, refusal);
-            Told {
+            OperationResult {
                 status: problem.status,
                 code: Some(problem.code),
                 detail: Some(problem.detail),
@@ -276,16 +276,16 @@ pub(super) fn to_result(key: String, is_create: bool, outcome: OpOutcome) -> Tol
 fn to_failure(is_create: bool, refusal: Refusal) -> Failure {
     match refusal {
         Refusal::PreconditionFailed { current } if is_create => key_exists(current),
-        // It was done in part, so it was not sent again when there was room.
+        // The batch was partly applied, so it was not retried after the sweep.
         refusal if refusal.waits_for_sweep() => sweep_incomplete(),
         refusal => app::refused(refusal),
     }
 }
 
 impl Executed {
-    /// The first refusal of a write that is done as a whole, with a pointer to what it is about.
+    /// Maps the first refusal of an atomic write to a failure that points to the check or operation.
     fn to_error(&self, part: WritePart, refusal: &Refusal, list: &str) -> Failure {
-        let is_create_at = |infos: &[OpInfo], index: u32| infos.get(index as usize).is_some_and(|is_create_at| is_create_at.is_create);
+        let is_create_at = |infos: &[OpInfo], index: u32| infos.get(index as usize).is_some_and(|info| info.is_create);
         let (pointer, is_create) = match part {
             WritePart::Check(index) => (format!("/if/{index}"), false),
             WritePart::Operation(index) => (format!("{list}/{index}"), is_create_at(&self.operations, index)),

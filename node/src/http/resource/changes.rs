@@ -1,5 +1,5 @@
-//! `GET /changes`: every change of the tenant's records, once and in order. As one JSON document, as soon as there is a change or the caller has
-//! waited enough; or, by `Accept`, as a stream that stays open.
+//! `GET /changes`: every change of the tenant's records, once and in order. By default it is a long poll that returns one JSON document;
+//! `Accept` can select a stream instead.
 
 mod stream;
 
@@ -29,9 +29,9 @@ use crate::{
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
-/// What a JSON document has beside its changes.
+/// Bytes of a JSON response besides its changes.
 const JSON_OVERHEAD: usize = 64;
-/// How long the writing of many changes may take.
+/// Time limit for encoding a large batch of changes, or for reading a page of initial records.
 const WORK_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(in crate::http) async fn changes(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
@@ -41,19 +41,19 @@ pub(in crate::http) async fn changes(ctx: &mut RequestContext, tenant: String) -
     let since = parse_since(ctx, &mut query, format)?;
     let prefix = query.take("prefix")?.unwrap_or_default();
     if prefix.len() > bounds::KEY_LENGTH_MAX as usize {
-        let detail = format!("it is longer than any key: {} bytes", bounds::KEY_LENGTH_MAX);
+        let detail = format!("must not exceed the maximum key length of {} bytes", bounds::KEY_LENGTH_MAX);
         return Err(reject::parameter("prefix", detail));
     }
-    // A browser that connects again has the records already.
+    // A browser that reconnects already has the initial records.
     let initial = query.flag("initial")? && last_event_id(ctx, format)?.is_none();
     if initial && format == FeedFormat::Json {
-        let detail = "it goes with a stream: send Accept: application/x-ndjson or text/event-stream";
+        let detail = "requires a stream: send Accept: application/x-ndjson or text/event-stream";
         return Err(reject::parameter("initial", detail));
     }
     if initial && since != FeedStart::Now {
         return Err(reject::parameter(
             "initial",
-            "it begins with the records as they are: leave since and since_time out",
+            "starts with the current records: omit since and since_time",
         ));
     }
     let (limits, wait) = parse_limits(ctx, &mut query, format)?;
@@ -66,7 +66,7 @@ pub(in crate::http) async fn changes(ctx: &mut RequestContext, tenant: String) -
         let wait = if ctx.head.method == Method::HEAD { Duration::ZERO } else { wait };
         let mut until = Instant::now() + wait;
         if ctx.headers().contains_key(kv::TIMEOUT) {
-            // The caller may want its answer sooner.
+            // The client may want the response sooner.
             until = until.min(deadline);
         }
         let batch = feed.next(limits, until, change::max_len).await?;
@@ -84,7 +84,7 @@ pub(in crate::http) async fn changes(ctx: &mut RequestContext, tenant: String) -
     Ok(response)
 }
 
-/// Changes as they go to the client, and the memory for that. Much is written on another thread.
+/// Encodes changes, and returns them with their share of memory. A large batch is encoded on another thread.
 async fn encode(app: &App, feed: &Feed, format: FeedFormat, batch: FeedPage) -> Result<(Vec<u8>, Option<Share>), Failure> {
     let FeedPage { changes, bytes, share } = batch;
     let through = feed.through();
@@ -122,13 +122,13 @@ fn negotiate_format(ctx: &RequestContext) -> FeedFormat {
     accept::choose(ctx.headers(), &offers).unwrap_or(FeedFormat::Json)
 }
 
-/// How far a browser had come when its connection broke.
+/// The last event that a browser received before it reconnected.
 fn last_event_id(ctx: &RequestContext, format: FeedFormat) -> Result<Option<&str>, Failure> {
     let last = headers::text(ctx.headers(), &LAST_EVENT_ID)?;
     Ok(last.filter(|last| format == FeedFormat::Sse && !last.is_empty()))
 }
 
-/// Where to begin. A browser that connects again sends the query that it began with, and how far it has come.
+/// Parses the start position. A browser that reconnects repeats its original query, so `Last-Event-ID` takes precedence.
 fn parse_since(ctx: &RequestContext, query: &mut Query, format: FeedFormat) -> Result<FeedStart, Failure> {
     let (revision, time) = (query.number("since")?, query.take("since_time")?);
     if revision.is_some() && time.is_some() {
@@ -138,7 +138,7 @@ fn parse_since(ctx: &RequestContext, query: &mut Query, format: FeedFormat) -> R
         let last = last.parse();
         return last
             .map(FeedStart::Revision)
-            .map_err(|_| reject::parameter("Last-Event-ID", "it is the id of an event: a revision"));
+            .map_err(|_| reject::parameter("Last-Event-ID", "must be the id of an event, which is a revision"));
     }
     Ok(match (revision, time) {
         (Some(revision), _) => FeedStart::Revision(revision),
@@ -147,15 +147,12 @@ fn parse_since(ctx: &RequestContext, query: &mut Query, format: FeedFormat) -> R
     })
 }
 
-/// How much an answer has at most, and how long it waits for a change.
+/// Parses the size limits of a response, and the time to wait for a change.
 fn parse_limits(ctx: &RequestContext, query: &mut Query, format: FeedFormat) -> Result<(ReadLimits, Duration), Failure> {
     if format != FeedFormat::Json {
         for name in ["limit", "max_bytes", "timeout"] {
             if query.take(name)?.is_some() {
-                return Err(reject::parameter(
-                    name,
-                    "a stream has no end that could be chosen: leave it out, or ask for JSON",
-                ));
+                return Err(reject::parameter(name, "does not apply to a stream: omit it, or request JSON"));
             }
         }
         return Ok((stream::CHUNK_LIMITS, Duration::ZERO));

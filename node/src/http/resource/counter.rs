@@ -1,4 +1,4 @@
-//! `POST /counters/{key}`: adds to a counter, and says what it has then.
+//! `POST /counters/{key}`: adds to a counter and returns its new value.
 
 use axum::response::Response;
 
@@ -14,11 +14,11 @@ use crate::{
     protocol::{json, problem::Failure},
 };
 
-/// The longest body of this call: four numbers and a moment.
+/// Ample for four numbers and a time.
 const MAX_BODY_BYTES: u64 = 4 << 10;
 
 pub(in crate::http) async fn add(ctx: &mut RequestContext, tenant: String, path_key: Option<String>) -> Result<Response, Failure> {
-    let limit = |_: &_| (MAX_BODY_BYTES, json::invalid("", "it is longer than any that this call takes"));
+    let limit = |_: &_| (MAX_BODY_BYTES, json::invalid("", "too long for this endpoint"));
     let request = JsonWrite::read(ctx, &tenant, path_key.as_deref(), limit).await?;
     let raw: RawAdd<'_> = json::parse(&request.body.value)?;
     let operation = raw.into_operation(request.key.clone(), request.condition, ctx.port.app.now_ms())?;

@@ -1,4 +1,4 @@
-//! `POST /keys`: makes a record from an envelope, where there is none. 201 with its place; 409 when there is one.
+//! `POST /keys`: creates a record from an envelope. Returns 201 with its `Location`, or 409 if the key exists.
 
 use axum::{
     http::{HeaderValue, header},
@@ -23,7 +23,7 @@ use crate::{
     state::Refusal,
 };
 
-/// JSON may write one character of a value as six, and there is more in an envelope than its value.
+/// JSON may escape one byte of a value as six.
 const MAX_ESCAPE_FACTOR: u64 = 6;
 const ENVELOPE_OVERHEAD: u64 = 64 << 10;
 
@@ -48,7 +48,7 @@ pub(in crate::http) async fn create(ctx: &mut RequestContext, tenant: String) ->
         .require_op(operations::OpType::Create)?
         .into_operation(&body, "", ctx.port.app.now_ms())?;
     if timestamp_ms.is_some() && operation.has_timestamp() {
-        let detail = "the body has one, too: give it in one of the two places";
+        let detail = "the body also has a timestamp; give only one";
         return Err(reject::parameter("timestamp", detail));
     }
     let operation = operation.with_timestamp(timestamp_ms);

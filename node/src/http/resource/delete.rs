@@ -1,4 +1,4 @@
-//! `DELETE` of a record: 204 whether it was there or not; `KV-Existed` says which.
+//! `DELETE /keys/{key}`: returns 204 whether or not the record existed; `KV-Existed` reports which.
 
 use axum::{
     http::{HeaderName, HeaderValue, StatusCode, header},

@@ -1,5 +1,5 @@
-//! `DELETE /keys?prefix=`: deletes all records whose keys begin so. 200 when they are removed, 202 when they are absent and their bytes follow;
-//! `GET /deletions/{revision}` says how much is left then.
+//! `DELETE /keys?prefix=`: deletes all records with a prefix. Returns 200 if they are removed, or 202 if they are hidden and their removal
+//! continues in the background. `GET /deletions/{revision}` reports the progress.
 
 use axum::{
     http::{HeaderName, HeaderValue, StatusCode, header},
@@ -27,7 +27,7 @@ pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String) ->
     let mut query = ctx.query()?;
     let (prefix, all) = (query.take("prefix")?.unwrap_or_default(), query.flag("all")?);
     let (dry_run, ack) = (query.flag("dry_run")?, ctx.ack(&mut query)?);
-    // First, so that a misspelled `prefix` is named, and not taken for none.
+    // Check this first, so that a misspelled `prefix` is reported and not treated as absent.
     query.finish()?;
     check_all(&prefix, all)?;
     headers::check(ctx.headers(), &[], &[])?;
@@ -73,7 +73,7 @@ pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String) ->
     Ok(response)
 }
 
-/// What is left of a range delete.
+/// Returns the number of records that a range delete has yet to remove.
 pub(in crate::http) async fn progress(ctx: &mut RequestContext, tenant: String, revision: &str) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
@@ -81,7 +81,7 @@ pub(in crate::http) async fn progress(ctx: &mut RequestContext, tenant: String, 
     query.finish()?;
     headers::check(ctx.headers(), &[], &[])?;
     let revision = revision.parse().map_err(|_| {
-        let detail = "a range delete is named by its revision, as in the progress address that was answered";
+        let detail = "a range delete is identified by its revision, as in the `progress` URL of its response";
         Failure::new(Code::RouteNotFound, detail)
     })?;
     let (target, deadline) = ((tenant.as_str(), revision), ctx.deadline()?);
@@ -93,19 +93,19 @@ pub(in crate::http) async fn progress(ctx: &mut RequestContext, tenant: String, 
     })
 }
 
-/// What the keys begin with. Everything is deleted only by who says so: a variable that is empty by mistake must not empty a tenant.
+/// Requires `all=true` to delete everything, so that an accidentally empty variable cannot wipe a tenant.
 fn check_all(prefix: &str, all: bool) -> Result<(), Failure> {
     match (prefix, all) {
         ("", false) => {
-            let detail = "an empty prefix means every record of the tenant: say so with all=true, or give a prefix, or one key=";
+            let detail = "an empty prefix means every record of the tenant: confirm it with all=true, or give a prefix, or one key=";
             Err(reject::parameter("all", detail))
         }
         ("", true) | (_, false) => Ok(()),
-        (_, true) => Err(reject::parameter("all", "it goes with an empty prefix only")),
+        (_, true) => Err(reject::parameter("all", "requires an empty prefix")),
     }
 }
 
-/// How many records there are, read in pages until the deadline: each is a read of its own, as for who scans.
+/// Counts the records page by page, until the deadline. Each page is a separate read, as in a scan.
 async fn count(app: &App, (principal, tenant): (&Principal, &str), range: &ScanRange, deadline: Instant) -> Result<u64, Failure> {
     let (mut count, mut rest) = (0, range.clone());
     let limits = PageLimits {

@@ -1,4 +1,4 @@
-//! `GET /api/v1/docs/errors/{code}`: what an error code means, and what to do. Open to any caller, like a manual.
+//! `GET /api/v1/docs/errors/{code}`: the meaning and remedy of an error code. Needs no token.
 
 use axum::{
     http::{HeaderValue, header},
@@ -73,7 +73,7 @@ pub(in crate::http) fn read(ctx: &RequestContext, code: &str) -> Result<Response
     ctx.query()?.finish()?;
     let found = Code::ALL.iter().find(|found| found.as_str() == code);
     let Some(code) = found else {
-        let detail = format!("there is no error `{code}`; the code is the last part of a problem's `type`");
+        let detail = format!("there is no error code `{code}`; the code is the last segment of a problem's `type`");
         return Err(Failure::new(Code::RouteNotFound, detail));
     };
     let mut response = body::with_type("text/markdown; charset=utf-8", page(*code).into());

@@ -1,5 +1,5 @@
-//! `GET /export`: all records of a tenant, one to a line, each as `POST /import` takes it. In: which keys. Out: a body that is made as its
-//! client reads. Its last line says that it is whole, and from which revision on `/changes` has what came meanwhile.
+//! `GET /export`: streams a tenant's records, one per line, in the format that `POST /import` takes. The body is produced as the client
+//! reads it. The last line confirms that the export is complete, and gives the revision from which `/changes` has the concurrent writes.
 
 use std::{convert::Infallible, io::Write, sync::Arc, time::Duration};
 
@@ -34,12 +34,11 @@ use crate::{
 
 const NDJSON_TYPE: &str = "application/x-ndjson";
 
-/// What is read and written at once.
+/// Limits of one chunk of the stream.
 const CHUNK_LIMITS: PageLimits = PageLimits {
     items: 1_000,
     memory: 256 << 10,
 };
-/// How long a piece may take.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(in crate::http) async fn export(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
@@ -67,7 +66,7 @@ pub(in crate::http) async fn export(ctx: &mut RequestContext, tenant: String) ->
         revision: 0,
         count: 0,
     };
-    // The first piece is made before the head is sent: what is refused is refused with a status.
+    // Read the first chunk before sending the head, so that an early failure gets an error status.
     let deadline = ctx.deadline()?;
     let first = export.read(deadline).await?;
     let revision = export.revision;
@@ -79,27 +78,26 @@ pub(in crate::http) async fn export(ctx: &mut RequestContext, tenant: String) ->
         Some((Ok::<_, Infallible>(chunk), (None, export)))
     });
     let mut response = body::with_type(NDJSON_TYPE, Body::from_stream(chunks));
-    // The last line has it too, and an export that breaks off has no such line.
+    // The end line has the revision too, but an interrupted export lacks that line.
     response
         .headers_mut()
         .insert(HeaderName::from_static(kv::REVISION), revision.into());
     Ok(response)
 }
 
-/// An export under way.
 struct Export {
     port: Arc<DataPort>,
-    /// The caller's credential, and nothing else.
+    /// Only the `Authorization` header.
     headers: HeaderMap,
     trace_id: String,
     principal: Principal,
     tenant: String,
-    /// From the query. The end line repeats it, which tells an import that the export continues another.
+    /// From the query. The end line repeats it, so that an import knows that this export continues another.
     start_after: Option<String>,
-    /// What is left; none when the last line was written.
+    /// The remaining range; `None` after the end line.
     range: Option<ScanRange>,
     options: ReadOptions,
-    /// That of the first piece.
+    /// The revision of the first chunk.
     revision: u64,
     count: u64,
 }
@@ -142,7 +140,7 @@ impl Export {
         app.charge_bytes(info.tenant, RateScope::Leader, 0, lines.len() as u64);
         if self.revision == 0 {
             self.revision = info.revision;
-            // From here on what this member has will do, as long as it is not older.
+            // Later chunks may be read locally, provided they are not older than the first.
             self.options = ReadOptions {
                 consistency: Consistency::Any,
                 min_revision: Some(info.revision),
@@ -175,7 +173,7 @@ fn json_line(value: &serde_json::Value) -> Vec<u8> {
     line
 }
 
-/// Records as they are read.
+/// Encodes records as they are read.
 struct ExportPage {
     lines: Vec<u8>,
     count: u64,

@@ -1,4 +1,4 @@
-//! `GET` and `HEAD` of a record. `handle` drops the body of a HEAD and keeps its length.
+//! `GET` and `HEAD` of a record. For a HEAD, `handle` drops the body and keeps its length.
 
 use axum::{
     http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header},
@@ -56,7 +56,7 @@ pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: String, path_
     let mut response = match conditions.evaluate(record.revision) {
         ReadVerdict::Failed => return Err(precondition_failed(record.revision)),
         ReadVerdict::NotModified => StatusCode::NOT_MODIFIED.into_response(),
-        // A small one is written at once: handing it to another thread would cost more.
+        // Only a large envelope is encoded on another thread. For a small one, the handoff would cost more than the work.
         ReadVerdict::Send if envelope && found.share.is_some() => {
             let record = record.clone();
             let write = move || item::encode(&key, &record, now_ms);
@@ -80,7 +80,7 @@ pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: String, path_
     Ok(response)
 }
 
-/// The envelope of a record that was just written, as of that write or a later one.
+/// Returns the envelope of a record that was just written, as of that write or a later one.
 pub(super) async fn read_back(
     ctx: &mut RequestContext,
     principal: &Principal,
@@ -96,7 +96,7 @@ pub(super) async fn read_back(
     let length = |record: &Record, now_ms: u64| item::encoded_len(&key, record, now_ms, Detail::Full);
     let found = ctx.port.app.get(principal, (&tenant, &key), options, deadline, length).await?;
     ctx.tenant = Some(found.info.tenant);
-    // It may have gone again already.
+    // The record may already have been deleted.
     let record = found.record.ok_or_else(key_not_found)?;
     let json = item::encode(&key, &record, found.info.now_ms);
     let mut response = body::with_type("application/json", body::from_bytes(json, found.share));
@@ -107,13 +107,13 @@ pub(super) async fn read_back(
     Ok(response)
 }
 
-/// A map that has to grow is filled again.
+/// Reserved up front, because growing a header map rehashes it.
 const HEADER_CAPACITY: usize = 12;
 
 /// Forbids scripts and subresources, and gives the value an origin of its own. Swagger UI, which holds a token, shares this origin.
 static SANDBOX: HeaderValue = HeaderValue::from_static("default-src 'none'; sandbox");
 
-/// The value itself, as it was sent.
+/// Builds the response with the raw value, as it was written.
 fn value_response(record: &Record, share: Option<Share>) -> Response {
     let mut response = Response::new(body::from_bytes(record.value.clone(), share));
     let headers = response.headers_mut();

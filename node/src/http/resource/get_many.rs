@@ -1,4 +1,4 @@
-//! `GET /keys?key=a&key=b` and `POST /batch/get`: many records by their keys, all as of one moment.
+//! `GET /keys?key=a&key=b` and `POST /batch/get`: reads several records by key from one snapshot.
 
 use std::sync::Arc;
 
@@ -31,17 +31,15 @@ struct KeysBody {
     keys: BoundedList<String>,
 }
 
-/// What is asked for.
 struct GetManyRequest {
     keys: Vec<String>,
-    /// What a large body holds of the tenant's memory.
+    /// The tenant memory that a large request body holds.
     body_share: Option<Share>,
-    /// The most bytes of records.
+    /// Limit on the records' bytes.
     max_bytes: u64,
     options: ReadOptions,
 }
 
-/// With the keys in the query.
 pub(in crate::http) async fn from_query(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
@@ -58,13 +56,12 @@ pub(in crate::http) async fn from_query(ctx: &mut RequestContext, tenant: String
     get(ctx, &principal, &tenant, request).await
 }
 
-/// With the keys in the body.
 pub(in crate::http) async fn from_body(ctx: &mut RequestContext, tenant: String) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
     let max_bytes = parse_max_bytes(ctx, &mut query)?;
     let options = ReadOptions {
-        // It is counted before its body is read.
+        // The request is charged at admission, before its body is read.
         count_as: CountAs::Part,
         ..ctx.read_options(&mut query)?
     };
@@ -80,7 +77,7 @@ pub(in crate::http) async fn from_body(ctx: &mut RequestContext, tenant: String)
         .await?;
     let value = json::to_utf8(value)?;
     let KeysBody { keys } = json::parse(&value)?;
-    // From here on its share covers the keys and the answer.
+    // From here on, the body's share covers the keys and the response.
     drop(value);
     let keys = keys.into_vec(BATCH_OPERATIONS as u64).map_err(|_| too_many())?;
     for (index, key) in keys.iter().enumerate() {
@@ -109,7 +106,7 @@ async fn get(ctx: &mut RequestContext, principal: &Principal, tenant: &str, requ
     let page_options = PageOptions {
         max_bytes,
         measure: SizeMeasure::Json,
-        // The keys, and once more those that are left: in JSON a character may take six bytes.
+        // The keys themselves, plus the unread ones in the response, where JSON may escape one byte as six.
         overhead: PAGE_OVERHEAD + keys.iter().map(|key| 32 + 7 * key.len() as u64).sum::<u64>(),
         detail: Detail::Full,
     };

@@ -1,6 +1,7 @@
-//! `POST /import`: writes the records of a body of lines, as `GET /export` gives them. In: lines, and what to do about keys that are there. Out:
-//! how many were written. Up to 500 lines are one write: it is done whole or not at all, and the answer says how far the import came. Each such part
-//! costs its tenant a request, whether or not anything is written: else a few compressed bytes would be work without end.
+//! `POST /import`: writes the records of an NDJSON body in the format of `GET /export`.
+//!
+//! Up to 500 lines form one batch, which is a single write, and the response reports how far the import got. Each batch costs the tenant
+//! one request even if it writes nothing; otherwise a few compressed bytes could cause unbounded work.
 
 mod format;
 
@@ -19,17 +20,15 @@ use crate::{
     state::{OpOutcome, Operation, Refusal, TenantId, Write, WritePart, list_text_limit},
 };
 
-/// Lines of one part.
 const MAX_BATCH_LINES: u64 = 500;
-/// A part has no more than this, and one line.
+/// A batch exceeds this by at most one line.
 const MAX_BATCH_BYTES: u64 = 1 << 20;
-/// Blank lines one after the other. Nobody means more.
+/// Limit on consecutive blank lines.
 const MAX_BLANK_LINES: u64 = 1_000;
-/// JSON may write one character of a value as six, and there is more in a line than its value.
+/// JSON may escape one byte of a value as six.
 const MAX_ESCAPE_FACTOR: u64 = 6;
 const LINE_OVERHEAD: u64 = 64 << 10;
 
-/// What is done about a key that is there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum OnConflict {
     Overwrite,
@@ -37,14 +36,14 @@ enum OnConflict {
     Fail,
 }
 
-/// What has become of the lines so far.
+/// The progress of an import, which is also its response.
 #[derive(Clone, Debug, Default, Serialize)]
 struct ImportSummary {
     /// Records that were written.
     imported: u64,
-    /// Records that were left out: their keys were there, or later writes, or their time was over.
+    /// Records that were skipped: the key exists, has a later write, or has expired.
     skipped: u64,
-    /// The last revision that was taken. Absent if nothing was written: released Python clients would replace an earlier one with a null.
+    /// The last revision written. Absent if nothing was written: released Python clients would replace an earlier one with a null.
     #[serde(skip_serializing_if = "Option::is_none")]
     revision: Option<u64>,
     /// Whether the last line is the end line of an export, with a matching count.
@@ -62,13 +61,13 @@ struct PendingRecord {
     operation: Operation,
 }
 
-/// Records that wait to be written together.
+/// Records that are written together.
 #[derive(Default)]
 struct ImportBatch {
-    /// Lines that have come for this part, with and without a record.
+    /// Lines read for this batch, with or without a record.
     line_count: u64,
     records: Vec<PendingRecord>,
-    /// Of those lines.
+    /// Total size of those lines.
     bytes: u64,
 }
 
@@ -133,7 +132,7 @@ pub(in crate::http) async fn import(ctx: &mut RequestContext, tenant: String) ->
 }
 
 impl ImportBatch {
-    /// Takes what a line says.
+    /// Adds a parsed line to the batch.
     fn add_line(
         &mut self,
         (line_no, line): (u64, &Bytes),
@@ -168,7 +167,7 @@ impl ImportBatch {
         self.line_count >= MAX_BATCH_LINES || self.bytes >= MAX_BATCH_BYTES
     }
 
-    /// Writes all records that have not expired meanwhile. Each repetition has at least one record less.
+    /// Writes all records that have not expired meanwhile. Each retry has at least one record fewer.
     async fn write(
         mut self,
         app: &App,
@@ -213,7 +212,7 @@ impl ImportBatch {
             request: None,
             checks: Vec::new(),
             operations,
-            // Where a record that is there is left as it is, the others are written all the same.
+            // Skipping one record must not prevent the others from being written.
             all_or_nothing: !may_skip,
             otherwise: None,
             victims: Vec::new(),
@@ -238,7 +237,7 @@ impl ImportBatch {
 }
 
 fn too_many_blank_lines() -> Failure {
-    let detail = format!("more than {MAX_BLANK_LINES} blank lines in a row; leave them out");
+    let detail = format!("more than {MAX_BLANK_LINES} blank lines in a row; remove them");
     Failure::new(Code::InvalidBody, detail)
 }
 
@@ -250,15 +249,15 @@ fn to_failure(refusal: Refusal) -> Failure {
     }
 }
 
-/// With the line that is at fault, and how far the import came.
+/// Adds the line at fault and the import's progress to a failure.
 fn at_line(Failure(mut problem): Failure, line: u64, summary: &ImportSummary) -> Failure {
     let ImportSummary { imported, skipped, .. } = summary;
     problem.detail = format!(
-        "line {line}: {}; {imported} records were imported before, {skipped} left out",
+        "line {line}: {}; before that, {imported} records were imported and {skipped} skipped",
         problem.detail
     );
     if matches!(problem.code, Code::InvalidBody | Code::InvalidKey | Code::InvalidTtl) {
-        // A pointer without a leading slash names a header, not a member of the line.
+        // A pointer without a leading slash names a header, not a field of the line.
         let pointer = problem.pointer.unwrap_or_default();
         let is_header = !pointer.is_empty() && !pointer.starts_with('/');
         problem.pointer = Some(if is_header { pointer } else { format!("/{line}{pointer}") });

@@ -1,5 +1,5 @@
-//! A change of one record that is asked for in JSON: what `POST /counters/{key}` and `POST /lists/{key}` have in common. In: the request. Out: the
-//! record's key and the body; then what became of the operation. Absent: what the body says.
+//! The steps that `POST /counters/{key}` and `POST /lists/{key}` share: admits the request, reads its JSON body, and executes the operation
+//! that the handler parses from it.
 
 use axum::{
     http::{HeaderName, header},
@@ -24,7 +24,7 @@ use crate::{
     state::{Condition, OpResponse, Operation},
 };
 
-/// A request that was let in, with its body.
+/// An admitted request with its body.
 pub(super) struct JsonWrite {
     pub(super) key: String,
     pub(super) condition: Condition,
@@ -36,7 +36,7 @@ pub(super) struct JsonWrite {
 }
 
 impl JsonWrite {
-    /// `limit` says how long the body may be, and what a longer one is told.
+    /// Admits the request and reads its body. `limit` returns the size limit of the body, and the failure for a longer one.
     pub(super) async fn read(
         ctx: &mut RequestContext,
         tenant: &str,
@@ -72,9 +72,8 @@ impl JsonWrite {
         })
     }
 
-    /// Has the operation done that the body asks for.
     pub(super) async fn execute(&self, ctx: &mut RequestContext, operation: Operation) -> Result<OpResponse, Failure> {
-        // The client's upload took its own time; what it waits for now is the answer.
+        // Restart the deadline: the time of the upload does not count against it.
         let deadline = ctx.deadline()?;
         let app = &ctx.port.app;
         let propose = |operation, request| app.write_once(&self.admission, (operation, request), deadline);
@@ -88,7 +87,7 @@ impl JsonWrite {
     }
 }
 
-/// Tells the record's revision.
+/// Sets `ETag` and `KV-Revision`.
 pub(super) fn set_revision(revision: u64, response: &mut Response) {
     let headers = response.headers_mut();
     headers.insert(header::ETAG, etag(revision));

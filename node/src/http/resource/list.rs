@@ -1,5 +1,5 @@
-//! `POST /lists/{key}`: adds elements to a list or takes some off, and answers with the list's envelope, without the elements that stay: a
-//! change of a long list costs what a change of a short one costs.
+//! `POST /lists/{key}`: pushes or pops elements, and returns the list's envelope. The remaining elements are omitted, so the cost does not
+//! depend on the list's length.
 
 use axum::{http::StatusCode, response::Response};
 use kvfleet_api::tenant::TenantLimits;
@@ -15,7 +15,7 @@ use crate::{
     state::{OpResponse, list_text_limit},
 };
 
-/// What a body has beside the elements.
+/// Bytes of a body besides the elements.
 const BODY_OVERHEAD: u64 = 4 << 10;
 
 pub(in crate::http) async fn change(ctx: &mut RequestContext, tenant: String, path_key: Option<String>) -> Result<Response, Failure> {
@@ -25,10 +25,10 @@ pub(in crate::http) async fn change(ctx: &mut RequestContext, tenant: String, pa
     let raw: RawListChange<'_> = json::parse(value)?;
     let operation = raw.into_operation(value, request.key.clone(), request.condition, ctx.port.app.now_ms())?;
     let OpResponse::List(result) = request.execute(ctx, operation).await? else {
-        return Err(unexpected("the answer of another operation"));
+        return Err(unexpected("the result of another operation"));
     };
     let (created, revision) = (result.created && result.changed, result.header.revision);
-    // As of the change: the same request gets the same answer again.
+    // Use the time of the change, so that a retry gets the same response.
     let now_ms = if result.changed {
         result.header.updated_at_ms
     } else {

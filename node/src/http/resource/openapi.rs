@@ -1,4 +1,4 @@
-//! `GET /api/v1/openapi.json`: what this port does, for programs. Open to any caller, like a manual.
+//! `GET /api/v1/openapi.json`: the OpenAPI document of the data port. Needs no token.
 
 use std::sync::LazyLock;
 
@@ -16,7 +16,7 @@ use crate::{
 
 static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| openapi::document(env!("CARGO_PKG_VERSION")).to_string().into());
 
-/// Compressed once for all callers: it is long, and no tenant's whose memory it could take.
+/// Compressed once for all clients: the document is large, and there is no tenant to charge an encoder to.
 static GZIP: LazyLock<Bytes> = LazyLock::new(|| compression::compress_all(Coding::Gzip, &DOCUMENT).unwrap_or_default());
 static ZSTD: LazyLock<Bytes> = LazyLock::new(|| compression::compress_all(Coding::Zstd, &DOCUMENT).unwrap_or_default());
 

@@ -1,7 +1,6 @@
-//! `PATCH` of a record that is there: 200 with the record as it is then, 404 when there is none.
+//! `PATCH /keys/{key}`: changes an existing record. Returns 200 with the result, or 404 if there is no record.
 //!
-//! A merge patch or a list of steps changes a JSON value where it says so. Any other body is the new value; without one only the metadata and
-//! the end change.
+//! A merge patch or JSON Patch edits a JSON value. Any other body replaces the value. Without a body, only metadata and expiry change.
 
 use axum::{http::header, response::Response};
 use kvfleet_api::{Code, header as kv};
@@ -74,7 +73,7 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
         if ctx.headers().contains_key(kv::KIND) {
             return Err(reject::parameter(
                 "KV-Kind",
-                "a patch of JSON leaves the record's kind; leave the header out",
+                "a JSON patch keeps the record's kind; omit the header",
             ));
         }
         let patch_bytes = value.len() as u64;
@@ -88,7 +87,7 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
         };
         let change = |text: &str| {
             let patched = json_patch.apply(text).map_err(to_failure)?;
-            // Before it is logged: the state machine would refuse it.
+            // Check this before proposing: the state machine would refuse it.
             if patched.len() as u64 > limit {
                 Err(value_too_large(limit))
             } else if kind::is_too_deep(patched.as_bytes()) {
@@ -107,7 +106,7 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
             None
         } else {
             let kinds = match declared.kind {
-                // As a counter is served.
+                // A counter is served as text, so it can be sent back as text.
                 Kind::String if !has_kind_header && is_declared => vec![Kind::String, Kind::Counter],
                 Kind::Json if !has_kind_header && is_declared => vec![Kind::Json, Kind::List],
                 kind if is_declared => vec![kind],
@@ -151,20 +150,20 @@ fn to_failure(error: PatchError) -> Failure {
     let unsupported = |path: String, detail: &str| at_path(Code::UnsupportedPatch, path, detail);
     match error {
         // RFC 5789, 2.2: the patch is well formed, and conflicts with the state of the record.
-        PatchError::PathNotFound(path) => at_path(Code::Conflict, path, "is not there, or cannot hold what the patch puts there"),
+        PatchError::PathNotFound(path) => at_path(Code::Conflict, path, "does not exist, or cannot hold what the patch puts there"),
         PatchError::TestFailed(path) => at_path(Code::Conflict, path, "is not what the patch expects"),
         PatchError::InvalidPath(path) => unsupported(
             path,
-            "is not a valid path: it begins with a slash, has at most 128 parts, and does not lie inside the value that is moved",
+            "is not a valid path: it must begin with a slash, have at most 128 segments, and not lie inside the value that is moved",
         ),
-        PatchError::TooDeep => unsupported(String::new(), "is patched at most 128 levels deep"),
+        PatchError::TooDeep => unsupported(String::new(), "can be patched at most 128 levels deep"),
         PatchError::TooCostly => unsupported(
             String::new(),
-            "is too large for all that the patch does; send several smaller ones, or PUT the new value",
+            "is too large for this patch; send several smaller patches, or PUT the new value",
         ),
         PatchError::InvalidName => unsupported(
             String::new(),
-            "or the patch has a name with half of a surrogate pair; PUT a corrected value",
+            "or the patch has a name with an unpaired surrogate; PUT a corrected value",
         ),
     }
 }

@@ -1,4 +1,4 @@
-//! `PUT` of a record: 201 when it is new, 204 when it replaced one.
+//! `PUT /keys/{key}`: returns 201 if it creates the record, and 204 if it replaces one.
 
 use axum::{
     http::{HeaderValue, header},
@@ -23,7 +23,7 @@ use crate::{
     state::{Kind, Operation, Put, list_text_limit},
 };
 
-/// Everything that the head of the request decides, before a byte of the body: who, where, how. A body that will be refused is not read.
+/// Validates and admits the request from its head alone, so that the body of a rejected request is never read.
 pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: String, path_key: Option<String>) -> Result<Response, Failure> {
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
@@ -52,7 +52,7 @@ pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: String, path_
         _ => tenant.config.limits.max_value_size,
     };
     let memory = ctx.port.app.memory(&admission);
-    // The share of a large body is held until the write is answered: as long as it waits for a leader or a disk, it is in memory.
+    // Hold the share until the write completes: the body stays in memory while it waits for a leader or a disk.
     let BufferedBody { value, share } = ctx.body.read(limit, Some(memory), || value_too_large(limit)).await?;
     let value = declared.decode(value)?;
     kind::check(declared.kind, &value)?;
@@ -69,7 +69,7 @@ pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: String, path_
         ttl,
         condition,
     };
-    // The client's upload took its own time; what it waits for now is the answer.
+    // Restart the deadline: the time of the upload does not count against it.
     let deadline = ctx.deadline()?;
     let written = match timestamp_ms {
         None => ctx.port.app.put(&admission, put, deadline).await?,

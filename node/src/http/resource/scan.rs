@@ -1,4 +1,4 @@
-//! `GET /keys`: a page of records in bytewise order of their keys, or how many there are.
+//! `GET /keys`: returns a page of records in bytewise key order, or their count.
 
 use axum::response::Response;
 use kvfleet_api::tenant::bounds;
@@ -18,18 +18,14 @@ use crate::{
     state::{PageSink, Record, ScanPosition, ScanRange},
 };
 
-/// The most records of a page (docs/api.md, limits).
 pub(super) const MAX_PAGE_ITEMS: u64 = 1_000;
 
-/// The most bytes of a page.
 pub(super) const MAX_PAGE_BYTES: u64 = 8 << 20;
 
-/// What a scan answers with.
 #[derive(Clone, Copy, Debug)]
 enum ScanMode {
-    /// Records, so many at most.
+    /// A page of at most this many records.
     Items(usize, PageOptions),
-    /// How many there are.
     Count,
 }
 
@@ -44,7 +40,7 @@ pub(in crate::http) async fn scan(ctx: &mut RequestContext, tenant: String) -> R
         reverse: query.flag("reverse")?,
         ..ScanRange::default()
     };
-    // A count has no records, so what says how they come is refused with it, as any parameter that is not taken.
+    // A count returns no records, so the page parameters are not taken, and are rejected like any unknown one.
     let mode = if query.flag("count")? {
         ScanMode::Count
     } else {
@@ -82,7 +78,7 @@ pub(in crate::http) async fn scan(ctx: &mut RequestContext, tenant: String) -> R
             Ok(page.into_response(&encode_cursor(next).map_or(Continuation::None, Continuation::Cursor), info.revision))
         }
         ScanMode::Count => {
-            // Only the rows that one page looks at bound it.
+            // The count is bounded only by the number of rows that one page may visit.
             let limits = PageLimits {
                 items: usize::MAX,
                 memory: PAGE_OVERHEAD,
@@ -100,7 +96,7 @@ pub(in crate::http) async fn scan(ctx: &mut RequestContext, tenant: String) -> R
     }
 }
 
-/// Counts records, and keeps none.
+/// Counts records without keeping them.
 pub(super) struct CountSink(pub(super) u64);
 
 impl PageSink for CountSink {
@@ -114,7 +110,7 @@ impl PageSink for CountSink {
     }
 }
 
-/// The answer of a count: with a cursor, it is a part of the whole.
+/// The response to a count. With a cursor, the count is partial.
 #[derive(Serialize)]
 pub(super) struct CountResponse {
     pub(super) count: u64,
@@ -123,7 +119,7 @@ pub(super) struct CountResponse {
     pub(super) revision: u64,
 }
 
-/// The most records, the most bytes of them, and how much of each. The cluster's page unless the caller asks for another size.
+/// Parses `limit`, `max_bytes` and `keys_only`. The sizes default to the cluster's settings.
 fn parse_page(ctx: &RequestContext, query: &mut Query) -> Result<ScanMode, Failure> {
     let items = bounded(
         query,
@@ -140,12 +136,11 @@ fn parse_page(ctx: &RequestContext, query: &mut Query) -> Result<ScanMode, Failu
     Ok(ScanMode::Items(usize::try_from(items).unwrap_or(1), page_options))
 }
 
-/// `max_bytes=`
 pub(super) fn parse_max_bytes(ctx: &RequestContext, query: &mut Query) -> Result<u64, Failure> {
     bounded(query, "max_bytes", ctx.port.app.latest_view().settings().scan_bytes, MAX_PAGE_BYTES)
 }
 
-/// A limit of the caller's own; above the ceiling it is refused, not cut down.
+/// Parses a limit that the client may set. A value above the ceiling is rejected, not clamped.
 pub(super) fn bounded(query: &mut Query, name: &str, default: u64, ceiling: u64) -> Result<u64, Failure> {
     match query.number(name)? {
         None => Ok(default.clamp(1, ceiling)),
@@ -154,7 +149,7 @@ pub(super) fn bounded(query: &mut Query, name: &str, default: u64, ceiling: u64)
     }
 }
 
-/// No key is longer, so a longer bound is a mistake.
+/// Rejects an empty delimiter, and bounds that are longer than any key can be.
 pub(super) fn check_range(range: &ScanRange) -> Result<(), Failure> {
     for (name, bound) in [
         ("prefix", &range.prefix),
@@ -164,12 +159,12 @@ pub(super) fn check_range(range: &ScanRange) -> Result<(), Failure> {
         ("delimiter", &range.delimiter),
     ] {
         if bound.as_ref().is_some_and(|bound| bound.len() > bounds::KEY_LENGTH_MAX as usize) {
-            let detail = format!("it is longer than any key: {} bytes", bounds::KEY_LENGTH_MAX);
+            let detail = format!("must not exceed the maximum key length of {} bytes", bounds::KEY_LENGTH_MAX);
             return Err(reject::parameter(name, detail));
         }
     }
     if range.delimiter.as_deref() == Some("") {
-        return Err(reject::parameter("delimiter", "it has at least one character"));
+        return Err(reject::parameter("delimiter", "must not be empty"));
     }
     Ok(())
 }

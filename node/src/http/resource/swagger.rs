@@ -1,5 +1,4 @@
-//! `GET /api/v1/docs/swagger/index.html`: the calls of this port in a browser, to read and to try. In: the name of a file of Swagger UI. Out: the
-//! file, as it is in the program. Open to any caller, like a manual. Absent: what the calls are (`openapi`); a browser reads that document.
+//! `GET /api/v1/docs/swagger/index.html`: serves the embedded Swagger UI, which loads the document from `openapi`. Needs no token.
 //!
 //! `build.rs` extracts the script, the style sheet and the licence from the `utoipa-swagger-ui-vendored` crate. The first two are stored
 //! gzip-compressed, and decompressed once if a client does not accept gzip.
@@ -20,8 +19,8 @@ use crate::{
     protocol::problem::Failure,
 };
 
-/// Nothing is loaded from elsewhere, no script stands in the page, and no other page may show this one: a token is pasted here.
-/// Swagger UI has small pictures in its styles.
+/// Users paste tokens into this page, so it allows no external resources, inline scripts or framing. Swagger UI needs `data:` for the small
+/// images in its styles.
 const CSP: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
@@ -67,16 +66,16 @@ fn file(name: &str) -> Option<File> {
         "start.js" => file!("text/javascript; charset=utf-8", "swagger/start.js", false),
         "swagger-ui-bundle.js" => file!("text/javascript; charset=utf-8", extracted!("swagger-ui-bundle.js.gz"), true),
         "swagger-ui.css" => file!("text/css; charset=utf-8", extracted!("swagger-ui.css.gz"), true),
-        // The name that the bundle itself gives for the notices of its parts.
+        // The bundle refers to its third-party notices by the second name.
         "LICENSE.txt" | "swagger-ui-bundle.js.LICENSE.txt" => file!("text/plain; charset=utf-8", extracted!("LICENSE.txt"), false),
         _ => return None,
     })
 }
 
-/// A file, by what follows `/docs`.
+/// Serves the file at `path`, the part after `/docs`.
 pub(in crate::http) fn read(ctx: &RequestContext, path: &str) -> Result<Response, Failure> {
     ctx.query()?.finish()?;
-    // Relative, for proxies that put a path of their own before ours.
+    // Redirects are relative, so that they work behind a proxy that adds a path prefix.
     let redirect = match path {
         "" => "docs/swagger/index.html",
         "/" | "/swagger" => "swagger/index.html",
@@ -87,7 +86,8 @@ pub(in crate::http) fn read(ctx: &RequestContext, path: &str) -> Result<Response
         return Ok((StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, redirect)]).into_response());
     }
     let Some(file) = path.strip_prefix("/swagger/").and_then(file) else {
-        let detail = "there is no such page; the calls are at /api/v1/docs/swagger/index.html, each error at /api/v1/docs/errors/<code>";
+        let detail = "there is no such page; the API reference is at /api/v1/docs/swagger/index.html, and each error is at \
+             /api/v1/docs/errors/<code>";
         return Err(Failure::new(Code::RouteNotFound, detail));
     };
     let needs_decoding = file.compressed && !Coding::accepts_gzip(ctx.headers());

@@ -1,4 +1,4 @@
-//! `GET` of a tenant's usage: what it uses, and its limits.
+//! `GET /usage`: a tenant's usage and limits.
 
 use axum::{
     http::{HeaderValue, header},

@@ -1,4 +1,4 @@
-//! `GET /api/v1/whoami`: what the token is good for, if it is good.
+//! `GET /api/v1/whoami`: validates the token, and returns its cluster, tenant, scopes and expiry.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! The answer to a write of one record. In: what the write did. Out: 201 for a new record, 200 with the record as it is now, 204 without. A
-//! request that may be sent again gets the record as it was written, so that it gets the same each time.
+//! Builds the response to a single-record write: 201 for a new record, otherwise 200 with the record or 204 without it. An idempotent
+//! request gets the record as it was written, so that every retry gets the same response.
 
 use axum::{
     http::{HeaderName, HeaderValue, StatusCode, header},
@@ -23,7 +23,8 @@ use crate::{
     state::{OpResponse, PutResult},
 };
 
-/// The answer, with the record if the caller prefers that, or if nothing is preferred and it is usual for the call. `place` is its tenant and its key.
+/// Builds the response. It includes the record if the client prefers that, or has no preference and `default` is to include it. `target` is
+/// the tenant and the key.
 pub(super) async fn build(
     ctx: &mut RequestContext,
     principal: &Principal,
@@ -33,13 +34,13 @@ pub(super) async fn build(
 ) -> Response {
     let item = match PreferReturn::parse(ctx.headers()).unwrap_or(default) {
         PreferReturn::Minimal => None,
-        // The write stands, whatever became of the record or of this member since.
+        // The write has succeeded, so a failure to read the record back is ignored.
         PreferReturn::Representation => Box::pin(read_back(ctx, principal, target, written.revision, deadline)).await.ok(),
     };
     with_item(ctx, item, written)
 }
 
-/// The same for a call that takes an `Idempotency-Key`.
+/// Like `build`, for an endpoint that supports `Idempotency-Key`.
 pub(super) async fn build_idempotent(
     ctx: &mut RequestContext,
     principal: &Principal,
@@ -47,7 +48,7 @@ pub(super) async fn build_idempotent(
     (result, default): (&OpResponse, PreferReturn),
     deadline: Instant,
 ) -> Result<Response, Failure> {
-    let written = result.written().ok_or_else(|| unexpected("the answer of another operation"))?;
+    let written = result.written().ok_or_else(|| unexpected("the result of another operation"))?;
     if !ctx.headers().contains_key(kv::IDEMPOTENCY_KEY) {
         return Ok(build(ctx, principal, target, (&written, default), deadline).await);
     }
@@ -61,7 +62,7 @@ pub(super) async fn build_idempotent(
             Some(response)
         }
         (PreferReturn::Representation, Some(_)) => None,
-        // It is too large to be remembered. What others have made of it since is no answer to this request.
+        // The record was too large to cache. Return the current one only if no later write has changed it.
         (PreferReturn::Representation, None) => {
             let current = Box::pin(read_back(ctx, principal, target, written.revision, deadline)).await.ok();
             current.filter(|current| current.headers().get(header::ETAG) == Some(&etag(written.revision)))
@@ -70,7 +71,7 @@ pub(super) async fn build_idempotent(
     Ok(with_item(ctx, item, &written))
 }
 
-/// A token may be good for writing alone.
+/// A token may have only the write scope.
 async fn may_read(app: &App, principal: &Principal, (tenant, key): &(String, String), deadline: Instant) -> bool {
     let action = Action::new(tenant, Verb::Get, Keys::One(key), 0);
     app.admit_part(principal, action, deadline).await.is_ok()

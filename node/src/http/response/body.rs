@@ -1,7 +1,6 @@
-//! The bodies of answers. In: bytes, and for large ones their share of the member's memory. Out: a body whose length is known, and which
-//! holds that share until the last of its bytes has gone to the socket.
+//! Response bodies of known length. A large body holds its share of the member's memory until its last byte is written to the socket.
 //!
-//! A page is made in pieces, so that it never stands in memory twice while it grows, and a piece is freed when it has been sent.
+//! A page is built in chunks, so that growing it never needs a second copy, and each chunk is freed once it is sent.
 
 use std::{
     collections::VecDeque,
@@ -24,11 +23,11 @@ use serde::Serialize;
 
 use crate::{limits::fair_share::Share, protocol::problem::Failure};
 
-/// The bytes of a piece. The first one grows from less: most pages are small.
+/// Size of a chunk. The first chunk starts at `MIN_CHUNK_BYTES` and grows, because most pages are small.
 const CHUNK_BYTES: usize = 64 << 10;
 const MIN_CHUNK_BYTES: usize = 4 << 10;
 
-/// Bytes that give back their share when the last view of them is dropped.
+/// Bytes that release their share when the last reference to them is dropped.
 struct SharedBytes<B> {
     bytes: B,
     _share: Arc<Share>,
@@ -40,7 +39,7 @@ impl<B: AsRef<[u8]>> AsRef<[u8]> for SharedBytes<B> {
     }
 }
 
-/// An answer with a body of this media type.
+/// Builds a response with this `Content-Type`.
 pub(in crate::http) fn with_type(content_type: &'static str, body: Body) -> Response {
     let mut response = Response::new(body);
     response
@@ -49,16 +48,14 @@ pub(in crate::http) fn with_type(content_type: &'static str, body: Body) -> Resp
     response
 }
 
-/// A JSON answer.
 pub(in crate::http) fn json(value: &impl Serialize) -> Result<Response, Failure> {
     let body = serde_json::to_vec(value).map_err(|error| {
-        let detail = format!("the answer cannot be written: {error}; please report this");
+        let detail = format!("cannot serialize the response: {error}; please report this");
         Failure::new(Code::Internal, detail)
     })?;
     Ok(with_type("application/json", body.into()))
 }
 
-/// A body of these bytes.
 pub(in crate::http) fn from_bytes(bytes: impl Into<Bytes>, share: Option<Share>) -> Body {
     let bytes = bytes.into();
     match share {
@@ -67,7 +64,7 @@ pub(in crate::http) fn from_bytes(bytes: impl Into<Bytes>, share: Option<Share>)
     }
 }
 
-/// The same for a part of a body that is sent in parts.
+/// Builds one chunk of a streamed body, which holds `share` until it is sent.
 pub(in crate::http) fn chunk(bytes: Vec<u8>, share: Option<Share>) -> Bytes {
     match share {
         None => Bytes::from(bytes),
@@ -82,7 +79,7 @@ fn with_share<B: AsRef<[u8]> + Send + Sync + 'static>(bytes: B, share: &Arc<Shar
     })
 }
 
-/// A body that is being written.
+/// Buffer for a body that is being written.
 #[derive(Default)]
 pub(in crate::http) struct ChunkedBuf {
     full: Vec<Vec<u8>>,
@@ -91,12 +88,11 @@ pub(in crate::http) struct ChunkedBuf {
 }
 
 impl ChunkedBuf {
-    /// The bytes written so far.
     pub(in crate::http) fn len(&self) -> u64 {
         self.length
     }
 
-    /// The body of all of it, and of what comes after it; the share is cut down to what both need.
+    /// Builds the body from this buffer followed by `suffix`, and shrinks the share to the memory that both use.
     pub(in crate::http) fn into_body(self, suffix: Option<ChunkedBuf>, mut share: Share) -> Body {
         let parts = [Some(self), suffix].into_iter().flatten();
         let (mut written, mut remaining, mut spare) = (Vec::new(), 0, 0);
@@ -137,7 +133,7 @@ impl io::Write for ChunkedBuf {
     }
 }
 
-/// A body of which some pieces are with the socket.
+/// A body that yields its chunks one by one.
 struct ChunkedBody {
     chunks: VecDeque<Bytes>,
     remaining: u64,
@@ -185,7 +181,7 @@ mod tests {
             1_000_000,
         ] {
             let memory = SharePool::new(2 << 20);
-            // All of it, so nothing may be held.
+            // Acquiring the whole pool succeeds only if nothing is held.
             let is_free = || memory.try_acquire(TenantId(1), 2 << 20).is_some();
             let text: Vec<u8> = (0..length).map(|index| index as u8).collect();
             let mut chunks = ChunkedBuf::default();
@@ -211,7 +207,7 @@ mod tests {
             assert_eq!(sent, text);
             drop(body);
             if length > 0 {
-                assert!(!is_free(), "the socket has the last piece still: {length}");
+                assert!(!is_free(), "the socket still has the last chunk: {length}");
             }
             drop(last);
             assert!(is_free(), "{length}");

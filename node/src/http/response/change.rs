@@ -1,5 +1,5 @@
-//! A change as JSON: `{"type":"put","key":"a","revision":57,"time":"…","item":{…}}`, alone on a line where changes come as a stream. In: changes,
-//! or records as they are. Out: bytes. Absent: which ones.
+//! Encodes change feed events as JSON, such as `{"type":"put","key":"a","revision":57,"time":"…","item":{…}}`. In a stream, each event is
+//! one line.
 
 use std::io::Write;
 
@@ -10,12 +10,11 @@ use crate::{
     state::{Change, ChangeKind, Record},
 };
 
-/// How changes come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::http) enum FeedFormat {
-    /// In one JSON document.
+    /// A single JSON document.
     Json,
-    /// A JSON document on each line (NDJSON).
+    /// One JSON document per line.
     Ndjson,
     /// Server-sent events, each with its revision for `Last-Event-ID`.
     Sse,
@@ -24,7 +23,7 @@ pub(in crate::http) enum FeedFormat {
 /// Marks the events that precede the first bookmark of `initial=true`. A client cannot resume from them.
 const INITIAL_FIELD: &[u8] = b",\"initial\":true";
 
-/// The bytes of a change in an answer, at most: server-sent events are the longest form.
+/// Upper bound on the encoded size of a change. Server-sent events are the longest format.
 pub(in crate::http) fn max_len(change: &Change) -> u64 {
     ByteCounter::count(|length| write(length, FeedFormat::Sse, change))
 }
@@ -44,7 +43,7 @@ pub(in crate::http) fn write(out: &mut impl Write, format: FeedFormat, change: &
     let revision = Some(change.revision);
     write_event(out, format, revision, |mut json| {
         write_fields(json, change.kind.name(), Some(&change.key), revision, change.time_ms);
-        // A header that makes no sense would have ended the member when it was applied.
+        // An invalid header would have stopped the member when the entry was applied.
         if let Ok(Some(record)) = change.record() {
             let detail = match record.long_list_len() {
                 Some(count) => Detail::List { count },
@@ -57,7 +56,7 @@ pub(in crate::http) fn write(out: &mut impl Write, format: FeedFormat, change: &
     });
 }
 
-/// Writes a record as it is now, as the put that it would be. It has no id: a stream that breaks off here begins again.
+/// Writes the current state of a record as a put. The event has no id, so a stream that is interrupted here starts over.
 pub(in crate::http) fn write_record(out: &mut impl Write, format: FeedFormat, key: &str, record: &Record, now_ms: u64) {
     write_event(out, format, None, |mut json| {
         write_fields(json, ChangeKind::Put.name(), Some(key), Some(record.revision), record.updated_at_ms);
@@ -67,19 +66,19 @@ pub(in crate::http) fn write_record(out: &mut impl Write, format: FeedFormat, ke
     });
 }
 
-/// The same, as bytes at most.
+/// Upper bound on the size that `write_record` produces.
 pub(in crate::http) fn max_record_len(key: &str, record: &Record, now_ms: u64) -> u64 {
     ByteCounter::count(|length| write_record(length, FeedFormat::Sse, key, record, now_ms))
 }
 
-/// Says how far the stream has come.
+/// Writes a bookmark: the revision that the stream has reached.
 pub(in crate::http) fn write_bookmark(out: &mut impl Write, format: FeedFormat, revision: u64, now_ms: u64) {
     write_event(out, format, Some(revision), |json| {
         write_fields(json, "bookmark", None, Some(revision), now_ms)
     });
 }
 
-/// Writes the last event of a stream. `resume` is the revision to continue from; none while initial records are missing.
+/// Writes the last event of a stream. `resume` is the revision to continue from; `None` while initial records are missing.
 pub(in crate::http) fn write_end(out: &mut impl Write, format: FeedFormat, resume: Option<u64>, now_ms: u64, Failure(problem): &Failure) {
     write_event(out, format, resume, |json| {
         write_fields(json, "end", None, resume, now_ms);
@@ -103,7 +102,7 @@ fn write_fields(mut json: &mut dyn Write, kind: &str, key: Option<&str>, revisio
     let _ = write!(json, ",\"time\":\"{}\"", time::format(time_ms));
 }
 
-/// Writes one object with these members in the framing of `form`.
+/// Writes one object with these fields in the framing of `format`.
 fn write_event(out: &mut impl Write, format: FeedFormat, id: Option<u64>, fields: impl FnOnce(&mut dyn Write)) {
     if format == FeedFormat::Sse {
         if let Some(id) = id {
@@ -124,7 +123,7 @@ fn write_event(out: &mut impl Write, format: FeedFormat, id: Option<u64>, fields
     raw(out, end);
 }
 
-/// Into memory: it does not fail.
+/// Writing to memory cannot fail.
 fn raw(out: &mut dyn Write, bytes: &[u8]) {
     let _ = out.write_all(bytes);
 }

@@ -1,8 +1,8 @@
-//! Compressed answers. In: an answer, and what its caller accepts. Out: the same, compressed where that pays; else as it was. Absent: feeds and
-//! other bodies whose length is not known: what waits in an encoder would come late.
+//! Compresses responses where the client accepts it and it is worthwhile. Feeds and other bodies of unknown length are not compressed,
+//! because buffering in the encoder would delay them.
 //!
-//! A small body is compressed at once. A large one is compressed as the socket takes it, a step at a time, in memory of its tenant; when there
-//! is none, it goes out as it is.
+//! A small body is compressed immediately. A large one is compressed step by step as the socket accepts it, and the encoder is charged to
+//! the tenant's memory. If that memory is exhausted, the body is sent uncompressed.
 
 use std::{
     pin::Pin,
@@ -26,19 +26,19 @@ use crate::{
     limits::fair_share::Share,
 };
 
-/// What is shorter fits into one packet as it is.
+/// Shorter bodies fit into one packet uncompressed.
 const MIN_BYTES: u64 = 1 << 10;
 
-/// How much is compressed before others have their turn: less than a millisecond's work.
+/// Bytes compressed before yielding to other tasks: less than a millisecond of work.
 const STEP_BYTES: usize = 64 << 10;
 
-/// What an encoder takes, with what stands in it: tables, a window of at most 128 KiB, a step before and after.
+/// Memory of an encoder: tables, a window of at most 128 KiB, and one step each of input and output.
 const ENCODER_BYTES: u64 = 1 << 20;
 
-/// The window of zstd, as a power of two. A larger one gains little on pages, and every answer under way has one.
+/// The zstd window as a power of two. A larger one gains little on pages, and every response in flight has its own.
 const ZSTD_WINDOW_LOG: u32 = 17;
 
-/// Compresses an answer if its caller wants that and it pays. `memory` is that of the tenant, if the answer is one's.
+/// Compresses a response if the client accepts that and it is worthwhile. `memory` is the tenant's, if the response belongs to one.
 pub(in crate::http) async fn compress(headers: &HeaderMap, response: Response, memory: Option<TenantMemory<'_>>) -> Response {
     let length = response.body().size_hint().exact().filter(|length| *length >= MIN_BYTES);
     let (Some(length), true) = (length, is_compressible(&response)) else {
@@ -66,13 +66,13 @@ pub(in crate::http) async fn compress(headers: &HeaderMap, response: Response, m
     Response::from_parts(head, body)
 }
 
-/// Says that the body is compressed, and that other callers get another one.
+/// Sets `Content-Encoding` and `Vary`.
 pub(in crate::http) fn set_headers(coding: Coding, headers: &mut HeaderMap) {
     headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(coding.name()));
     headers.entry(header::VARY).or_insert(HeaderValue::from_static("accept-encoding"));
 }
 
-/// Text, and not compressed already.
+/// Tests for a 200 or 207 response with a text body that is not compressed yet.
 fn is_compressible(response: &Response) -> bool {
     let headers = response.headers();
     let is_success = matches!(response.status(), StatusCode::OK | StatusCode::MULTI_STATUS);
@@ -93,10 +93,10 @@ fn is_compressible(response: &Response) -> bool {
     })
 }
 
-/// The whole of a small body; or the body as it was, if it does not become shorter.
+/// Compresses a small body. Returns the original as the error if compression does not shrink it.
 async fn compress_small(coding: Coding, body: Body) -> Result<Body, Body> {
     let Ok(plain) = body.collect().await else {
-        // Bodies of a known length stand in memory.
+        // Does not happen: a body of known length is in memory.
         return Err(Body::empty());
     };
     let plain = plain.to_bytes();
@@ -106,7 +106,7 @@ async fn compress_small(coding: Coding, body: Body) -> Result<Body, Body> {
     }
 }
 
-/// All of it, compressed; none when there is no memory for that.
+/// Compresses `plain` in one step. Returns `None` if the encoder cannot be allocated or fails.
 pub(in crate::http) fn compress_all(coding: Coding, plain: &[u8]) -> Option<Bytes> {
     let mut compressed = Vec::with_capacity(plain.len() / 2);
     Encoder::new(coding, plain.len())?.push(plain, Flush::Finish, &mut compressed)?;
@@ -114,7 +114,7 @@ pub(in crate::http) fn compress_all(coding: Coding, plain: &[u8]) -> Option<Byte
     Some(compressed.into())
 }
 
-/// Whether more comes.
+/// Marks whether more input follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Flush {
     Continue,
@@ -127,23 +127,24 @@ enum Encoder {
 }
 
 impl Encoder {
-    /// For a body of this length. None when there is no memory for it.
+    /// Creates an encoder for a body of this length. Returns `None` if allocation fails.
     fn new(coding: Coding, length: usize) -> Option<Self> {
         Some(match coding {
-            // Of a page of JSON, level 2 leaves 13% at 80 MB/s on a small machine, level 1 18% at 100, the usual 6 12% at 30; zstd 11% at 230.
+            // A JSON page on a small machine shrinks to 13% at 80 MB/s with level 2, to 18% at 100 MB/s with level 1, and to 12% at 30 MB/s
+            // with the default level 6. zstd reaches 11% at 230 MB/s.
             Coding::Gzip => Encoder::Gzip(Compress::new_gzip(Compression::new(2), 15)),
             Coding::Zstd => {
                 let mut context = CCtx::try_create()?;
                 context.set_parameter(CParameter::CompressionLevel(1)).ok()?;
                 context.set_parameter(CParameter::WindowLog(ZSTD_WINDOW_LOG)).ok()?;
-                // With it, tables are no larger than the body needs.
+                // The pledged size keeps the tables no larger than the body needs.
                 context.set_pledged_src_size(Some(length as u64)).ok()?;
                 Encoder::Zstd(context)
             }
         })
     }
 
-    /// Appends what comes of these bytes, if anything yet. None when the library fails.
+    /// Compresses `bytes` and appends the output that is ready, if any. Returns `None` if the library fails.
     fn push(&mut self, bytes: &[u8], mode: Flush, output: &mut Vec<u8>) -> Option<()> {
         let mut input = bytes;
         loop {
@@ -194,9 +195,9 @@ impl Encoder {
 /// A large body that is compressed as it is sent.
 struct CompressedBody {
     body: Body,
-    /// What was taken from the body and not compressed yet.
+    /// Input taken from the body but not compressed yet.
     pending: Bytes,
-    /// Made with the first step: the answer to a HEAD has none.
+    /// Created by the first step, so the response to a HEAD never allocates one.
     encoder: Option<Encoder>,
     coding: Coding,
     length: usize,
@@ -246,11 +247,11 @@ impl HttpBody for CompressedBody {
         }
         let mode = if self.ended { Flush::Finish } else { Flush::Continue };
         let Some(output) = self.step(mode) else {
-            // The client sees that the answer breaks off.
-            return Poll::Ready(Some(Err(axum::Error::new("the answer could not be compressed"))));
+            // The client sees an aborted response.
+            return Poll::Ready(Some(Err(axum::Error::new("the response could not be compressed"))));
         };
         if output.is_empty() {
-            // The encoder keeps it for now. Others have their turn before the next step.
+            // The encoder has buffered the input. Yield to other tasks before the next step.
             context.waker().wake_by_ref();
             return Poll::Pending;
         }

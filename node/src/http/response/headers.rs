@@ -1,4 +1,4 @@
-//! Headers that several answers have: a record's revision and end, and what the caller asked to be told.
+//! Response headers that several handlers share: a record's revision and expiry, `Vary`, and diagnostic details.
 
 use axum::{
     http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header},
@@ -14,8 +14,8 @@ use crate::{
 /// `Vary` of a response that has several formats. Any other successful read varies only by its content coding.
 pub(in crate::http) const VARY_BY_FORMAT: &str = "accept, accept-encoding";
 
-/// Headers in a response, without `Date`, `Content-Length` and `Connection`. Python's `http.client` reads 99 in all and hyper 100, and a
-/// proxy usually adds one.
+/// Limit on the headers of a response, without `Date`, `Content-Length` and `Connection`. Python's `http.client` reads 99 in all and hyper
+/// 100, and a proxy usually adds one.
 const MAX_HEADERS: usize = 95;
 
 /// Adds `Vary` to a successful read whose handler has not set it. The handler of a single record always sets it.
@@ -51,26 +51,26 @@ pub(in crate::http) fn limit_metadata(headers: &mut HeaderMap) {
     headers.insert(HeaderName::from_static(kv::METADATA_OMITTED), metadata.len().into());
 }
 
-/// A record's entity tag: its revision, strong.
+/// A record's strong entity tag, which is its revision.
 pub(in crate::http) fn etag(revision: u64) -> HeaderValue {
     HeaderValue::try_from(format!("\"{revision}\"")).unwrap_or(HeaderValue::from_static("\"\""))
 }
 
-/// `KV-Expires`, where the record has an end.
+/// Sets `KV-Expires` if the record expires.
 pub(in crate::http) fn set_expiry(expires_at_ms: Option<u64>, headers: &mut HeaderMap) {
     if let Some(Ok(expiry)) = expires_at_ms.map(|expiry| HeaderValue::try_from(time::format(expiry))) {
         headers.insert(HeaderName::from_static(kv::EXPIRES), expiry);
     }
 }
 
-/// What a write tells of the record: its entity tag, its revision and its end.
+/// Sets the entity tag, revision and expiry of a written record.
 pub(in crate::http) fn set_written(written: &PutResult, headers: &mut HeaderMap) {
     headers.insert(header::ETAG, etag(written.revision));
     headers.insert(HeaderName::from_static(kv::REVISION), written.revision.into());
     set_expiry(written.expires_at_ms, headers);
 }
 
-/// Adds what the caller asked to be told about the answer.
+/// Adds diagnostic headers to errors, to local reads, and to the response to `Prefer: kv-details`.
 pub(in crate::http) fn set_details(ctx: &RequestContext, response: &mut Response) {
     let failed = response.status().as_u16() >= 400;
     if !(failed || ctx.local_read.is_some() || prefers_details(ctx.headers())) {
@@ -87,13 +87,13 @@ pub(in crate::http) fn set_details(ctx: &RequestContext, response: &mut Response
             .or_insert_with(|| revision.into());
     }
     if let Some(Some(age)) = ctx.local_read {
-        // Rounded up: it is a bound.
+        // Rounded up, because it is an upper bound.
         let age = u64::try_from(age.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX);
         headers.insert(const { HeaderName::from_static(kv::STALENESS_MS) }, age.into());
     }
 }
 
-/// `Prefer: kv-details` (RFC 7240: preferences that are not known are ignored).
+/// Tests for `Prefer: kv-details`. Unknown preferences are ignored (RFC 7240).
 fn prefers_details(headers: &HeaderMap) -> bool {
     let values = headers
         .get_all(const { HeaderName::from_static("prefer") })

@@ -1,8 +1,7 @@
-//! A record's envelope. In: a record and the moment of the read. Out: JSON, written piece by piece, because a JSON value goes into it as it
-//! was sent: parsing it would change its numbers.
+//! Encodes a record's envelope as JSON. It is written by hand so that a JSON value is embedded as stored: parsing would alter its numbers.
 //!
-//! An envelope may have six times the bytes of its record (a control character is `\u0001` in JSON). So its length can be had before it is
-//! written, by the same code: a page is cut by it, and memory is asked for by it.
+//! An envelope can be six times the size of its record (a control character is `\u0001` in JSON). So the same code can compute the length
+//! first, which is used to limit a page and to reserve memory.
 
 use std::io::{self, Write};
 
@@ -15,7 +14,7 @@ use crate::{
     state::{Kind, ListResult, Record},
 };
 
-/// Everything of the record.
+/// Encodes the full envelope.
 pub(in crate::http) fn encode(key: &str, record: &Record, now_ms: u64) -> Vec<u8> {
     let length = encoded_len(key, record, now_ms, Detail::Full);
     let mut json = Vec::with_capacity(usize::try_from(length).unwrap_or_default());
@@ -23,8 +22,8 @@ pub(in crate::http) fn encode(key: &str, record: &Record, now_ms: u64) -> Vec<u8
     json
 }
 
-/// The envelope of a list that was changed: not its elements, but how many there are, and those that were taken off (JSON strings with
-/// commas between them).
+/// Encodes the envelope of a changed list. It has the element count instead of the elements, and the popped elements, which `result` holds
+/// as comma-separated JSON strings.
 pub(in crate::http) fn encode_list(key: &str, result: ListResult, now_ms: u64) -> Vec<u8> {
     let ListResult { header, count, popped, .. } = result;
     let mut json = Vec::new();
@@ -39,30 +38,27 @@ pub(in crate::http) fn encode_list(key: &str, result: ListResult, now_ms: u64) -
     json
 }
 
-/// How much of a record an envelope shows.
+/// The fields of a record that an envelope includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::http) enum Detail {
-    /// All of it.
     Full,
-    /// Of a list: everything but its elements.
+    /// Everything but the elements of a list.
     List {
-        /// How many they are.
         count: u64,
     },
     /// Neither value nor metadata.
     KeyOnly,
-    /// All but the value.
+    /// Everything but the value.
     NoValue,
-    /// All of it on one line, such that an import restores the value byte for byte.
+    /// Everything on one line, encoded so that an import restores the value byte for byte.
     Export,
 }
 
-/// The bytes of an envelope.
 pub(in crate::http) fn encoded_len(key: &str, record: &Record, now_ms: u64, detail: Detail) -> u64 {
     ByteCounter::count(|length| write(length, key, record, now_ms, detail))
 }
 
-/// Counts what is written.
+/// A writer that only counts bytes.
 pub(super) struct ByteCounter(u64);
 
 impl ByteCounter {
@@ -85,7 +81,7 @@ impl Write for ByteCounter {
     }
 }
 
-/// Appends an envelope to what is in memory: writing there does not fail.
+/// Appends an envelope. The writer must be in memory, because errors are ignored.
 pub(in crate::http) fn write(json: &mut impl Write, key: &str, record: &Record, now_ms: u64, detail: Detail) {
     match detail {
         Detail::Export => write_envelope(&mut OneLine(json), key, record, now_ms, detail),
@@ -125,7 +121,7 @@ fn write_envelope(json: &mut impl Write, key: &str, record: &Record, now_ms: u64
     }
     field(json, "ttl_seconds");
     match record.expires_at_ms {
-        // Rounded up: what is still there has time left.
+        // Rounded up, so that a live record never reports 0.
         Some(time_ms) => raw(json, time_ms.saturating_sub(now_ms).div_ceil(1_000).to_string().as_bytes()),
         None => raw(json, b"null"),
     }
@@ -149,8 +145,8 @@ fn write_envelope(json: &mut impl Write, key: &str, record: &Record, now_ms: u64
     raw(json, b"}");
 }
 
-/// Whether an import needs the text of the value as it is stored. JSON is stored as sent. A list is normalised, but escapes can triple its
-/// text, and only 64 KiB of that are accepted for every tenant.
+/// Tests whether an import needs the value's text as stored. JSON is stored as sent. A list is normalised, but escapes can triple its text,
+/// and only 64 KiB of text is accepted for every tenant.
 fn must_stay_verbatim(record: &Record) -> bool {
     record.kind == Kind::Json || (record.kind == Kind::List && record.value.len() > 16 << 10)
 }
@@ -191,7 +187,7 @@ fn raw(json: &mut impl Write, bytes: &[u8]) {
     let _ = json.write_all(bytes);
 }
 
-/// A JSON string.
+/// Writes a JSON string.
 pub(in crate::http) fn string(json: &mut impl Write, text: &str) {
     let _ = serde_json::to_writer(json, text);
 }
@@ -249,7 +245,7 @@ mod tests {
                 assert_eq!(encoded_len("k\u{1}", &record, 5, detail), json.len() as u64, "{kind:?} {detail:?}");
             }
             let whole = encode("k", &record, 5);
-            assert_eq!(whole.capacity(), whole.len(), "nothing to spare");
+            assert_eq!(whole.capacity(), whole.len(), "no spare capacity");
         }
         let mut record = record(Kind::String, b"");
         record.value = control.into();

@@ -1,6 +1,6 @@
-//! A page of records as JSON: `{"items":[…],"revision":57}`. In: records, as they are read. Out: the answer. Absent: which records.
+//! Encodes a page of records as JSON: `{"items":[…],"revision":57}`.
 //!
-//! They are written as they are read, so that only one of them is in memory beside the page.
+//! Records are encoded as they are read, so only one of them is in memory besides the page.
 
 use std::io::Write;
 
@@ -15,10 +15,10 @@ use crate::{
     state::{Header, PageSink, Record},
 };
 
-/// What a page has beside its records: names, the revision, and a cursor, which is a key of 2,048 bytes as base64.
+/// Bytes of a page besides its records: field names, the revision, and a cursor, which is a key of up to 2,048 bytes in base64.
 pub(in crate::http) const PAGE_OVERHEAD: u64 = 4 << 10;
 
-/// The most JSON of a page that is limited by its [`SizeMeasure::Content`]. The largest such page fits as base64.
+/// Limit on the JSON of a page that is measured by [`SizeMeasure::Content`]. The largest such page fits as base64.
 const MAX_JSON_BYTES: u64 = 12 << 20;
 
 const ITEMS_START: &[u8] = b"{\"items\":[";
@@ -27,39 +27,36 @@ const PREFIXES_START: &[u8] = b",\"prefixes\":[";
 /// The bytes that count towards a page's limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::http) enum SizeMeasure {
-    /// Keys, values and metadata, as far as the page shows them.
+    /// Keys, values and metadata, as far as the page includes them.
     Content,
     /// The JSON of the records.
     Json,
 }
 
-/// How large a page may be, and what it shows.
+/// Size limit and level of detail of a page.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::http) struct PageOptions {
-    /// The most bytes of records, unless the first one alone has more.
+    /// Limit on the records' bytes. The first record may exceed it.
     pub(in crate::http) max_bytes: u64,
     pub(in crate::http) measure: SizeMeasure,
-    /// The memory for what stands beside them, at least [`PAGE_OVERHEAD`].
+    /// Memory for everything but the records; at least [`PAGE_OVERHEAD`].
     pub(in crate::http) overhead: u64,
-    /// How much of each record.
     pub(in crate::http) detail: Detail,
 }
 
-/// What an answer says of records that are not in it.
+/// Describes the records that did not fit into the page.
 #[derive(Clone, Debug)]
 pub(in crate::http) enum Continuation<'a> {
-    /// There are none.
     None,
-    /// Where the next page goes on.
+    /// The position of the next page.
     Cursor(String),
-    /// The keys that were not looked at.
+    /// The requested keys that were not read.
     Keys(&'a [String]),
 }
 
-/// A page that is being written.
 pub(in crate::http) struct PageWriter {
     items: ChunkedBuf,
-    /// Only of a scan with a delimiter. They are written apart, because records may come after them.
+    /// Set only for a scan with a delimiter. A separate buffer, because records may follow a prefix.
     prefixes: Option<ChunkedBuf>,
     options: PageOptions,
     content_bytes: u64,
@@ -68,7 +65,7 @@ pub(in crate::http) struct PageWriter {
 }
 
 impl PageWriter {
-    /// An empty one, as of this moment, in this memory.
+    /// Creates an empty page as of `now_ms`, whose memory is charged to `share`.
     pub(in crate::http) fn new(options: PageOptions, now_ms: u64, share: Share) -> Self {
         PageWriter {
             items: ChunkedBuf::default(),
@@ -80,13 +77,12 @@ impl PageWriter {
         }
     }
 
-    /// The same with a list of prefixes.
+    /// Adds the list of prefixes.
     pub(in crate::http) fn with_prefixes(mut self) -> Self {
         self.prefixes = Some(ChunkedBuf::default());
         self
     }
 
-    /// The answer.
     pub(in crate::http) fn into_response(mut self, continuation: &Continuation<'_>, revision: u64) -> Response {
         if self.items.len() == 0 {
             raw(&mut self.items, ITEMS_START);
@@ -114,7 +110,7 @@ impl PageWriter {
         body::with_type("application/json", self.items.into_body(self.prefixes, self.share))
     }
 
-    /// The bytes of records and prefixes.
+    /// Encoded bytes of the records and prefixes.
     fn used_bytes(&self) -> u64 {
         let prefixes = self.prefixes.as_ref().map_or(0, ChunkedBuf::len);
         self.items.len().saturating_sub(ITEMS_START.len() as u64) + prefixes.saturating_sub(PREFIXES_START.len() as u64)
@@ -137,7 +133,7 @@ impl PageWriter {
     }
 }
 
-/// Into memory: it does not fail.
+/// Writing to memory cannot fail.
 fn raw(json: &mut ChunkedBuf, bytes: &[u8]) {
     let _ = json.write_all(bytes);
 }

@@ -1,4 +1,4 @@
-//! A failure as an answer: the problem document, and the headers that HTTP wants beside some of them.
+//! Renders a failure of the data port as a problem document, with the headers that HTTP requires for some codes.
 
 use axum::{
     http::{HeaderName, HeaderValue, header},
@@ -43,10 +43,10 @@ pub(in crate::http) fn render(ctx: &mut RequestContext, mut problem: Problem, pa
             header::ALLOW,
             HeaderValue::try_from(allow(path)).unwrap_or(HeaderValue::from_static("")),
         ),
-        // Overloaded: the requests that hold what is wanted need about as long for a large body or answer. Too stale: by then the member has
-        // heard the leader a dozen times, if it is going to.
+        // Overloaded: the requests that hold the resource need about a second for a large body. Too stale: within a second the member
+        // receives a dozen heartbeats, if it can reach the leader at all.
         Code::Overloaded | Code::TooStale => add(header::RETRY_AFTER, HeaderValue::from_static("1")),
-        // A follower of the feed must reconnect to reach another member behind the same Service.
+        // A feed subscriber must reconnect to reach another member behind the same Service.
         Code::NoLeader if path == kvfleet_api::path::CHANGES => add(header::CONNECTION, HeaderValue::from_static("close")),
         Code::PreconditionFailed | Code::DeadlineExceeded => ctx.revision = current.filter(|current| *current != 0).or(ctx.revision),
         _ => {}

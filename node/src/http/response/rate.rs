@@ -1,5 +1,5 @@
-//! What an answer tells of the tenant's rate: `RateLimit` and `RateLimit-Policy` (draft-ietf-httpapi-ratelimit-headers-10), and after a refusal
-//! `Retry-After`. In: what is left. Out: headers. On the answer to a read only when it is refused: each header costs.
+//! Charges a request's bytes to its tenant's rate limit, and sets `RateLimit`, `RateLimit-Policy` (draft-ietf-httpapi-ratelimit-headers-10)
+//! and `Retry-After`. Reads get these headers only with a 429, because every header has a cost.
 
 use std::{fmt::Write, time::Duration};
 
@@ -13,16 +13,17 @@ use crate::{
     limits::rate::{BucketStatus, RateStatus},
 };
 
-/// Counts the bytes of the request and of its answer (`sent`: before they are compressed), and tells of the rate where that is due.
+/// Charges the bytes of the request and the response, and sets the rate limit headers on writes and on a 429. `sent_bytes` is the size
+/// before compression.
 pub(in crate::http) fn charge(ctx: &RequestContext, response: &mut Response, sent_bytes: u64) {
     let status = response.status();
     let Some(tenant) = ctx.tenant else { return };
-    // Who is not let in costs no tenant anything, and learns nothing of it.
+    // An unauthorized request costs the tenant nothing, and reveals nothing about it.
     if matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
         return;
     }
     let is_limited = status == StatusCode::TOO_MANY_REQUESTS;
-    // What was refused may have been refused before it was known whether the token is in force.
+    // The request may have failed before its token was checked for revocation.
     if status.as_u16() >= 400
         && !is_limited
         && !authenticate(&ctx.port.auth, ctx.headers()).is_ok_and(|claims| ctx.port.app.is_token_current(claims))
@@ -48,7 +49,8 @@ pub(in crate::http) fn charge(ctx: &RequestContext, response: &mut Response, sen
 
 fn set_headers(rate_status: &RateStatus, headers: &mut HeaderMap) {
     let RateStatus { limit, requests, bytes } = rate_status;
-    // As much as may come at once, and how long that takes to come back; a burst that is shorter than a second bounds no second.
+    // The quota is the burst, and the window is the time to refill it. The quota is at least one second's worth, because a smaller burst
+    // does not bound the requests per second.
     let quota = limit.burst.max(limit.requests_per_second);
     let window = quota.div_ceil(limit.requests_per_second.max(1));
     let mut policy = format!("\"requests\";q={quota};w={window}");
@@ -71,7 +73,7 @@ fn parameters(BucketStatus { remaining, reset_in }: BucketStatus) -> String {
     format!("r={remaining};t={}", ceil_seconds(reset_in))
 }
 
-/// Rounded up: who comes then is not early.
+/// Rounds up, so that a client that waits this long is not early.
 fn ceil_seconds(duration: Duration) -> u64 {
     duration.as_secs() + u64::from(duration.subsec_nanos() > 0)
 }

@@ -1,4 +1,4 @@
-//! Refusals of request heads that violate RFC 9112 or exceed a size limit.
+//! Rejects request heads that violate RFC 9112 or exceed a size limit.
 
 use axum::{
     http::{HeaderMap, HeaderValue, Request, StatusCode, Version, header, request::Parts},
@@ -8,10 +8,10 @@ use kvfleet_api::Code;
 
 use crate::protocol::problem::{self, Failure};
 
-/// The longest path with query. A key has at most 2,048 bytes, tripled by percent-encoding; a scan has four of them, and a cursor.
+/// Limit on path and query. A key has at most 2,048 bytes, tripled by percent-encoding; a scan has four keys and a cursor.
 const MAX_TARGET_BYTES: usize = 32 << 10;
 
-/// The most bytes of headers: tenants' metadata (8 KiB), a token (4 KiB), and what proxies add.
+/// Limit on all headers together: metadata (8 KiB), a token (4 KiB), and the headers that proxies add.
 const MAX_HEADER_BYTES: usize = 32 << 10;
 
 /// hyper's default limit on header lines. A higher one would cost two heap allocations per request.
@@ -79,7 +79,7 @@ fn is_host(text: &str) -> bool {
     host.bytes().all(is_allowed) && port.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Tests whether the client asks to keep an HTTP/1.0 connection open.
+/// Tests whether the client requests keep-alive on an HTTP/1.0 connection.
 pub(super) fn requests_keep_alive(headers: &HeaderMap) -> bool {
     let lines = headers
         .get_all(header::CONNECTION)
@@ -126,7 +126,7 @@ fn diagnose(status: StatusCode, unparsed: &[u8]) -> Failure {
     failure
 }
 
-/// A request whose head is too large. One code, two statuses: HTTP tells the target from the headers.
+/// The failure for an oversized head. It has one code but two statuses: 414 for the target, 431 for the headers.
 fn too_large(subject: &str, limit: usize, status: u16) -> Failure {
     let detail = format!("{subject} may have at most {limit} bytes");
     let Failure(mut problem) = Failure::new(Code::RequestTooLarge, detail).limit(limit as u64);

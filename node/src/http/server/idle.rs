@@ -1,7 +1,9 @@
-//! The clock of idle connections. In: the moment up to which hyper waits for a request's head. Out: whether it has passed, whenever the
-//! connection is looked at anyway, and every [`CHECK_INTERVAL`]. hyper asks for a timer at each request: one of tokio's is an allocation and two
-//! visits to a lock that all connections share, for a limit that is hardly ever reached and need not be exact. hyper has no clock for clients that do not
-//! read: at each look it is seen whether this one takes what it is sent.
+//! Coarse timeouts for idle connections and for clients that stop reading.
+//!
+//! hyper requests a timer for every request head. A Tokio timer costs an allocation and two acquisitions of a lock that all connections
+//! share, for a limit that is rarely reached and need not be exact. This timer only compares its deadline with the clock when the
+//! connection is polled, which happens at least every [`CHECK_INTERVAL`]. hyper has no write timeout, so the same tick checks that the
+//! client still reads.
 
 use std::{
     pin::Pin,
@@ -14,14 +16,14 @@ use tokio::time::Instant;
 
 use crate::net::connections::ConnectionActivity;
 
-/// How often a connection on which nothing happens is looked at: by so much later than hyper wants it may be closed.
+/// Interval at which an idle connection is polled. A timeout may fire this much late.
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 
-/// hyper's timer; [`watchdog`] must be polled beside the connection.
+/// Timer for hyper. It wakes no task, so [`watchdog`] must be polled alongside the connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct IdleTimer;
 
-/// Wakes its task again and again; ends when the client has not read for too long.
+/// Wakes its task periodically. Returns when the client has not read for too long.
 pub(crate) async fn watchdog(activity: &ConnectionActivity) {
     let mut ticks = tokio::time::interval_at(Instant::now() + CHECK_INTERVAL, CHECK_INTERVAL);
     while !activity.is_write_timed_out() {

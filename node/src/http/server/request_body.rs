@@ -42,7 +42,7 @@ impl BodyState {
         self.is_abandoned.load(Ordering::Acquire)
     }
 
-    /// Records that the request was refused with 429.
+    /// Records that the request was rejected with 429.
     pub(super) fn set_rate_limited(&self) {
         self.is_rate_limited.store(true, Ordering::Relaxed);
     }

@@ -24,14 +24,14 @@ use tokio::{
 use super::{head, request_body::BodyState};
 use crate::net::connections::ConnectionActivity;
 
-/// Input that is discarded at most: more than the largest body of any call but an import.
+/// Limit on discarded input: more than the largest body of any request but an import.
 const MAX_DRAIN_BYTES: u64 = 64 << 20;
 /// Draining ends after this long without input.
 const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Draining may take as long as an accepted body, plus the time for the discarded bytes at [`MIN_BYTES_PER_SECOND`].
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(75);
 const MIN_BYTES_PER_SECOND: u64 = 128 << 10;
-/// The delay per MiB after a 429, so that a tenant cannot take unlimited bandwidth with refused requests.
+/// The delay per MiB after a 429, so that a tenant cannot take unlimited bandwidth with rejected requests.
 const RATE_LIMITED_MS_PER_MIB: u64 = 100;
 
 pub(super) struct Socket<S> {

@@ -1,4 +1,4 @@
-//! A body whose length is not known beforehand: the request is answered when its last part has been handed over, not with the head.
+//! Wraps a response body of unknown length. Its request counts as in flight until the last chunk has been passed to hyper.
 
 use std::{
     pin::Pin,
@@ -12,7 +12,7 @@ use hyper::body::{Frame, SizeHint};
 
 use crate::net::connections::ConnectionActivity;
 
-/// The body, and whom to tell.
+/// Reports the end of the response to `activity` when dropped.
 pub(super) struct StreamedBody {
     body: Body,
     activity: Arc<ConnectionActivity>,

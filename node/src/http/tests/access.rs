@@ -1,4 +1,4 @@
-//! Who gets in.
+//! Tests of authentication and authorization.
 
 use kvfleet_api::tenant::Access;
 
@@ -18,8 +18,8 @@ async fn token_is_valid_only_for_its_own_tenant() {
     assert_eq!(wrong.error(), (403, Code::TenantForbidden));
     for tenant in ["nobody", "%FF"] {
         let same = other.at_tenant(tenant).get("a").await;
-        assert_eq!(same.error(), wrong.error(), "they look the same");
-        assert_eq!(same.problem().detail, wrong.problem().detail, "they look the same");
+        assert_eq!(same.error(), wrong.error(), "must be indistinguishable");
+        assert_eq!(same.problem().detail, wrong.problem().detail, "must be indistinguishable");
     }
     assert_eq!(cross_tenant.put("a", "x").await.error(), (403, Code::TenantForbidden));
     assert_eq!(other.put("a", "theirs").await.status, 201);
@@ -42,12 +42,12 @@ async fn claims_must_match_the_current_tenant() {
     let client = Client::new().await;
     let (admitted, invalid) = ((404, Code::KeyNotFound), (401, Code::TokenInvalid));
     let cases: [(&str, Change, (u16, Code)); 8] = [
-        ("as they are", |_| (), admitted),
+        ("unchanged", |_| (), admitted),
         ("another id", |claims| claims.tid += 1, invalid),
         ("another generation", |claims| claims.r#gen = 2, invalid),
         ("issued before these credentials", |claims| claims.iat -= 1, invalid),
-        ("a tenant that is not there", |claims| claims.sub = "nobody".into(), invalid),
-        ("over", |claims| claims.exp = Some(1), (401, Code::TokenExpired)),
+        ("an unknown tenant", |claims| claims.sub = "nobody".into(), invalid),
+        ("expired", |claims| claims.exp = Some(1), (401, Code::TokenExpired)),
         ("no scope", |claims| claims.scope = "write".into(), (403, Code::ScopeMissing)),
         (
             "a longer scope",
@@ -66,13 +66,13 @@ async fn claims_must_match_the_current_tenant() {
     assert_eq!(whoami["tenant"], "acme");
     assert_eq!(whoami["scope"], serde_json::json!(["read"]));
 
-    // New credentials are in force at once, also for a token that is in the cache.
+    // New credentials take effect immediately, even if the old token is cached.
     client.member.tenant("acme", 2, TenantLimits::default()).await;
     assert_eq!(client.get("a").await.error(), invalid);
     assert_eq!(client.with_claims(|_| ()).get("a").await.error(), admitted);
 }
 
-/// A token may have one scope only: each call asks for the one of its verb, and for no other.
+/// A token may have a single scope, so each request requires the scope of its method and no other.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_route_requires_the_scope_of_its_method() {
     let client = Client::new().await;
@@ -129,6 +129,10 @@ async fn tenant_access_mode_is_enforced() {
     client.member.command(release).await;
     for request in ["GET keys/a", "PUT keys/a"] {
         let refused = client.run(request).await.error();
-        assert_eq!(refused, (401, Code::TokenInvalid), "released: the data is kept, no one gets in");
+        assert_eq!(
+            refused,
+            (401, Code::TokenInvalid),
+            "a released tenant keeps its data but admits no token"
+        );
     }
 }

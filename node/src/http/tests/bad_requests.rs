@@ -1,4 +1,4 @@
-//! Requests that are wrong in form.
+//! Tests of malformed requests and of error responses.
 
 use kvfleet_api::error::Outcome;
 
@@ -54,7 +54,7 @@ async fn unknown_paths_and_methods_are_refused() {
     }
 }
 
-/// Method, path, headers, and what the problem must point at.
+/// Method, path, headers, and the expected `pointer` of the problem.
 type Case = (&'static str, &'static str, &'static [(&'static str, &'static str)], &'static str);
 
 /// covers row 44
@@ -127,7 +127,7 @@ async fn unsupported_parameters_and_headers_are_refused_by_name() {
     assert_eq!(with_body.error(), (400, Code::InvalidBody));
     let brotli = client.call("PUT", "keys/a", &[("content-encoding", "br")], "1").await;
     assert_eq!(brotli.error(), (415, Code::UnsupportedMediaType));
-    assert_eq!(client.usage().await, before, "what is refused changes nothing");
+    assert_eq!(client.usage().await, before, "refused requests change nothing");
     assert_eq!(client.get("a").await.body, "1");
 }
 
@@ -140,7 +140,7 @@ async fn uri_and_header_sizes_are_limited() {
     assert_eq!(large.error(), (431, Code::RequestTooLarge));
 }
 
-/// A member that leaves its group says so at once, and that nothing was done.
+/// A member that leaves its group refuses requests immediately and reports that writes were not applied.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stopped_member_responds_with_draining() {
     let client = Client::new().await;
@@ -180,7 +180,7 @@ async fn responses_are_counted_by_route_and_code() {
     }
 }
 
-/// serde would take the members' values in their order, too.
+/// By default, serde also deserializes a struct from an array of its field values.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn array_is_refused_where_an_object_is_expected() {
     let client = Client::upgraded().await;

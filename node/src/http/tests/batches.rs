@@ -1,4 +1,4 @@
-//! Many operations in one call: batches and transactions; and the document that describes all calls.
+//! Tests of batches and transactions, and of the methods in the OpenAPI document.
 
 use serde_json::json;
 
@@ -121,7 +121,7 @@ async fn batch_error_points_to_the_invalid_field() {
             refused.detail
         );
     }
-    // What the tenant's limits forbid is refused as for a PUT.
+    // The tenant's limits apply as they do to a PUT.
     let long = |field: &str, length: usize| match field {
         "key" => json!({"op": "put", "key": "k".repeat(length), "value": ""}),
         "meta" => json!({"op": "put", "key": "a", "value": "", "meta": {"m": "v".repeat(length)}}),
@@ -181,7 +181,7 @@ async fn refusal_names_the_operation_and_its_reason() {
         (other.error(), other.problem().pointer.as_deref()),
         ((409, Code::KeyExists), Some("/else/1"))
     );
-    // A string in quotes is no JSON value, whatever it looks like; and what changes nothing is refused.
+    // A JSON string has the kind `string` whatever it contains. An update that changes nothing is refused.
     for (operation, expected) in [
         (json!({"op": "update", "key": "o", "value": "5"}), (409, Code::KindMismatch)),
         (json!({"op": "update", "key": "a", "value": 5}), (409, Code::KindMismatch)),
@@ -201,7 +201,7 @@ async fn refusal_names_the_operation_and_its_reason() {
         client.call("POST", "batch", JSON, surrogate).await.error(),
         (400, Code::InvalidBody)
     );
-    // As PHP and Gson write base64.
+    // PHP and Gson escape base64 like this.
     let escaped = r#"{"ops":[{"op":"put","key":"e","value_base64":"\/w\u003d\u003d"}]}"#;
     assert_eq!(client.call("POST", "batch", JSON, escaped).await.status, 200);
     assert_eq!(client.get("e").await.body.as_ref(), [0xff]);

@@ -1,4 +1,4 @@
-//! Compressed bodies both ways, honest and hostile, and what an answer brings back.
+//! Tests of compressed request and response bodies, including malicious ones, and of `Prefer: return`.
 
 use std::io::{Read, Write};
 
@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::*;
 
-/// A megabyte that compresses to a kilobyte.
+/// One MiB of zeros compresses to about a kilobyte.
 const MEGABYTE: usize = 1 << 20;
 
 pub(super) fn gzip(plain: &[u8]) -> Vec<u8> {
@@ -43,10 +43,10 @@ async fn compressed_request_body_is_decoded() {
         assert_eq!(
             client.usage().await.0,
             (1 + value.len() + 4 + long.len()) as u64,
-            "charged as it was before"
+            "charged at the decoded size"
         );
     }
-    // Two streams, one after the other, are one body; and every call takes them.
+    // Concatenated streams form one body, and every route accepts compression.
     let twice = [gzip(b"{\"ops\":[{\"op\":\"put\",\"key\""), gzip(b":\"b\",\"value\":\"1\"}]}")].concat();
     let headers = [("content-encoding", "gzip"), ("content-type", "application/json")];
     assert_eq!(client.call("POST", "batch", &headers, twice).await.status, 200);
@@ -54,12 +54,12 @@ async fn compressed_request_body_is_decoded() {
     assert_eq!(
         client.call("DELETE", "keys/b", &headers[..1], "").await.status,
         204,
-        "no body, no coding"
+        "the coding of an empty body is ignored"
     );
     assert_eq!(client.member.app.memory_held(), 0);
 }
 
-/// What may be sent to a member by who wants to harm it: each costs a bounded memory and time, and is told why.
+/// Each malicious body costs bounded memory and time, and is refused with a specific error.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hostile_bodies_are_refused_and_change_nothing() {
     let client = Client::new().await;
@@ -73,20 +73,20 @@ async fn hostile_bodies_are_refused_and_change_nothing() {
         let parts = futures::stream::iter([Bytes::from_static(first)]).chain(futures::stream::repeat(then));
         Body::from_stream(parts.map(Ok::<_, std::io::Error>))
     };
-    // A gzip head with the flag for a name, which then never ends; and one with empty blocks.
+    // Two gzip headers: one with the FNAME flag, for a name that never ends, and one without flags, for endless empty blocks.
     let (named, bare) = (b"\x1f\x8b\x08\x08\0\0\0\0\0\xff", b"\x1f\x8b\x08\0\0\0\0\0\0\xff");
     for (what, coding, body, expected) in [
         ("a bomb", "gzip", bomb(gzip(&zeros)).into(), (413, Code::ValueTooLarge)),
         ("a bomb", "zstd", bomb(zstd(&zeros)).into(), (413, Code::ValueTooLarge)),
         (
-            "cut off",
+            "truncated",
             "gzip",
             valid[..valid.len() - 1].to_vec().into(),
             (400, Code::InvalidBody),
         ),
-        ("cut off", "zstd", zstd(b"a value")[..9].to_vec().into(), (400, Code::InvalidBody)),
+        ("truncated", "zstd", zstd(b"a value")[..9].to_vec().into(), (400, Code::InvalidBody)),
         (
-            "nothing",
+            "empty",
             "gzip",
             Body::from_stream(futures::stream::empty::<Result<Bytes, std::io::Error>>()),
             (400, Code::InvalidBody),
@@ -94,39 +94,39 @@ async fn hostile_bodies_are_refused_and_change_nothing() {
         ("plain text", "gzip", "a value".into(), (400, Code::InvalidBody)),
         ("plain text", "zstd", "a value".into(), (400, Code::InvalidBody)),
         (
-            "more behind it",
+            "trailing bytes",
             "gzip",
             [&valid[..], b"more"].concat().into(),
             (400, Code::InvalidBody),
         ),
         (
-            "twice, says the head",
+            "encoded twice, declared twice",
             "gzip, gzip",
             gzip(&valid).into(),
             (415, Code::UnsupportedMediaType),
         ),
         (
-            "twice, and the head says once",
+            "encoded twice, declared once",
             "gzip",
             gzip(&valid).into(),
             (400, Code::InvalidBody),
         ),
         ("unknown", "br", "a value".into(), (415, Code::UnsupportedMediaType)),
-        ("a name without end", "gzip", endless(named, b"name"), (413, Code::ValueTooLarge)),
+        ("an endless name", "gzip", endless(named, b"name"), (413, Code::ValueTooLarge)),
         (
-            "empty blocks without end",
+            "endless empty blocks",
             "gzip",
             endless(bare, b"\0\0\0\xff\xff"),
             (413, Code::ValueTooLarge),
         ),
         (
-            "frames to skip without end",
+            "endless skippable frames",
             "zstd",
             endless(b"", b"\x50\x2a\x4d\x18\0\0\0\0"),
             (413, Code::ValueTooLarge),
         ),
         (
-            "empty streams without end",
+            "too many empty streams",
             "gzip",
             gzip(b"").repeat(1_001).into(),
             (400, Code::InvalidBody),
@@ -167,7 +167,7 @@ async fn response_is_compressed_if_accepted() {
     let mut plain = String::new();
     flate2::read::GzDecoder::new(&get.body[..]).read_to_string(&mut plain).unwrap();
     assert!(plain == text && get.body.len() < 5_000);
-    // The entity tag is the revision: what was read compressed is written back under the same condition.
+    // The entity tag is the revision regardless of the coding, so it can be used in a conditional write.
     assert_eq!(get.header("etag"), put.header("etag"));
     let head = client.call("HEAD", "keys/text", &accepts, "").await;
     assert_eq!(
@@ -212,7 +212,7 @@ async fn write_returns_the_record_if_preferred() {
     let plain = client.put("a", "2").await;
     assert_eq!((plain.status.as_u16(), plain.header("preference-applied")), (204, None));
 
-    // Who may write and not read gets no record back.
+    // A token without the read scope does not get the record.
     let writer = client.with_claims(|claims| claims.scope = "write".to_owned());
     let put = writer.call("PUT", "keys/a", &prefer_record, "3").await;
     assert_eq!(

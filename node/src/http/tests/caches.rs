@@ -1,4 +1,4 @@
-//! A tenant as a cache: what was used least recently makes room.
+//! Tests of a tenant that acts as a cache and evicts its least recently used records.
 
 use kvfleet_api::tenant::Eviction;
 use serde_json::json;
@@ -17,7 +17,7 @@ async fn cache(quota_keys: u64) -> Client {
     client
 }
 
-/// The keys that are there; a list is no use of them.
+/// Returns the existing keys. A scan does not count as a use.
 async fn keys(client: &Client) -> String {
     let page = client.run("GET keys?keys_only=true").await.json();
     let items = page["items"].as_array().unwrap_or_else(|| panic!("{page}")).clone();
@@ -36,7 +36,7 @@ async fn least_recently_used_key_is_evicted() {
     assert_eq!(written.status, 201);
     assert_eq!(client.get("b").await.error(), (404, Code::KeyNotFound));
     assert_eq!(keys(&client).await, "acd");
-    // Read together with others, and written again.
+    // A multi-key read and an overwrite both count as a use.
     let multi_get = client.post("batch/get", json!({"keys": ["c", "x"]})).await;
     assert_eq!(multi_get.status, 200, "{:?}", multi_get.body);
     assert_eq!(client.put("a", "2").await.status, 204);
@@ -79,14 +79,14 @@ async fn refused_write_evicts_nothing() {
     assert_eq!(
         keys(&client).await,
         "cde",
-        "the two coldest went, as if nothing had been refused before"
+        "the two coldest were evicted; the refused writes had no effect"
     );
     let applied = client.post("batch", json!({"ops": [put("f"), put("g")]})).await;
     assert_eq!(applied.status, 200, "{:?}", applied.body);
     assert_eq!(keys(&client).await, "efg");
 }
 
-/// Bytes, and many writers at once: none is refused, and the quota holds.
+/// With concurrent writers at the storage quota, no write is refused and the quota holds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_cache_accepts_concurrent_writes() {
     let client = cache(1_000).await;

@@ -4,7 +4,7 @@ use super::*;
 
 const DATE: &str = "Sat, 01 Jan 2000 00:00:00 GMT";
 
-/// Sends a request in whose headers `#` stands for the current revision of the record `a`.
+/// Sends a request, replacing `#` in its headers with the current revision of the record `a`.
 async fn conditional(client: &Client, request: &str, headers: &[(&str, &str)], body: &'static str) -> TestResponse {
     let current = client.get("a").await.header("etag").unwrap_or("1").replace('"', "");
     let values: Vec<_> = headers.iter().map(|(_, value)| value.replace('#', &current)).collect();

@@ -1,4 +1,4 @@
-//! The manual that the port serves: the OpenAPI document, and the page that shows it.
+//! Tests of the documentation that the data port serves: the OpenAPI document and Swagger UI.
 
 use super::*;
 
@@ -31,7 +31,7 @@ async fn extracted_swagger_files_are_complete_and_licensed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn swagger_page_and_its_assets_are_served() {
     let client = Client::new().await;
-    // Relative places, so that they hold behind a proxy with a path of its own.
+    // Redirects are relative, so they work behind a proxy that adds a path prefix.
     for (path, location) in [
         ("docs", "docs/swagger/index.html"),
         ("docs/", "swagger/index.html"),
@@ -52,7 +52,7 @@ async fn swagger_page_and_its_assets_are_served() {
     let page = String::from_utf8(page.body.to_vec()).unwrap();
     assert!(
         !page.contains("<script>") && !page.contains("http"),
-        "nothing inline, nothing from elsewhere"
+        "no inline scripts and no external resources"
     );
     let links = page.split([' ', '>']).filter_map(|part| {
         let link = part.strip_prefix("src=\"").or_else(|| part.strip_prefix("href=\""))?;

@@ -10,7 +10,7 @@ use super::*;
 const JSON: &str = "application/json";
 const LINES: &[(&str, &str)] = &[("content-type", "application/x-ndjson")];
 
-/// The text as Windows tools save it.
+/// Returns `text` in each encoding that Windows tools write.
 fn encodings(text: &str) -> [Vec<u8>; 5] {
     let with_bom = format!("\u{feff}{text}");
     let utf16 = |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
@@ -56,7 +56,7 @@ async fn json_bodies_may_have_a_bom_or_be_utf16() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn import_is_decoded_across_any_chunk_boundary() {
     let client = Client::upgraded().await;
-    // U+010A has a line feed byte in UTF-16. The second mark is that of an appended file.
+    // U+010A contains a line feed byte in UTF-16. The second BOM comes from an appended file.
     let file = "{\"key\":\"a\",\"value\":\"\u{10a}😀\u{feff}\"}\r\n\u{feff}{\"key\":\"b\",\"value\":1}\r\n";
     for body in encodings(file) {
         for size in [1, 3, body.len()] {

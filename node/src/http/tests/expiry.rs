@@ -56,7 +56,7 @@ async fn reads_without_an_expiry_add_no_log_entry() {
     let client = without_sweeps().await;
     let other = client.other_tenant().await;
     expire_unrecorded(&client, "a").await;
-    // A sweep that comes nevertheless takes an entry and a revision.
+    // A sweep that runs anyway adds both an entry and a revision, so it does not affect the difference.
     let entries_without_revision = || {
         let view = client.member.app.latest_view();
         view.applied().unwrap().index - view.revision()

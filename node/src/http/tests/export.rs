@@ -1,4 +1,4 @@
-//! Export and import: all records of a tenant as lines, and back.
+//! Tests of exporting a tenant's records as NDJSON and importing them.
 
 use serde_json::json;
 
@@ -32,7 +32,10 @@ async fn export_and_import_round_trip() {
     assert_eq!(all.len(), 7);
     assert_eq!((&all[6]["end"], &all[6]["count"]), (&json!(true), &json!(6)));
     let revision = exported.header("kv-revision").unwrap().parse::<u64>().unwrap();
-    assert_eq!(all[6]["revision"], revision, "who reads only a part knows it too");
+    assert_eq!(
+        all[6]["revision"], revision,
+        "the header gives the revision to clients that read only a part"
+    );
 
     let other = client.other_tenant().await;
     let imported = other.call("POST", "import", LINES, exported.body.clone()).await;

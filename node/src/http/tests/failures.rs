@@ -1,14 +1,14 @@
-//! Failures inside the member, brought about on its disks: what a caller is told of them.
+//! Tests of the responses to disk failures inside the member.
 
 use kvfleet_api::error::Outcome;
 
 use super::*;
 use crate::log::fake::{FakeDisk, FlushMode};
 
-/// What a file is spoiled with, and how far apart.
+/// The bytes that corrupt a file, and the distance between them.
 const CORRUPTION: (&[u8], usize) = (b"spoiled", 16 << 10);
 
-/// Writes into every file with large values, whatever they hold there.
+/// Corrupts every blob file at regular offsets.
 fn corrupt_values(directory: &std::path::Path) {
     use std::os::unix::fs::FileExt;
     for entry in std::fs::read_dir(directory).unwrap() {
@@ -25,7 +25,7 @@ fn corrupt_values(directory: &std::path::Path) {
     }
 }
 
-/// Asks until the member fails, and gives what it said then, as a text and as a problem.
+/// Repeats a request until it returns 500, and asserts that the response reveals no internals. Returns the body and the parsed problem.
 async fn expect_internal_error(send: impl AsyncFn() -> TestResponse) -> (String, Problem) {
     let failed = async {
         loop {
@@ -40,7 +40,7 @@ async fn expect_internal_error(send: impl AsyncFn() -> TestResponse) -> (String,
     for detail in [
         "keyspace", "values", "checksum", "damaged", "log", "flush", "raft", "/tmp", "os error",
     ] {
-        assert!(!text.contains(detail), "`{detail}` is nothing for a tenant: {text}");
+        assert!(!text.contains(detail), "`{detail}` must not be revealed to a tenant: {text}");
     }
     (text, problem)
 }
@@ -61,13 +61,13 @@ async fn unreadable_value_is_an_internal_error() {
     }
     let read = async || {
         corrupt_values(client.member.data_dir());
-        // Readers go to the files from the next write on.
+        // Reads use the files after the next write.
         client.put("small", "v").await;
         client.get("a").await
     };
     let (_, problem) = expect_internal_error(read).await;
     assert_eq!(problem.detail, "the member cannot read its store; try again");
-    assert_eq!(client.get("small").await.status, 200, "what is whole is still served");
+    assert_eq!(client.get("small").await.status, 200, "intact records are still served");
 }
 
 /// covers row 80

@@ -1,4 +1,4 @@
-//! The change feed: `GET /changes`.
+//! Tests of the change feed, `GET /changes`.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::*;
 
-/// The parts of a stream, as they come.
+/// Reads a streaming response line by line.
 struct FeedStream {
     body: Body,
     text: String,
@@ -26,7 +26,7 @@ impl FeedStream {
         }
     }
 
-    /// The next line that is not empty; none at the end.
+    /// Returns the next non-empty line, or `None` at the end of the stream.
     async fn line(&mut self) -> Option<String> {
         loop {
             if let Some((line, rest)) = self.text.split_once('\n') {
@@ -47,7 +47,7 @@ impl FeedStream {
     }
 }
 
-/// Type, key and revision of each change of an answer.
+/// Returns the type, key and revision of each change in the response.
 fn events_of(response: &TestResponse) -> Vec<(String, String, u64)> {
     let text = |change: &Value, name: &str| change[name].as_str().unwrap().to_owned();
     let changes = response.json()["changes"].as_array().unwrap().clone();
@@ -85,7 +85,7 @@ async fn every_change_is_delivered_once_in_order() {
     assert_eq!(
         (&item["value"], &item["revision"], &item["meta"]),
         (&json!("1"), &json!(first), &json!({"by": "me"})),
-        "as it was written, not as it is"
+        "the record as written, not its current state"
     );
     assert_eq!(all.json()["changes"][3].get("item"), None);
 
@@ -103,7 +103,7 @@ async fn every_change_is_delivered_once_in_order() {
         "{later:?}"
     );
     let small = client.run(&format!("GET changes?since={begin}&max_bytes=1")).await;
-    assert_eq!(events_of(&small).len(), 1, "the first comes whatever its size");
+    assert_eq!(events_of(&small).len(), 1, "the first change is returned regardless of its size");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -123,7 +123,7 @@ async fn long_poll_waits_for_a_matching_change() {
     let put = client.put("a", "1").await;
     let response = tokio::time::timeout(Duration::from_secs(5), waiting).await.unwrap().unwrap();
     assert_eq!(events_of(&response), [("put".to_owned(), "a".to_owned(), put.revision())]);
-    // Without a change it says from where to go on.
+    // An empty response still has the revision to resume from.
     let none = client.run(&format!("GET changes?since={now}&prefix=none&timeout=20ms")).await;
     assert_eq!(
         (events_of(&none).len(), none.json()["revision"].as_u64()),
@@ -155,7 +155,11 @@ async fn event_includes_a_value_that_the_update_kept() {
     client.put("a", "small").await;
     let all = client.run(&format!("GET changes?since={}", put - 1)).await.json();
     assert_eq!(all["changes"][0]["item"]["value"], json!(large));
-    assert_eq!(all["changes"][1]["item"].get("value"), None, "it is what the put before has");
+    assert_eq!(
+        all["changes"][1]["item"].get("value"),
+        None,
+        "omitted: the previous put has the same value"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -172,7 +176,7 @@ async fn compacted_start_revision_returns_410() {
         0,
         0,
     );
-    // As after a copy of the whole state.
+    // Reset the history, as installing a snapshot does.
     let revision = client.put("a", "1").await.revision();
     crate::state::ChangeSink::reset(&mut history, revision, 0);
     let port = DataPort {
@@ -335,7 +339,7 @@ async fn feed_ends_on_suspension_and_on_drain() {
 async fn interrupted_initial_records_offer_no_resume_point() {
     let client = Client::new().await;
     for key in ["a", "b", "c"] {
-        // Each record fills one piece of the stream.
+        // Each record fills one chunk of the stream.
         client.call("PUT", &format!("keys/{key}"), &[], "v".repeat(60_000)).await;
     }
     let mut events = FeedStream::open(&client, "changes?initial=true", "text/event-stream").await;

@@ -1,4 +1,4 @@
-//! `Idempotency-Key`: what is sent again gets the first answer, and nothing is done twice.
+//! Tests of `Idempotency-Key`: a retry gets the first response, and nothing is applied twice.
 
 use serde_json::json;
 
@@ -10,7 +10,7 @@ async fn post(client: &Client, key: &str, path: &str, body: Value) -> TestRespon
     client.call("POST", path, &[JSON, ("idempotency-key", key)], body.to_string()).await
 }
 
-/// All that the client sees of the change itself.
+/// Returns the parts of a response that describe the write: status, body and the relevant headers.
 fn observed(response: &TestResponse) -> (u16, Bytes, Vec<Option<&str>>) {
     let names = ["etag", "kv-revision", "location", "kv-expires", "preference-applied"];
     let headers = names.map(|name| response.header(name));
@@ -50,7 +50,7 @@ async fn every_write_route_is_applied_once() {
         let again = post(&client, &format!("\"k{number}\""), path, body.clone()).await;
         assert_eq!(observed(&again), observed(&first[number]), "{path} {body}");
     }
-    assert_eq!(client.member.app.latest_view().revision(), revision, "nothing was done");
+    assert_eq!(client.member.app.latest_view().revision(), revision, "the retries changed nothing");
     assert_eq!(client.get("n").await.body, "7");
 
     let other = post(&client, "k0", "counters/n", json!({"add": 6})).await;
@@ -106,7 +106,7 @@ async fn retry_returns_the_record_as_written() {
     assert_eq!(remove("new").await.error(), (409, Code::KindMismatch));
     assert_eq!(client.get("a").await.body, "other");
 
-    // A large one is not kept twice: what became of it since is no answer to this request.
+    // A large record is not cached with the response. Once it has been overwritten, a retry gets no body.
     let patch = async || {
         let headers = [("idempotency-key", "large"), ("content-type", "text/plain")];
         client.call("PATCH", "keys/t", &headers, "x".repeat(2_000)).await
@@ -123,7 +123,7 @@ async fn retry_returns_the_record_as_written() {
     assert_eq!(
         (hidden.status.as_u16(), hidden.body.len()),
         (201, 0),
-        "who may not read is shown nothing"
+        "a token without the read scope gets no record"
     );
 }
 

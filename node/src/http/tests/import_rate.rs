@@ -1,4 +1,4 @@
-//! What an import costs of its tenant's rate, however few bytes it takes to send it.
+//! Tests of how an import counts against its tenant's rate limit, regardless of its compressed size.
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ fn records(count: usize) -> String {
         .collect()
 }
 
-/// What is left of the bytes of one second.
+/// Returns the remaining byte quota from the `RateLimit` header.
 fn bytes_left(response: &TestResponse) -> u64 {
     let (_, bytes) = response.header("ratelimit").unwrap().split_once("\"bytes\";r=").unwrap();
     bytes.split(';').next().unwrap().parse().unwrap()
@@ -36,7 +36,7 @@ async fn import_costs_one_request_per_500_lines() {
     let expired = "{\"key\":\"k\",\"value\":\"\",\"expires_at\":\"2020-01-01T00:00:00Z\"}\n".repeat(2_000);
     let end = "{\"end\":true}\n\n".repeat(1_000);
     for (lines, (imported, skipped)) in [(records(2_000), (2_000, 0)), (expired, (0, 2_000)), (end, (0, 0))] {
-        // The burst is one request, so the import has to wait for three of its four.
+        // The burst is one request, so the import must wait for three of the four requests that it costs.
         let started = Instant::now();
         let response = loop {
             let response = import(&client, &lines).await;
@@ -80,10 +80,10 @@ async fn import_is_throttled_by_its_decoded_bytes() {
     assert_eq!(response.status, 200);
     assert!(
         bytes_left(&response) >= RATE - 200_000 - 1_000,
-        "they count once: {}",
+        "the bytes count once: {}",
         bytes_left(&response)
     );
-    // 1.5 MB, of which a second's may be owed when it ends.
+    // The import has 1.5 MB. Up to one second of the rate may still be overdrawn when it ends.
     let started = Instant::now();
     assert_eq!(import(&client, &line.repeat(150)).await.status, 200);
     assert!(started.elapsed() >= Duration::from_millis(1_900), "{:?}", started.elapsed());

@@ -1,4 +1,4 @@
-//! Validation of import files: end lines, members of a line, and files in other formats.
+//! Tests of import validation: end lines, the fields of a line, and files in other formats.
 
 use std::convert::Infallible;
 

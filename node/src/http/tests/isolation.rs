@@ -1,4 +1,4 @@
-//! What one tenant takes is not taken from the others.
+//! Tests that one tenant cannot exhaust the memory, scan permits or connections of the others.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::{limits::fair_share::Share, state::TenantId, time_limit};
 
 const MIB: u64 = 1 << 20;
 
-/// As much of the memory as acme alone may have.
+/// Takes all the memory that `acme` alone may hold.
 async fn exhaust_memory(client: &Client) -> Share {
     let acme = client.member.app.latest_view().tenant("acme").unwrap().id;
     assert_eq!(acme, TenantId(1));
@@ -36,11 +36,11 @@ async fn tenant_out_of_memory_does_not_block_others() {
         assert_eq!(refused.header("retry-after"), Some("1"));
         assert_eq!(refused.problem().outcome, outcome);
     }
-    // What is small costs none.
+    // Small requests need no share of the memory.
     assert_eq!(client.get("small").await.status, 200);
     assert_eq!(client.put("small", "2").await.status, 204);
     assert_eq!(client.run("HEAD usage").await.status, 200);
-    // Another tenant finds its own share free, and does not wait.
+    // Another tenant has its own share and does not wait.
     let started = Instant::now();
     assert_eq!(other.call("PUT", "keys/a", &[], large.clone()).await.status, 201);
     for request in ["GET keys/a", "GET keys/a?view=item", "GET keys"] {
@@ -48,14 +48,14 @@ async fn tenant_out_of_memory_does_not_block_others() {
     }
     time_limit::check("four requests of the other tenant", started.elapsed(), Duration::from_secs(4));
 
-    // Who waits gets it when it comes back.
+    // A waiting request proceeds when the memory is released.
     let release = async {
         tokio::task::yield_now().await;
         drop(held);
     };
     let (response, ()) = tokio::join!(client.get("large"), release);
     assert_eq!((response.status, response.body), (StatusCode::OK, Bytes::from(large)));
-    assert_eq!(client.member.app.memory_held(), 0, "all is given back");
+    assert_eq!(client.member.app.memory_held(), 0, "all memory is released");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -87,7 +87,7 @@ async fn scans_of_one_tenant_leave_permits_for_others() {
     assert_eq!(client.run("GET keys").await.status, 200);
 }
 
-/// A request under way is never cut off: were their number not bounded by tenant, one that lets requests wait would close the port.
+/// A connection with a request in progress is never closed. Without a per-tenant limit, one tenant's waiting requests could fill the port.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiting_requests_leave_connections_for_others() {
     let client = Client::new().await;
@@ -107,7 +107,7 @@ async fn waiting_requests_leave_connections_for_others() {
     }
     assert!(started.elapsed() < Duration::from_secs(20), "a request waited for its deadline");
     time_limit::check("two rejected requests", started.elapsed(), Duration::from_secs(5));
-    // What need not wait goes on, and so does another tenant's waiting.
+    // Requests that need not wait still succeed, and another tenant can still wait.
     assert_eq!(client.put("a", "1").await.status, 201);
     assert_eq!(client.get("a").await.status, 200);
     let short_timeout = [("kv-timeout", "100ms")];

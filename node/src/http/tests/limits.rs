@@ -1,4 +1,4 @@
-//! Every limit refuses with its status and code, and then nothing is written.
+//! Tests that every limit is refused with its status and code, and that nothing is written.
 
 use super::*;
 
@@ -31,7 +31,7 @@ async fn sizes_are_limited() {
     assert_eq!(
         client.get(&long).await.error(),
         (404, Code::KeyNotFound),
-        "no such key can be there"
+        "a key over the limit cannot exist"
     );
     let over = [&full[..], b"x"].concat();
     let large = client.call("PUT", "keys/v", &[], over.clone()).await;
@@ -44,7 +44,7 @@ async fn sizes_are_limited() {
         client.call("PUT", "keys/v", &[], body).await
     };
     assert_eq!(streamed(&over).await.error(), (413, Code::ValueTooLarge));
-    assert_eq!(streamed(&full).await.status, 204, "exactly the limit, in pieces");
+    assert_eq!(streamed(&full).await.status, 204, "exactly the limit, chunked");
     assert_eq!(client.get("v").await.body, full);
     assert_eq!(
         with_metadata("123456789").await.limit_error(),
@@ -53,7 +53,7 @@ async fn sizes_are_limited() {
     let json = client.call("PUT", "keys/v", &[("content-type", "application/json")], "{").await;
     assert_eq!(json.error(), (400, Code::InvalidBody));
     assert_eq!(json.problem().pointer.as_deref(), Some(""));
-    assert_eq!(client.usage().await, before, "what is refused writes nothing");
+    assert_eq!(client.usage().await, before, "refused requests write nothing");
 }
 
 /// covers rows 10, 11, 89
@@ -70,14 +70,14 @@ async fn quotas_are_enforced() {
     assert_eq!(client.get("d").await.status, 404);
     assert_eq!(put("d", free).await.status, 201, "exactly full fits");
     assert_eq!(client.usage().await, (64 << 10, 4));
-    assert_eq!(put("a", 16 << 10).await.status, 204, "what does not grow passes");
+    assert_eq!(put("a", 16 << 10).await.status, 204, "an overwrite of the same size is accepted");
     assert_eq!(put("e", 0).await.error(), (403, Code::StorageQuotaExceeded));
     assert_eq!(put("a", 0).await.status, 204);
     assert_eq!(put("e", 1).await.status, 201);
     assert_eq!(put("f", 1).await.limit_error(), (403, Code::KeyCountExceeded, Some(5)));
-    assert_eq!(put("e", 2).await.status, 204, "an overwrite is no new key");
+    assert_eq!(put("e", 2).await.status, 204, "an overwrite adds no key");
 
-    // Below the use: what is there stays, shrinking goes on, growing does not. In force with the answer to the edit.
+    // A quota below the usage keeps existing records, allows shrinking and refuses growth. It applies as soon as the update returns.
     let lowered = TenantLimits {
         quota_storage: 1 << 10,
         ..small_limits()
@@ -97,7 +97,7 @@ async fn expired_records_free_their_quota() {
         ..small_limits()
     };
     let client = Client::with_limits(limits).await;
-    // No sweep comes by itself while this test runs.
+    // Prevent background sweeps during this test.
     let no_sweeps = kvfleet_api::admin::Settings {
         generation: 1,
         sweep_interval_ms: 3_600_000,

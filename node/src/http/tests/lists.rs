@@ -1,4 +1,4 @@
-//! Lists: `POST /lists/{key}`, and a list as any other record.
+//! Tests of lists: `POST /lists/{key}`, and lists accessed as ordinary records.
 
 use serde_json::json;
 

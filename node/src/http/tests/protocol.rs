@@ -9,7 +9,7 @@ use super::{
     *,
 };
 
-/// Sends these bytes on a new connection and reads until it ends.
+/// Sends `request` on a new connection and reads until the connection closes.
 async fn exchange(server: &TestServer, request: &str) -> String {
     let mut stream = server.connect().await;
     stream.write_all(request.as_bytes()).await.unwrap();
@@ -42,7 +42,7 @@ pub(super) async fn check_slow_refused_upload(server: &TestServer, headers: &str
 async fn slow_upload_receives_its_refusal() {
     let mut server = TestServer::start().await;
     server.client.token = "wrong".to_owned();
-    // A client need not wait for the 100 response that it asks for.
+    // A client that sends `Expect: 100-continue` need not wait for the 100 response.
     tokio::join!(
         check_slow_refused_upload(&server, ""),
         check_slow_refused_upload(&server, "expect: 100-continue\r\n")
@@ -83,7 +83,7 @@ pub(super) async fn check_header_limit(server: &TestServer) {
     let headers = |count: usize| (2..count).map(|number| format!("kv-meta-{number}: 1\r\n")).collect::<String>();
     let mut stream = server.start_request("PUT", "limit", &headers(100)).await;
     assert!(read_response(&mut stream).await.starts_with("HTTP/1.1 201 "));
-    // On a connection that has been used, and with a body that is still being sent.
+    // Exceed the limit on a reused connection, while the body is still being sent.
     let too_many = headers(100) + "content-length: 8000000\r\n";
     server.send_head(&mut stream, "PUT", "limit", &too_many).await;
     stream.write_all(&vec![0; 8_000_000]).await.unwrap();

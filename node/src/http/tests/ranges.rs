@@ -1,4 +1,4 @@
-//! Range deletes.
+//! Tests of range deletes.
 
 use kvfleet_api::{
     range::{RangeDeleted, RangeLeft},
@@ -60,7 +60,7 @@ async fn keys_with_the_prefix_are_deleted() {
     let (status, none) = client.delete_range("prefix=a/").await;
     assert_eq!((status, none.deleted, none.revision), (200, Some(0), None));
 
-    // One key= is one record, as ever.
+    // A single `key=` deletes one record and is not a range delete.
     let one = client.run("DELETE keys?key=b").await;
     assert_eq!((one.status.as_u16(), one.header("kv-existed")), (204, Some("true")));
 }
@@ -79,7 +79,7 @@ async fn large_range_is_hidden_immediately_and_later_writes_survive() {
     assert_eq!(client.count().await, 0);
     let found = client.get(&format!("a/{:05}", KEYS - 1)).await;
     assert_eq!(found.error(), (404, Code::KeyNotFound));
-    // The last one is hidden, and its place is free for a new one.
+    // The last record is hidden, so a put creates a new one.
     assert_eq!(client.put(&format!("a/{:05}", KEYS - 1), "new").await.status, 201);
 
     let progress = result.progress.unwrap();
@@ -98,7 +98,7 @@ async fn large_range_is_hidden_immediately_and_later_writes_survive() {
     assert_eq!(client.get(&format!("a/{:05}", KEYS - 1)).await.body.as_ref(), b"new");
 }
 
-/// Records that are deleted already are in no one's way: a write that needs their room has some of them removed first.
+/// Hidden records do not block writes: a write that needs their quota has some of them reaped first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenant_at_its_quota_can_write_after_a_range_delete() {
     const KEYS: usize = 3_000;

@@ -1,4 +1,4 @@
-//! A tenant that sends too much is told so, and no other notices.
+//! Tests of per-tenant rate limits and batch size limits.
 
 use std::time::Instant;
 
@@ -8,7 +8,7 @@ use serde_json::json;
 use super::*;
 use crate::limits::rate::RateScope;
 
-/// So slow that a test sees what a burst leaves.
+/// Refills slowly enough that a test can observe the end of a burst.
 const SLOW: RateLimit = RateLimit {
     requests_per_second: 1,
     burst: 20,
@@ -29,7 +29,7 @@ pub(super) async fn rate_limited(rate_limit: RateLimit) -> Client {
     .await
 }
 
-/// What one of the headers says of requests: `"requests";r=3;t=2` has `r`.
+/// Returns a parameter of the `requests` item in a rate limit header, such as `r` in `"requests";r=3;t=2`.
 fn rate_param(response: &TestResponse, header: &str, parameter: &str) -> u64 {
     let value = response
         .header(header)
@@ -71,7 +71,7 @@ async fn requests_above_the_rate_are_refused_and_other_tenants_are_served() {
         } else {
             &[]
         };
-        // A machine that stands still for a second lets one more through.
+        // If the machine stalls for a second, one more request is admitted.
         let refused = loop {
             let response = client.call(method, path, headers, body.clone()).await;
             if response.status == 429 {
@@ -95,7 +95,7 @@ async fn requests_above_the_rate_are_refused_and_other_tenants_are_served() {
             assert_eq!(refused.error(), (429, Code::RateLimited), "{request}");
         }
     }
-    // Local reads count by themselves.
+    // Local reads have a separate bucket.
     assert!(client.run("GET keys/none?consistency=any").await.status == 404);
     for number in 0..50 {
         assert!(other.put(&format!("k{number}"), "1").await.status.is_success());
@@ -115,7 +115,7 @@ async fn request_counts_once_and_writes_report_the_remaining_quota() {
         remaining = now;
     };
     assert_counted(&client.call("PUT", "keys/a", &json, "{\"n\":1}").await);
-    // It reads, writes, and reads again.
+    // A merge patch reads, writes and reads again.
     let merge = [("content-type", "application/merge-patch+json")];
     assert_counted(&client.call("PATCH", "keys/a", &merge, "{\"n\":2}").await);
     assert_counted(&client.post("batch/get", json!({"keys": ["a"]})).await);
@@ -127,11 +127,11 @@ async fn request_counts_once_and_writes_report_the_remaining_quota() {
     assert_eq!(
         (read.header("ratelimit"), read.header("ratelimit-policy")),
         (None, None),
-        "each header costs"
+        "reads omit the headers to save their cost"
     );
 }
 
-/// Who may not come in cannot use up what the tenant may send.
+/// An unauthenticated client cannot use up the tenant's rate limit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_token_does_not_consume_the_rate() {
     let client = rate_limited(SLOW).await;
@@ -165,7 +165,7 @@ async fn bytes_count_in_both_directions() {
     assert_eq!(response.status, 201);
     let policy = response.header("ratelimit-policy").unwrap();
     assert!(policy.ends_with(", \"bytes\";q=100000;w=1;qu=\"content-bytes\""), "{policy}");
-    // However slow the machine is: what is read costs more time than reading it takes.
+    // Even on a slow machine, a read consumes more of the byte quota than is refilled while it runs.
     let started = Instant::now();
     let mut read = 90_000;
     let refused = loop {
@@ -177,7 +177,7 @@ async fn bytes_count_in_both_directions() {
         assert!(u128::from(read) <= 190_000 + 100 * started.elapsed().as_millis() + 90_000, "{read}");
     };
     assert_eq!(refused.error(), (429, Code::RateLimited));
-    // A body that is refused is not read: this one would never come.
+    // The body of a refused request is not read. This one would never arrive.
     let pending = Body::from_stream(futures::stream::pending::<Result<Bytes, std::io::Error>>());
     let tenant = client.member.app.latest_view().tenant("acme").unwrap().id;
     client.member.app.charge_bytes(tenant, RateScope::Leader, 10_000_000, 0);
@@ -202,7 +202,7 @@ async fn batch_size_follows_the_tenant_limits() {
         client.post("batch", json!({"ops": ops})).await
     };
     assert_eq!(batch(&["123", "456", "7890"]).await.status, 200, "exactly both limits");
-    // Bytes as they are stored, not as JSON writes them.
+    // The limit counts stored bytes, not their JSON encoding.
     assert_eq!(batch(&["\u{1}\u{1}\u{1}\u{1}\u{1}\u{1}\u{1}\u{1}\u{1}\u{1}"]).await.status, 200);
     assert_eq!(
         batch(&["123", "456", "78901"]).await.limit_error(),
@@ -214,7 +214,11 @@ async fn batch_size_follows_the_tenant_limits() {
     );
     let put = json!({"op": "put", "key": "k", "value": "123456"});
     let both = client.post("txn", json!({"then": [put], "else": [put]})).await;
-    assert_eq!(both.limit_error(), (413, Code::BatchTooLarge, Some(10)), "both lists are logged");
+    assert_eq!(
+        both.limit_error(),
+        (413, Code::BatchTooLarge, Some(10)),
+        "both branches count, because both are logged"
+    );
 
     let highest = TenantLimits {
         max_batch_operations: 10_000,
@@ -223,10 +227,10 @@ async fn batch_size_follows_the_tenant_limits() {
         ..TenantLimits::default()
     };
     client.member.tenant("acme", 1, highest).await;
-    assert_eq!(batch(&["1"; 10_000]).await.status, 200, "the ceiling of operations");
+    assert_eq!(batch(&["1"; 10_000]).await.status, 200, "the highest operation limit");
     assert_eq!(batch(&["1"; 10_001]).await.limit_error(), (413, Code::BatchTooLarge, Some(10_000)));
     let half = "x".repeat(8 << 20);
-    assert_eq!(batch(&[&half, &half]).await.status, 200, "the ceiling of bytes");
+    assert_eq!(batch(&[&half, &half]).await.status, 200, "the highest byte limit");
     assert_eq!(
         batch(&[&half, &half, "1"]).await.limit_error(),
         (413, Code::BatchTooLarge, Some(16 << 20))

@@ -1,4 +1,4 @@
-//! Many records by their keys, and scans that fold or count.
+//! Tests of multi-key reads, and of scans with a delimiter or a count.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::*;
 
-/// Writes these records, each with this value, a thousand in one write.
+/// Writes `value` to every key, 1,000 keys per batch.
 async fn fill(client: &Client, keys: &[String], value: &str) {
     for chunk in keys.chunks(1_000) {
         let ops: Vec<_> = chunk.iter().map(|key| json!({"op": "put", "key": key, "value": value})).collect();
@@ -20,7 +20,7 @@ fn strings(response: &Value, list: &str, field: &str) -> Vec<String> {
     items.iter().map(|item| item[field].as_str().unwrap().to_owned()).collect()
 }
 
-/// All answers of a scan, each but the last with a cursor.
+/// Returns all pages of a scan by following its cursors.
 async fn pages(client: &Client, query: &str) -> Vec<Value> {
     let (mut pages, mut cursor) = (Vec::new(), String::new());
     loop {
@@ -54,11 +54,15 @@ async fn multi_get_keeps_request_order_and_omits_absent_keys() {
     let encoded = reader.run("GET keys?key=Yg&key=YQ&key_encoding=base64url&consistency=any").await;
     assert_eq!(strings(&encoded.json(), "items", "key"), ["b", "a"]);
     assert!(encoded.header("kv-staleness-ms").is_some());
-    assert_eq!(reader.run("GET keys?key=a").await.body, "v", "one key is the single record");
+    assert_eq!(
+        reader.run("GET keys?key=a").await.body,
+        "v",
+        "a single key returns the plain record"
+    );
     let none = reader.post("batch/get", json!({"keys": []})).await.json();
     assert_eq!(none["items"], json!([]));
 
-    // What has no room is named, and can be asked for.
+    // Keys that do not fit are listed in `left` and can be requested again.
     let (mut left, mut returned) = (json!(["b", "none", "a", "c/d"]), Vec::new());
     while left.is_array() {
         let page = reader.post("batch/get?max_bytes=1", json!({"keys": left})).await.json();
@@ -185,7 +189,7 @@ async fn delimited_scan_matches_a_plain_scan_grouped_by_prefix() {
             .map(|page| strings(page, "items", "key").len() + strings(page, "prefixes", "prefix").len());
         assert!(lengths.rev().skip(1).all(|length| length == limit), "{context}");
     }
-    // Bytes bound prefixes too, and a cursor is of one delimiter.
+    // `max_bytes` also limits prefixes, and a cursor is valid only with its delimiter.
     let small = client.run("GET keys?delimiter=/&max_bytes=1").await.json();
     assert_eq!(
         strings(&small, "items", "key").len() + strings(&small, "prefixes", "prefix").len(),
@@ -198,7 +202,7 @@ async fn delimited_scan_matches_a_plain_scan_grouped_by_prefix() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn count_matches_the_items_and_excludes_expired_records() {
     let client = Client::upgraded().await;
-    // No sweep comes by itself while this test runs.
+    // Prevent background sweeps during this test.
     let no_sweeps = kvfleet_api::admin::Settings {
         generation: 1,
         sweep_interval_ms: 3_600_000,
@@ -212,13 +216,13 @@ async fn count_matches_the_items_and_excludes_expired_records() {
     for key in short {
         assert_eq!(client.put(&format!("{key}?ttl=1s"), "v").await.status, 201);
     }
-    // Whether they have been swept since makes no difference to a reader.
+    // Reads return the same results whether or not the records have been swept.
     for key in short {
         client.wait_expired(key).await;
     }
     for reverse in [false, true] {
         let counted = pages(&client, &format!("count=true&reverse={reverse}")).await;
-        assert_eq!((count(&counted), counted.len()), (10_501, 2), "one answer looks at 10,000 records");
+        assert_eq!((count(&counted), counted.len()), (10_501, 2), "one page examines 10,000 records");
     }
     for query in [
         "prefix=gone/",

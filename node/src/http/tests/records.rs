@@ -1,4 +1,4 @@
-//! One record: written, read, deleted, on conditions, with an end.
+//! Tests of single records: writes, reads, deletes, preconditions and expiry.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ async fn record_is_written_read_and_deleted() {
     assert_eq!((get.header("kv-kind"), get.revision()), (Some("bytes"), put.revision()));
     assert_eq!(get.header("kv-expires"), put.header("kv-expires"));
     for name in ["kv-revision", "kv-node"] {
-        assert_eq!(get.header(name), None, "only when asked for");
+        assert_eq!(get.header(name), None, "only sent on request");
     }
     let head = client.run("HEAD keys/a/b").await;
     assert_eq!((head.status.as_u16(), head.body.len()), (200, 0));
@@ -33,7 +33,11 @@ async fn record_is_written_read_and_deleted() {
     let again = client.call("PUT", "keys/a/b", &[("content-type", "text/plain")], "ü").await;
     assert_eq!(again.status, 204);
     assert!(again.revision() > put.revision());
-    assert_eq!(again.header("kv-expires"), None, "without a ttl: the tenant's default, none");
+    assert_eq!(
+        again.header("kv-expires"),
+        None,
+        "without a ttl, the tenant's default applies: no expiry"
+    );
     assert_eq!(client.usage().await, (3 + 2, 1));
     let get = client.get("a/b").await;
     assert_eq!(get.body, "ü");
@@ -139,7 +143,7 @@ async fn record_expires() {
     assert_eq!(client.put("brief?ttl=1s", "1").await.status, 201);
     assert_eq!(client.get("brief").await.status, 200);
     client.wait_expired("brief").await;
-    // From that moment it is absent for everything.
+    // Once expired, the record is absent for every operation.
     let scan = client.run("GET keys?keys_only=true").await.json();
     assert_eq!(scan["items"].as_array().unwrap().len(), 1);
     assert_eq!(client.usage().await.1, 1);
@@ -182,7 +186,7 @@ async fn every_read_honors_consistency_and_min_revision() {
             let path = format!("{resource}consistency={mode}&min_revision={revision}");
             let response = client.run(&format!("GET {path}")).await;
             assert_eq!(response.status, 200, "{path}: {:?}", response.body);
-            // A group of one is never behind itself.
+            // A group with one member is never stale.
             for (name, value) in [("kv-staleness-ms", "0"), ("kv-node", "m0"), ("kv-revision", revision_text.as_str())] {
                 assert_eq!(response.header(name), local.then_some(value), "{path}");
             }
@@ -207,7 +211,7 @@ async fn every_read_honors_consistency_and_min_revision() {
         assert!(started.elapsed() >= Duration::from_millis(200));
     }
 
-    // What no write will have for long is refused at once, whatever the deadline.
+    // A revision far in the future is refused immediately, regardless of the deadline.
     let started = Instant::now();
     let far = "keys/a?consistency=any&min_revision=99999999999";
     let far = client.call("GET", far, &[("kv-timeout", "20s")], "").await;
@@ -216,7 +220,7 @@ async fn every_read_honors_consistency_and_min_revision() {
     assert!(started.elapsed() < Duration::from_secs(20), "the request waited for its deadline");
     crate::time_limit::check("rejection of a revision far ahead", started.elapsed(), Duration::from_secs(10));
 
-    // Who asks for a revision that is on its way gets it when it comes.
+    // A read waits for a revision that is about to be applied.
     let next = format!("a?consistency=any&min_revision={}", revision + 1);
     let (response, put) = tokio::join!(client.get(&next), client.put("a", "2"));
     assert_eq!(put.revision(), revision + 1);

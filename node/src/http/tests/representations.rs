@@ -113,7 +113,7 @@ async fn browser_does_not_execute_a_stored_value() {
 }
 
 pub(super) async fn check_many_metadata_entries(server: &TestServer) {
-    // With these a response has all its optional headers.
+    // These request headers enable every optional response header.
     let optional = "prefer: kv-details\r\naccept-encoding: gzip\r\n";
     for (count, media, headers, is_omitted) in [
         (80, "text/html", optional, false),

@@ -1,4 +1,4 @@
-//! Pages of records.
+//! Tests of paginated scans.
 
 use super::*;
 
@@ -48,7 +48,7 @@ async fn range_is_paginated_in_bytewise_order() {
     let short = scan("limit=1&keys_only=true").await;
     assert_eq!((short["items"][0].get("value"), short["items"][0].get("meta")), (None, None));
     assert!(short["items"][0]["revision"].as_u64().is_some());
-    // The byte limit counts; the first record always comes.
+    // The byte limit applies, but the first record is always returned.
     assert_eq!(keys(&scan("max_bytes=1").await), ["A"]);
 
     let cursor = page["cursor"].as_str().unwrap();

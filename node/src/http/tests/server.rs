@@ -1,4 +1,4 @@
-//! The server on a real socket: clients that send too much, too little, or stay too long.
+//! Tests of the server on a real socket: oversized and incomplete requests, idle connections and shutdown.
 
 use std::time::Duration;
 
@@ -19,11 +19,11 @@ pub(super) struct TestServer {
 
 impl TestServer {
     pub(super) async fn start() -> Self {
-        // A value may have 1 MiB.
+        // The default limits allow values of up to 1 MiB.
         Self::for_client(Client::new().await).await
     }
 
-    /// Serves the port of this client.
+    /// Serves the client's data port on a loopback socket.
     pub(super) async fn for_client(client: Client) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -38,7 +38,6 @@ impl TestServer {
         TcpStream::connect(self.address).await.unwrap()
     }
 
-    /// Sends a request's head.
     pub(super) async fn send_head(&self, stream: &mut TcpStream, method: &str, key: &str, headers: &str) {
         let token = &self.client.token;
         let head =
@@ -46,7 +45,7 @@ impl TestServer {
         stream.write_all(head.as_bytes()).await.unwrap();
     }
 
-    /// A new connection on which a request has begun.
+    /// Opens a connection and sends a request head.
     pub(super) async fn start_request(&self, method: &str, key: &str, headers: &str) -> TcpStream {
         let mut stream = self.connect().await;
         self.send_head(&mut stream, method, key, headers).await;
@@ -54,14 +53,14 @@ impl TestServer {
     }
 }
 
-/// What comes until the connection ends.
+/// Reads until the connection is closed.
 pub(super) async fn read_to_close(stream: &mut TcpStream) -> String {
     let mut all = Vec::new();
     timeout(TEST_TIMEOUT, stream.read_to_end(&mut all)).await.unwrap().unwrap();
     String::from_utf8_lossy(&all).into_owned()
 }
 
-/// One answer whose body has a `content-length`, or none.
+/// Reads one response that has a `content-length` or no body.
 pub(super) async fn read_response(stream: &mut TcpStream) -> String {
     let mut all = Vec::new();
     timeout(TEST_TIMEOUT, async {
@@ -84,7 +83,7 @@ pub(super) async fn read_response(stream: &mut TcpStream) -> String {
     String::from_utf8(all).unwrap()
 }
 
-/// A client that sends far more than it may, and reads only afterwards, still finds out why. covers row 8
+/// A client that sends far more than the limit before it reads still receives the error. covers row 8
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn oversized_body_is_refused_while_it_streams() {
     let server = TestServer::start().await;
@@ -102,7 +101,7 @@ async fn oversized_body_is_refused_while_it_streams() {
         for part in ["\"value-too-large\"", "connection: close"] {
             assert!(response.contains(part), "{response}");
         }
-        // The connection ends even if the client says nothing more.
+        // The server closes the connection even if the client sends nothing more.
         read_to_close(&mut stream).await;
     }
     assert_eq!(server.client.get("large").await.status, 404);
@@ -125,7 +124,7 @@ async fn expect_continue_is_refused_before_the_body_is_sent() {
     assert!(read_to_close(&mut stream).await.starts_with("HTTP/1.1 201 "));
 }
 
-/// A member that goes away says so on every answer, still takes connections, and closes when nothing is under way.
+/// A draining server sets `connection: close` on every response, still accepts connections, and stops when no request is in progress.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_shuts_down_gracefully() {
     let served = TestServer::start().await;
@@ -143,25 +142,26 @@ async fn server_shuts_down_gracefully() {
     let last = read_to_close(&mut new).await;
     assert!(last.starts_with("HTTP/1.1 200 ") && last.contains("connection: close"), "{last}");
 
-    // One request is under way: its body is not there yet.
+    // This request stays in progress until its body is sent.
     let mut slow = served.start_request("PUT", "b", "content-length: 1\r\n").await;
-    // It must have been taken before the server closes; a later answer of the server tells that it was.
+    // The server must accept it before it closes. A response on a later connection shows that it has.
     read_to_close(&mut served.start_request("GET", "b", "").await).await;
     let TestServer { client, server, address } = served;
     let mut closing = tokio::spawn(server.close());
     read_to_close(&mut idle).await;
     assert!(
         timeout(Duration::from_millis(200), &mut closing).await.is_err(),
-        "a request is under way"
+        "a request is in progress"
     );
     slow.write_all(b"2").await.unwrap();
     assert!(read_to_close(&mut slow).await.starts_with("HTTP/1.1 201 "));
     timeout(TEST_TIMEOUT, closing).await.unwrap().unwrap();
-    assert!(TcpStream::connect(address).await.is_err(), "the door is closed");
+    assert!(TcpStream::connect(address).await.is_err(), "the listener is closed");
     assert_eq!(client.get("b").await.body, "2");
 }
 
-/// Neither silence nor a head that never ends holds a connection permanently; requests now and then do. The clock is tokio's, so this takes no time.
+/// A silent client or an unfinished head cannot hold a connection open, but occasional requests can. Tokio's clock is paused, so the test
+/// takes no real time.
 #[tokio::test(start_paused = true)]
 async fn idle_connection_is_closed_within_90_seconds() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -187,5 +187,5 @@ async fn idle_connection_is_closed_within_90_seconds() {
     }
     let started = tokio::time::Instant::now();
     stream.read_to_end(&mut Vec::new()).await.unwrap();
-    assert!(limits.contains(&started.elapsed()), "after answers: {:?}", started.elapsed());
+    assert!(limits.contains(&started.elapsed()), "after responses: {:?}", started.elapsed());
 }

@@ -1,4 +1,5 @@
-//! Two members as two shards, each with a tenant `acme` of the same id: a request with a token for shard 1 enters at shard 0.
+//! Tests of forwarding between shards. Two members act as two shards, each with a tenant `acme` of the same id. Requests with a token for
+//! shard 1 are sent to shard 0.
 
 use std::sync::{
     Arc,
@@ -24,13 +25,13 @@ use crate::{
 };
 
 struct Shards {
-    /// Of shard 0's tenant, at shard 0.
+    /// Client of shard 0's tenant, connected to shard 0.
     local: Client,
-    /// Of shard 1's tenant, at shard 1.
+    /// Client of shard 1's tenant, connected to shard 1.
     remote: Client,
-    /// Of shard 1's tenant, at shard 0.
+    /// Client of shard 1's tenant, connected to shard 0.
     relayed: Client,
-    /// Shard 1 answers at two addresses.
+    /// Shard 1 listens on two addresses.
     servers: Vec<Server>,
 }
 
@@ -73,7 +74,7 @@ impl Shards {
         let addresses: ShardAddresses = Box::new(move |_| addresses.clone());
         let local_port = port(&local, Relay::new(0, Some((addresses, tls)), 10));
         let local = Client { port: local_port, ..local };
-        // Good for both tenants in all but the shard.
+        // Except for the shard, these claims are valid for both tenants.
         let relayed = local.with_claims(|claims| (claims.shard, claims.iat) = (1, claims.iat + 3_600));
         let remote = Client {
             port: remote_port,
@@ -204,7 +205,7 @@ async fn relayed_feeds_use_their_tenants_share_and_end_on_close() {
 
 #[tokio::test]
 async fn earlier_tokens_share_permits_separate_from_the_newest() {
-    // A deletion is never answered, so it keeps its place.
+    // A DELETE never gets a response, so it holds its permit.
     let shards = Shards::with_handler(|port, request| match request.method().as_str() {
         "DELETE" => std::future::pending().boxed(),
         _ => port.handle(request).boxed(),
@@ -228,7 +229,7 @@ async fn earlier_tokens_share_permits_separate_from_the_newest() {
         }
     };
     tokio::select! {
-        _ = &mut held => panic!("the deletions were answered"),
+        _ = &mut held => panic!("the deletes must stay pending"),
         () = Box::pin(others) => {}
     }
     let [in_flight, refused] = shards.local.port.relay.metrics().map(|metric| format!("{metric:?}"));
@@ -246,7 +247,7 @@ async fn request_takes_one_hop_at_most() {
     let mut request = relayed.request("PUT", "keys/a", &[], "1");
     request.extensions_mut().insert(Forwarded);
     let again = relayed.send(request).await;
-    // Shard 1 answers at the addresses of shard 2.
+    // The addresses of shard 2 lead to shard 1.
     let misrouted = local.with_claims(|claims| claims.shard = 2).put("a", "1").await;
     for problem in [again.problem(), misrouted.problem()] {
         assert_eq!((problem.code, problem.outcome), (Code::NoLeader, Some(Outcome::NotApplied)));

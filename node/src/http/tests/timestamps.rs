@@ -1,4 +1,4 @@
-//! `timestamp=`: the last writer wins, and every refusal says so and changes nothing.
+//! Tests of `timestamp=`: the last writer wins, and a stale write is refused and changes nothing.
 
 use serde_json::json;
 
@@ -7,7 +7,7 @@ use crate::state::{Command, TenantId};
 
 const LINES: &[(&str, &str)] = &[("content-type", "application/x-ndjson")];
 
-/// What a refusal must not move: the revision, and what the tenant uses, tombstones too.
+/// Returns the state that a refused write must not change: the revision and the tenant's usage, including tombstones.
 async fn state(client: &Client) -> (u64, Value) {
     let revision = client.member.app.latest_view().revision();
     (revision, client.run("GET usage").await.json())
@@ -64,7 +64,7 @@ async fn last_writer_wins_on_every_route() {
     assert_eq!(state(&client).await, before);
     assert_eq!(client.get("a").await.json(), json!({"n": 1}));
 
-    // An equal one and a later one are taken, and the envelope shows it.
+    // Equal and later timestamps are accepted and appear in the envelope.
     for timestamp in [2_000, 2_001] {
         let response = client
             .call("PATCH", &format!("keys/a?timestamp={timestamp}"), merge, r#"{"n":2}"#)
@@ -114,7 +114,7 @@ async fn batch_operations_and_import_lines_have_their_own_timestamps() {
         (207, &json!("stale-timestamp"))
     );
 
-    // What is exported has them, so an import of it undoes nothing that was written since.
+    // An export includes timestamps, so importing it does not overwrite later writes.
     let exported = client.run("GET export").await.body;
     client.call("PUT", "keys/a?timestamp=3000", &[], "since").await;
     let imported = client.call("POST", "import", LINES, exported.clone()).await.json();
@@ -125,7 +125,7 @@ async fn batch_operations_and_import_lines_have_their_own_timestamps() {
     assert_eq!(other.run("PUT keys/a?timestamp=1999").await.error(), (409, Code::StaleTimestamp));
 }
 
-/// The leader does that by itself.
+/// The leader reaps them in the background.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deleted_tenant_leaves_no_tombstones() {
     let client = Client::upgraded().await;
@@ -172,7 +172,7 @@ async fn unix_seconds_are_refused_wherever_a_timestamp_is_read() {
     assert_eq!(state(&client).await, before);
 }
 
-/// A release accepted Unix seconds, so stored records may have a timestamp in January 1970.
+/// An earlier release accepted Unix seconds, so stored records may have a timestamp in January 1970.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn export_with_a_1970_timestamp_is_imported() {
     let client = Client::upgraded().await;

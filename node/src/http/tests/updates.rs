@@ -1,4 +1,4 @@
-//! Calls that change what is there: `PATCH`, `POST /keys` and counters.
+//! Tests of requests that depend on the stored record: `PATCH`, `POST /keys` and counters.
 
 use serde_json::json;
 
@@ -78,7 +78,6 @@ async fn merge_patch_and_json_patch_edit_a_json_value() {
     assert_eq!(broken.error(), (400, Code::InvalidBody));
 }
 
-/// Sixteen callers patch one record at once: each change is in it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_patches_lose_no_update() {
     let client = Client::upgraded().await;
@@ -89,7 +88,7 @@ async fn concurrent_patches_lose_no_update() {
             let merge = [("content-type", "application/merge-patch+json")];
             loop {
                 let response = client.call("PATCH", "keys/o", &merge, format!(r#"{{"m{number}":1}}"#)).await;
-                // 204 where the machine is too busy to read the record again in time.
+                // The status is 204 if the machine is too busy to read the record back in time.
                 if response.status.is_success() {
                     return;
                 }
@@ -200,7 +199,7 @@ async fn inapplicable_json_patch_is_a_conflict() {
         (json!({"op": "add", "path": "/list/5", "value": 2}), conflict),
         (json!({"op": "copy", "from": "/none", "path": "/x"}), conflict),
         (json!({"op": "move", "from": "/none", "path": "/x"}), conflict),
-        // These fit no document, so reading the record again would not help.
+        // These are invalid for any document, so reading the record again would not help.
         (json!({"op": "remove", "path": "a"}), malformed),
         (json!({"op": "move", "from": "/a", "path": "/a/b"}), malformed),
     ] {

@@ -12,7 +12,7 @@ fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(10)
 }
 
-/// All that a tenant gets in pieces of one.
+/// Acquires shares of size 1 until the tenant reaches its threshold.
 fn fill(pool: &Arc<SharePool>, tenant: TenantId) -> Vec<Share> {
     std::iter::from_fn(|| pool.try_acquire(tenant, 1)).collect()
 }
@@ -21,18 +21,18 @@ fn fill(pool: &Arc<SharePool>, tenant: TenantId) -> Vec<Share> {
 async fn greedy_tenant_leaves_as_much_free_as_it_holds() {
     let pool = SharePool::new(120);
     let first = fill(&pool, A);
-    assert_eq!(first.len(), 60, "alone: half");
+    assert_eq!(first.len(), 60, "a single tenant gets half");
     let second = fill(&pool, B);
     assert_eq!(second.len(), 30, "half of what is left");
-    assert!(pool.try_acquire(C, 15).is_some(), "a newcomer finds room at once");
+    assert!(pool.try_acquire(C, 15).is_some(), "a new tenant is served immediately");
     assert!(pool.try_acquire(A, 1).is_none());
     drop(first);
-    // 90 are free, and B has 30 of 120: it may have a half again.
+    // B holds 30 of 120 and 90 are free, so B may grow to half of the capacity.
     assert_eq!(fill(&pool, B).len(), 30);
     drop(second);
     assert_eq!(pool.held(), 0);
-    assert!(pool.state().accounts.is_empty(), "nothing is kept of tenants that are gone");
-    assert!(pool.try_acquire(A, 120).is_some(), "one request may be as large as all of it");
+    assert!(pool.state().accounts.is_empty(), "idle tenants are removed");
+    assert!(pool.try_acquire(A, 120).is_some(), "one request may take the whole capacity");
     assert!(pool.try_acquire(A, 121).is_none());
 }
 
@@ -45,7 +45,7 @@ async fn no_tenant_waits_behind_another() {
     assert!(waiting_a.as_mut().now_or_never().is_none(), "A is at its threshold");
     assert!(pool.acquire(B, 20, deadline()).now_or_never().is_some(), "B is not");
 
-    // Both wait; what comes back is given in turn.
+    // Both tenants wait, and released capacity is granted round-robin.
     let large = pool.try_acquire(B, 25).unwrap();
     let mut waiting_b = pool.acquire(B, 30, deadline()).boxed();
     assert!(waiting_b.as_mut().now_or_never().is_none());
@@ -69,10 +69,13 @@ async fn timed_out_or_canceled_waiter_leaks_nothing() {
     let mut large = pool.acquire(A, 6, deadline()).boxed();
     assert!(large.as_mut().now_or_never().is_none());
     let mut small = pool.acquire(A, 1, deadline()).boxed();
-    assert!(small.as_mut().now_or_never().is_none(), "behind the larger one of the same tenant");
+    assert!(
+        small.as_mut().now_or_never().is_none(),
+        "it queues behind the same tenant's larger request"
+    );
     drop(five);
     assert!(large.now_or_never().unwrap().is_ok());
-    // Given up after it was granted, before it looked.
+    // Canceled after it was granted, but before it was polled again.
     drop(small);
     assert_eq!(pool.held(), 0);
     let state = pool.state();
@@ -82,9 +85,9 @@ async fn timed_out_or_canceled_waiter_leaks_nothing() {
 #[tokio::test]
 async fn partly_grown_shares_do_not_deadlock() {
     let pool = SharePool::new(100);
-    // Ten bodies of 20 of one tenant: each has 5, and the threshold is reached.
+    // One tenant has ten bodies that need 20 each. They hold 5 each, which reaches the threshold.
     let mut bodies: Vec<Share> = (0..10).map(|_| pool.try_acquire(A, 5).unwrap()).collect();
-    assert!(pool.acquire(A, 1, deadline()).now_or_never().is_none(), "nothing new begins");
+    assert!(pool.acquire(A, 1, deadline()).now_or_never().is_none(), "no new share is granted");
     let order = Arc::new(Mutex::new(Vec::new()));
     let growing = bodies.drain(..).enumerate().map(|(number, mut body)| {
         let order = Arc::clone(&order);
@@ -98,7 +101,7 @@ async fn partly_grown_shares_do_not_deadlock() {
     });
     futures::future::join_all(growing).await;
     assert_eq!(order.lock().unwrap().len(), 10);
-    assert_eq!(order.lock().unwrap()[0], 0, "the oldest goes ahead");
+    assert_eq!(order.lock().unwrap()[0], 0, "the oldest share finishes first");
     assert_eq!(pool.held(), 0);
 }
 

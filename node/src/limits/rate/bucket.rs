@@ -1,9 +1,8 @@
-//! One bucket: how far a tenant has spent in advance. In: the time, prices. Out: whether there is room. Absent: what is bought, and whose it
-//! is.
+//! A token bucket that uses the generic cell rate algorithm (ITU-T I.371).
 //!
-//! The generic cell rate algorithm (ITU-T I.371): the bucket is a moment, up to which all has been spent. What is bought moves it on by its
-//! price in time; when it lies too far ahead, nothing is sold. So a bucket fills by itself, costs no timer, and is one atomic number. All
-//! times are nanoseconds since the member started.
+//! The state is the time at which the bucket is full again. Each request advances that time by its cost, and is rejected if this would move
+//! it too far into the future. The bucket thus refills without a timer and needs only one atomic. All times are nanoseconds since the
+//! member started.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -11,15 +10,15 @@ pub(super) const SECOND: u64 = 1_000_000_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Bucket {
-    /// Up to this moment all has been spent.
+    /// The time at which all debt is paid off.
     full_at: AtomicU64,
-    /// Units per second by which that was counted; 0: nothing is counted.
+    /// Units per second; 0 disables the bucket.
     rate: AtomicU64,
 }
 
 impl Bucket {
-    /// From now on these are the rate, and the room in time. What is owed stays owed, in units and not in time; but no request waits longer than
-    /// for an empty bucket to fill because a limit was changed.
+    /// Sets the rate. Existing debt is preserved in units rather than in time, but is capped at `capacity`, so a limit change never delays
+    /// a request for longer than a full refill.
     pub(super) fn configure(&self, now: u64, rate: u64, capacity: u64) {
         let old_rate = self.rate.load(Relaxed);
         if old_rate == rate || self.rate.compare_exchange(old_rate, rate, Relaxed, Relaxed).is_err() {
@@ -32,7 +31,7 @@ impl Bucket {
         let _ = self.full_at.fetch_update(Relaxed, Relaxed, rescaled);
     }
 
-    /// Sells as many as there is room for, of this price each.
+    /// Grants as many of `count` units as fit into `capacity`, at `cost` each, and returns their number.
     pub(super) fn acquire(&self, now: u64, cost: u64, capacity: u64, count: u64) -> u64 {
         let mut granted = 0;
         let update = |full_at: u64| {
@@ -46,7 +45,7 @@ impl Bucket {
         }
     }
 
-    /// Counts what has been had already, whether or not there was room.
+    /// Counts units that were already consumed, even if they exceed the capacity.
     pub(super) fn charge(&self, now: u64, units: u64) {
         let rate = self.rate.load(Relaxed);
         if rate == 0 || units == 0 {
@@ -58,17 +57,16 @@ impl Bucket {
             .fetch_update(Relaxed, Relaxed, |full_at| Some(full_at.max(now).saturating_add(cost)));
     }
 
-    /// Is at least so far ahead: another member has counted more.
+    /// Raises the debt to match a higher count on another member.
     pub(super) fn raise_to(&self, to: u64) {
         self.full_at.fetch_max(to, Relaxed);
     }
 
-    /// How far it is ahead.
+    /// Returns the time until the bucket is full.
     pub(super) fn debt(&self, now: u64) -> u64 {
         self.full_at.load(Relaxed).saturating_sub(now)
     }
 
-    /// Whether anything is counted.
     pub(super) fn is_enabled(&self) -> bool {
         self.rate.load(Relaxed) != 0
     }

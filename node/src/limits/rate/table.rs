@@ -1,13 +1,13 @@
-//! A value for each tenant, found by its id without a lock and without a search. In: an id. Out: the value, made when it is first asked for.
-//! Absent: removal. Ids count from 1 and are never used again; a tenant that is gone leaves its few bytes behind.
+//! A table indexed by tenant id, with constant-time lookup and no lock. Values are created on first access and never removed. Ids start at
+//! 1 and are not reused, so a deleted tenant leaks a few bytes.
 
 use std::sync::OnceLock;
 
 use crate::state::TenantId;
 
-/// Tenants whose values lie together.
+/// Values per page.
 const PAGE_SIZE: usize = 64;
-/// Row `n` has 2ⁿ pages; so many rows have a page for every id.
+/// Row `n` has 2ⁿ pages. This many rows cover every id.
 const ROWS: usize = 27;
 
 type Page<T> = OnceLock<Box<[T]>>;
@@ -23,7 +23,7 @@ impl<T: Default> TenantTable<T> {
         }
     }
 
-    /// None never: there is a place for every id.
+    /// Never returns `None`, because every id has a slot.
     pub(super) fn get(&self, TenantId(id): TenantId) -> Option<&T> {
         let (page, index) = (id as usize / PAGE_SIZE + 1, id as usize % PAGE_SIZE);
         let row = page.ilog2();
@@ -52,7 +52,7 @@ mod tests {
         for id in ids() {
             assert_eq!(table.get(TenantId(id)).unwrap().load(Relaxed), id + 1);
         }
-        // The last row is not made here: it has 2²⁶ pages.
+        // The last row has 2²⁶ pages, so the test does not allocate it.
         assert_eq!((u32::MAX as usize / PAGE_SIZE + 1).ilog2() as usize, ROWS - 1);
     }
 }

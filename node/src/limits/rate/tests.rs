@@ -1,4 +1,4 @@
-//! The buckets alone, on a clock that only the test moves.
+//! Tests of the rate limiter on a paused clock.
 
 use tokio::time::advance;
 
@@ -14,7 +14,7 @@ fn limit(requests_per_second: u64, burst: u64) -> RateLimit {
     }
 }
 
-/// So many requests are let in at this moment.
+/// Sends requests until one is rejected, and returns how many were allowed.
 fn drain(limiter: &RateLimiter, limit: &RateLimit) -> u64 {
     (0..)
         .take_while(|_| limiter.try_acquire(ACME, limit, RateScope::Leader).is_ok())
@@ -28,10 +28,10 @@ async fn burst_is_immediate_and_refills_at_the_rate() {
         let limit = limit(rate, burst);
         advance(Duration::from_secs(3_600)).await;
         assert_eq!(drain(&limiter, &limit), burst, "{limit:?}");
-        // The clock stands still, so nothing comes back.
+        // The clock is paused, so the bucket does not refill.
         assert_eq!(drain(&limiter, &limit), 0);
         let Err(exceeded) = limiter.try_acquire(ACME, &limit, RateScope::Leader) else {
-            panic!("full")
+            panic!("the bucket must be empty")
         };
         advance(exceeded.retry_after - Duration::from_nanos(1)).await;
         assert!(
@@ -39,7 +39,7 @@ async fn burst_is_immediate_and_refills_at_the_rate() {
             "{limit:?}: too early"
         );
         advance(Duration::from_nanos(1)).await;
-        assert_eq!(drain(&limiter, &limit), 1, "{limit:?}: as soon as was said");
+        assert_eq!(drain(&limiter, &limit), 1, "{limit:?}: allowed exactly at retry_after");
         let mut later = 0;
         for _ in 0..100 {
             advance(Duration::from_millis(100)).await;
@@ -55,10 +55,10 @@ async fn new_limit_applies_immediately() {
     let limiter = RateLimiter::new();
     let slow = limit(1, 10);
     assert_eq!(drain(&limiter, &slow), 10);
-    // What is owed is ten requests, not ten seconds.
+    // The debt is ten requests, not ten seconds.
     let fast = limit(1_000, 2_000);
     assert_eq!(drain(&limiter, &fast), 1_990);
-    // And no tenant owes more than the new burst.
+    // The debt is capped at the new burst.
     assert_eq!(drain(&limiter, &slow), 0);
     advance(Duration::from_secs(10)).await;
     assert_eq!(drain(&limiter, &slow), 10);
@@ -82,7 +82,7 @@ async fn bytes_are_charged_after_the_request() {
     let take = || limiter.try_acquire(ACME, &limit, RateScope::Leader);
     assert_eq!(take(), Ok(()));
     limiter.charge_bytes(ACME, RateScope::Leader, 999);
-    assert_eq!(take(), Ok(()), "there is one left");
+    assert_eq!(take(), Ok(()), "one byte is left");
     limiter.charge_bytes(ACME, RateScope::Leader, 5_001);
     let retry_after = Duration::from_secs(5);
     assert_eq!(take(), Err(RateExceeded { retry_after }));
@@ -90,7 +90,7 @@ async fn bytes_are_charged_after_the_request() {
     assert_eq!((status.bytes.unwrap().remaining, status.retry_after()), (0, retry_after));
     advance(retry_after + Duration::from_nanos(1)).await;
     assert_eq!(take(), Ok(()));
-    // Without a limit nothing is owed any more.
+    // Removing the limit clears the debt.
     limiter.charge_bytes(ACME, RateScope::Leader, u64::MAX);
     let unlimited = RateLimit {
         bytes_per_second: None,
@@ -101,7 +101,7 @@ async fn bytes_are_charged_after_the_request() {
     assert_eq!(take(), Ok(()));
 }
 
-/// No number, however large, wraps around, panics, or opens the bucket.
+/// No value causes an overflow or a panic, or bypasses the limit.
 #[tokio::test(start_paused = true)]
 async fn extreme_values_saturate() {
     let limiter = RateLimiter::new();
@@ -142,7 +142,7 @@ async fn leader_rejection_empties_the_local_bucket() {
     assert_eq!(drain(&limiter, &limit), 1);
 }
 
-/// Then the bucket of requests stays as it was: another limit of bytes must let them through.
+/// A rejection for bytes leaves the request bucket unchanged, so requests pass once the byte limit changes.
 #[tokio::test(start_paused = true)]
 async fn byte_rejection_ends_when_the_byte_limit_is_removed() {
     let limiter = RateLimiter::new();
@@ -159,7 +159,7 @@ async fn byte_rejection_ends_when_the_byte_limit_is_removed() {
     assert_eq!(drain(&limiter, &limit(10, 100)), 99);
 }
 
-/// However many ask at once, the burst is sold once.
+/// Concurrent callers share a single burst.
 #[test]
 fn threads_share_one_bucket() {
     let (limiter, limit) = (RateLimiter::new(), limit(1, 10_000));

@@ -1,5 +1,4 @@
-//! A disk in memory that behaves as badly as a real one may: what was not flushed is lost, kept, or kept in part, sector by sector and
-//! in any order, when the power goes.
+//! In-memory disk that simulates power loss. Unflushed writes are lost, kept, or kept in part, sector by sector and in any order.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,16 +10,15 @@ use super::{Disk, File};
 
 const SECTOR: usize = 512;
 
-/// What a flush does.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FlushMode {
     Normal,
-    /// Reports success and does nothing: the mutation that crash tests must notice.
+    /// Reports success without flushing. The crash tests must detect this fault.
     Ignored,
     Fails,
 }
 
-/// The disk; clones share it.
+/// A simulated disk. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct FakeDisk(Arc<Mutex<DiskState>>);
 
@@ -29,13 +27,13 @@ struct DiskState {
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
     name_changes: Vec<NameChange>,
-    /// Handles of an earlier life are dead.
+    /// Incremented by each power cycle, which invalidates all open files.
     boot: u64,
-    /// Operations until the power goes.
+    /// Operations until the power fails.
     operations_left: u64,
     flush: FlushMode,
     capacity: u64,
-    /// Whether files can be made and opened.
+    /// Whether a file descriptor is available to create or open a file.
     has_descriptors: bool,
     salt_count: u8,
 }
@@ -94,17 +92,17 @@ impl FakeDisk {
         self.state().flush = flush;
     }
 
-    /// The names that a power cut would leave.
+    /// File names that are certain to survive a power loss.
     pub(crate) fn durable_names(&self) -> Vec<String> {
         self.state().durable_names.keys().cloned().collect()
     }
 
-    /// How many bytes all files together may have.
+    /// Limits the total size of all files, in bytes.
     pub(crate) fn set_capacity(&self, capacity: u64) {
         self.state().capacity = capacity;
     }
 
-    /// Whether the process has a descriptor for a further file.
+    /// With `false`, creating or opening a file fails with `EMFILE`.
     pub(crate) fn set_has_descriptors(&self, available: bool) {
         self.state().has_descriptors = available;
     }
@@ -113,24 +111,23 @@ impl FakeDisk {
         self.state().used_bytes()
     }
 
-    /// Every operation after the next `count` fails, as if the power were gone.
+    /// Simulates a power loss: every operation after the next `count` fails.
     pub(crate) fn cut_power_after(&self, count: u64) {
         self.state().operations_left = count;
     }
 
-    /// Whether operations still work.
     #[cfg(tokio_unstable)]
     pub(crate) fn has_power(&self) -> bool {
         self.state().operations_left > 0
     }
 
-    /// Cuts the power and puts it back: of what was not flushed, chance decides.
+    /// Cuts and restores the power. `rng` decides which unflushed changes survive.
     pub(crate) fn power_cycle(&self, rng: &mut Rng) {
         let mut state = self.state();
         let state = &mut *state;
         state.boot += 1;
         state.operations_left = u64::MAX;
-        // All lost, all kept, or each sector for itself.
+        // Lose everything, keep everything, or decide per sector.
         let mode = rng.u64(..4);
         for file in &mut state.files {
             for (offset, bytes) in file.pending.drain(..) {
@@ -150,7 +147,7 @@ impl FakeDisk {
             }
             file.visible = file.durable.clone();
         }
-        // The file system's journal keeps the order of name changes.
+        // The file system's journal preserves the order of directory changes.
         let kept = rng.u64(..state.name_changes.len() as u64 + 1) as usize;
         for step in state.name_changes.drain(..).take(kept) {
             apply_change(&mut state.durable_names, &step);
@@ -158,13 +155,13 @@ impl FakeDisk {
         state.names = state.durable_names.clone();
     }
 
-    /// The bytes of a file, to look at or to damage.
+    /// Returns a copy of a file's contents.
     pub(crate) fn bytes(&self, name: &str) -> Vec<u8> {
         let state = self.state();
         state.files[state.names[name]].visible.clone()
     }
 
-    /// Replaces a file's bytes, durably.
+    /// Durably replaces a file's contents.
     pub(crate) fn set_bytes(&self, name: &str, bytes: &[u8]) {
         let mut state = self.state();
         let file = state.names[name];
@@ -175,7 +172,7 @@ impl FakeDisk {
         };
     }
 
-    /// A second disk with the same files, all durable.
+    /// Returns an independent disk with the same files, all durable.
     pub(crate) fn copy(&self) -> Self {
         let copy = Self::new();
         for name in self.list().unwrap() {
@@ -210,7 +207,7 @@ impl DiskState {
 
     fn count_operation(&mut self, boot: u64) -> io::Result<()> {
         if boot != self.boot || self.operations_left == 0 {
-            return Err(io::Error::other("the power is gone"));
+            return Err(io::Error::other("simulated power loss"));
         }
         self.operations_left -= 1;
         Ok(())

@@ -1,5 +1,5 @@
-//! Power cuts at any operation, many in a row: after each, the log holds what a run of requests would have left that was cut off
-//! somewhere behind the last one that was answered. (covers row 109 for the log, on a simulated disk.)
+//! Repeated power loss at random disk operations. After each, the log must reflect a prefix of the requests that includes all acknowledged
+//! ones (covers row 109 for the log, on a simulated disk).
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,7 +9,7 @@ use fastrand::Rng;
 use super::*;
 use crate::log::disk::fake::FlushMode;
 
-/// What the log should hold.
+/// Expected contents of the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Model {
     vote: Option<Vote>,
@@ -86,7 +86,7 @@ impl Model {
     }
 }
 
-/// Runs requests until the power goes after `operations` disk operations, then looks at what is left. Returns that, or what is wrong.
+/// Sends requests until the power fails after `operations` disk operations. Returns the recovered contents, or the violation.
 fn run_until_power_loss(disk: &FakeDisk, expected: &Model, rng: &mut Rng, operations: u64) -> Result<Model, String> {
     let options = WalOptions {
         idle_flush: Duration::from_micros(200),
@@ -96,7 +96,7 @@ fn run_until_power_loss(disk: &FakeDisk, expected: &Model, rng: &mut Rng, operat
     let mut acked = 0;
     let mut models = vec![expected.clone()];
     if let Ok(wal) = Wal::open_on(Arc::new(disk.clone()), options.clone()) {
-        // Reading may also be what meets the power cut.
+        // The power may also fail during this read.
         if let Ok(found) = Model::of(&wal)
             && found != *expected
         {
@@ -125,7 +125,7 @@ fn run_until_power_loss(disk: &FakeDisk, expected: &Model, rng: &mut Rng, operat
                 Step::Truncate(after) => wal.truncate_after(after, done),
                 Step::Purge(upto) => wal.purge_through(upto, done),
             }
-            // Sometimes one at a time, sometimes many in a group.
+            // Wait only occasionally, so that group sizes vary.
             if rng.u64(..4) == 0 {
                 let all_ok = receiver.iter().take(models.len() - 1 - received).all(|ok| ok);
                 received = models.len() - 1;
@@ -145,13 +145,13 @@ fn run_until_power_loss(disk: &FakeDisk, expected: &Model, rng: &mut Rng, operat
         Ok(found)
     } else {
         Err(format!(
-            "{acked} of {} requests were answered, but the log holds {found:?}",
+            "{acked} of {} requests were acknowledged, but the log holds {found:?}",
             models.len() - 1
         ))
     }
 }
 
-/// A life of one disk: power cut after power cut. Returns what went wrong, if anything.
+/// Runs `cycles` power losses on one disk, and returns the first violation.
 fn run_power_cycles(seed: u64, cycles: usize, flush: FlushMode) -> Result<(), String> {
     let mut rng = Rng::with_seed(seed);
     let disk = FakeDisk::new();
@@ -161,7 +161,7 @@ fn run_power_cycles(seed: u64, cycles: usize, flush: FlushMode) -> Result<(), St
         let span = if rng.u64(..2) == 0 { 60 } else { 900 };
         let operations = 1 + rng.u64(..span);
         model = run_until_power_loss(&disk, &model, &mut rng, operations)
-            .map_err(|error| format!("seed {seed}, life {cycle}, cut after {operations} operations: {error}"))?;
+            .map_err(|error| format!("seed {seed}, cycle {cycle}, power loss after {operations} operations: {error}"))?;
     }
     Ok(())
 }
@@ -173,11 +173,11 @@ fn power_loss_never_loses_acknowledged_writes() {
     }
 }
 
-/// The twin: with flushes that do nothing, the same test must see losses. Nearly every seed does.
+/// Negative control: if flushes do nothing, the test above must detect data loss. Nearly every seed does.
 #[test]
 fn ignored_flushes_are_detected_as_data_loss() {
     let detected = (1..=20)
         .filter(|seed| run_power_cycles(*seed, 12, FlushMode::Ignored).is_err())
         .count();
-    assert!(detected >= 15, "only {detected} of 20 seeds noticed that nothing was flushed");
+    assert!(detected >= 15, "only {detected} of 20 seeds detected the missing flushes");
 }

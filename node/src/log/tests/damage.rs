@@ -1,5 +1,5 @@
-//! Damage at every byte of a small log: what was durable is never lost in silence, and a torn tail never stops a start.
-//! (covers row 111 for the log: damage is detected.)
+//! Damage at every byte of a small log. Durable data is never lost silently, and a torn tail never prevents a start (covers row 111 for the
+//! log: damage is detected).
 
 use super::*;
 use crate::log::OpenError;
@@ -12,15 +12,15 @@ use crate::log::segment::{self, DATA_OFFSET, FORMAT, LogMeta, SegmentHeader};
 struct SmallLog {
     disk: FakeDisk,
     bytes: Vec<u8>,
-    /// End of each group, ascending; the first is where records begin.
+    /// Offset of the first record, followed by the end offset of each group.
     ends: Vec<usize>,
     header: SegmentHeader,
 }
 
 const FILE: &str = "00000000000000000001.seg";
 
-/// With the mark at the last group, as after an idle moment, or as it was one group earlier: the state that a power cut leaves
-/// if it comes right after the last group's flush.
+/// Position of the mark: at the last group, as after an idle flush, or one group earlier, as after a power loss right after the last
+/// group's flush.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum MarkAt {
     LastGroup,
@@ -66,8 +66,8 @@ fn recover_bytes(bytes: &[u8]) -> Result<RecoveredLog, OpenError> {
     recover(&disk).map(|found| found.expect("the segment is there"))
 }
 
-/// Applies `damage` at every byte of the records. With the mark at the last group everything must be refused; with the mark one
-/// group earlier, damage that leaves the earlier groups whole is a torn tail, and everything else must be refused.
+/// Applies `damage` at every offset of the records. Recovery must reject the log, except if the mark is one group earlier and only the last
+/// group is affected, which is a torn tail.
 fn damage_every_offset(name: &str, damage: impl Fn(&mut Vec<u8>, usize)) {
     for mark in [MarkAt::LastGroup, MarkAt::GroupBefore] {
         let small = small_log(mark);
@@ -83,7 +83,7 @@ fn damage_every_offset(name: &str, damage: impl Fn(&mut Vec<u8>, usize)) {
             let case = format!("{name} at {offset}, mark {mark:?}");
             let outcome = recover_bytes(&bytes);
             if mark == MarkAt::GroupBefore && intact_before {
-                let found = outcome.unwrap_or_else(|error| panic!("{case}: a torn tail was refused: {error}"));
+                let found = outcome.unwrap_or_else(|error| panic!("{case}: a torn tail was rejected: {error}"));
                 assert_eq!((found.replay.group, found.end), (11, last_start as u64), "{case}");
                 let meta = found.replay.meta;
                 assert_eq!((meta.last, meta.vote), (Some(id(1, 5)), Some(vote(2))), "{case}");
@@ -122,7 +122,7 @@ fn overwritten_range_at_any_offset_is_detected() {
     damage_every_offset("smash", |bytes, offset| bytes[offset..offset + 64].fill(0xFF));
 }
 
-/// The mark alone would catch damage below it; a record of a later group must be enough.
+/// The mark would also reveal this damage, so the test resets it: a record of a later group must be enough.
 #[test]
 fn bit_flip_before_a_later_group_is_detected_without_the_mark() {
     let mut small = small_log(MarkAt::LastGroup);
@@ -134,9 +134,9 @@ fn bit_flip_before_a_later_group_is_detected_without_the_mark() {
         let mut bytes = small.bytes.clone();
         bytes[offset] ^= 0x04;
         let error = recover_bytes(&bytes).map(drop).expect_err(&format!("byte {offset}: accepted"));
-        assert!(error.to_string().contains("stands behind it"), "byte {offset}: {error}");
+        assert!(error.to_string().contains("follows it"), "byte {offset}: {error}");
     }
-    // In the last group there is nothing behind, so it is a torn tail.
+    // No group follows the last one, so damage there is a torn tail.
     let mut bytes = small.bytes.clone();
     bytes[last_start + 20] ^= 0x04;
     assert_eq!(recover_bytes(&bytes).unwrap().replay.group, 11);
@@ -176,7 +176,7 @@ fn torn_tail_is_zeroed_and_appends_continue() {
     small.disk.set_bytes(FILE, &bytes);
     let wal = open(&small.disk);
     assert_eq!(wal.last(), Some(id(1, 5)));
-    // Were the second record left there, it could pass for a part of the next group, which has the same number.
+    // If the second record stayed, it could be mistaken for part of the next group, which reuses the number.
     assert!(small.disk.bytes(FILE)[last_start..].iter().all(|byte| *byte == 0));
     append(&wal, vec![entry(3, 6, b"instead")]);
     wal.close().unwrap();
@@ -197,7 +197,7 @@ fn truncated_segment_is_restored_to_full_length() {
 
 #[test]
 fn open_advances_the_mark_to_the_recovered_end() {
-    // The last group was in the page cache only when the process was killed. Once a member has started with it, it counts.
+    // The last group was only in the page cache when the process was killed. Once a member has started with it, it must not be lost.
     let small = small_log(MarkAt::GroupBefore);
     drop(open(&small.disk));
     let mut bytes = small.disk.bytes(FILE);
@@ -235,7 +235,6 @@ fn records_with_another_salt_are_rejected() {
     assert!(Frame::read(&small.bytes[DATA_OFFSET as usize..], &other).is_none());
 }
 
-/// Several segments: a missing, foreign or shortened one is refused.
 #[test]
 fn missing_foreign_or_corrupt_segment_is_rejected() {
     let disk = FakeDisk::new();
@@ -249,7 +248,7 @@ fn missing_foreign_or_corrupt_segment_is_rejected() {
     assert!(recover(&disk).is_ok());
     type Damage = fn(&FakeDisk, &str);
     let damage: [(&str, Damage); 3] = [
-        ("is gone", |disk, name| disk.remove(name).unwrap()),
+        ("is missing", |disk, name| disk.remove(name).unwrap()),
         ("is foreign", |disk, name| {
             let mut header = SegmentHeader::read(&disk.bytes(name)).unwrap();
             header.salt = Salt::new([0x55; 16]);

@@ -1,4 +1,4 @@
-//! Disks that are full, and disks that fail.
+//! Tests of the log on full and failing disks.
 
 use std::io::ErrorKind;
 use std::sync::Mutex;
@@ -14,7 +14,7 @@ fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// A log, and why it has ended the process.
+/// Opens a log with one entry, and returns it with the errors that were passed to `on_fatal`.
 fn open_recording_fatal(disk: &FakeDisk) -> (Wal, Arc<Mutex<Vec<String>>>) {
     let fatal = Arc::new(Mutex::new(Vec::new()));
     let reasons = Arc::clone(&fatal);
@@ -50,18 +50,18 @@ fn full_disk_pauses_writes_until_space_is_freed() {
     assert!(!wal.is_poisoned());
     let acked_while_full = results.try_iter().inspect(|outcome| assert!(outcome.is_ok())).count();
     assert!(acked_while_full < 20);
-    assert_eq!(read_all(&wal).len(), 21, "reads go on");
+    assert_eq!(read_all(&wal).len(), 21, "reads still work");
     disk.set_capacity(u64::MAX);
     for _ in acked_while_full..20 {
         let result = results.recv_timeout(Duration::from_secs(20));
-        result.expect("answered once there is space").unwrap();
+        result.expect("acknowledged once there is space").unwrap();
     }
     assert!(!wal.metrics().waiting_for_space);
     wal.close().unwrap();
     assert_eq!(read_all(&open(&disk)).len(), 21);
 }
 
-/// Every connection takes a descriptor; the log then waits for one, as it does for space.
+/// Connections can use up all file descriptors. The log then waits, as it does for disk space.
 #[test]
 fn rollover_waits_for_a_file_descriptor() {
     let disk = FakeDisk::new();
@@ -78,7 +78,7 @@ fn rollover_waits_for_a_file_descriptor() {
     for results in [results, more] {
         for _ in 0..20 {
             let result = results.recv_timeout(Duration::from_secs(20));
-            result.expect("answered once there is a descriptor").unwrap();
+            result.expect("acknowledged once there is a descriptor").unwrap();
         }
     }
     wal.close().unwrap();
@@ -96,26 +96,26 @@ fn close_on_a_full_disk_fails_and_keeps_acknowledged_writes() {
     let error = wal.close().unwrap_err();
     assert_eq!(error.kind(), ErrorKind::StorageFull);
     let outcomes: Vec<_> = results.try_iter().collect();
-    assert_eq!(outcomes.len(), 20, "every request has an answer");
+    assert_eq!(outcomes.len(), 20, "every callback is called");
     let acked = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
-    assert!(fatal.lock().unwrap().is_empty(), "a full disk is no reason to exit");
+    assert!(fatal.lock().unwrap().is_empty(), "a full disk is not fatal");
     disk.set_capacity(u64::MAX);
     let kept = read_all(&open(&disk)).len();
-    assert!(kept > acked, "{kept} entries, {acked} answered and the first");
+    assert!(kept > acked, "{kept} entries kept, {acked} acknowledged after the first");
 }
 
 #[test]
 fn failed_flush_is_fatal_and_never_retried() {
     let disk = FakeDisk::new();
     let (wal, fatal) = open_recording_fatal(&disk);
-    // Otherwise the flush that fails could be that of the next segment, which is prepared on another thread: its name is flushed last.
+    // Wait for the segment thread's last flush, of the directory, so that the injected failure hits the writer.
     wait_until("the next segment is prepared", || {
         disk.durable_names().iter().any(|name| name.ends_with(".spare"))
     });
     disk.set_flush(FlushMode::Fails);
     let error = wait(|done| wal.append(vec![entry(1, 1, b"lost")], done)).unwrap_err();
     assert!(error.to_string().contains("input/output error"), "{error}");
-    // The disk works again, but what the page cache holds can't be known.
+    // The disk works again, but the contents of the page cache are unknown.
     disk.set_flush(FlushMode::Normal);
     let fsyncs = wal.metrics().fsyncs;
     let rejected = wait(|done| wal.save_vote(vote(9), done)).unwrap_err();

@@ -1,5 +1,5 @@
-//! The bytes of every record kind, the header and the mark. They are on members' disks: a change here is a new format. The expected
-//! bytes were computed apart from this code (from the layout in the module docs, with a bitwise CRC32C).
+//! Golden bytes of every record kind, the header and the mark. Any change here is a new on-disk format. The expected bytes were computed
+//! independently of this code, from the documented layout and with a bitwise CRC32C.
 
 use super::*;
 use crate::log::group::WriteGroup;

@@ -1,4 +1,4 @@
-//! Opening, writing, reading and reopening, on a real directory.
+//! Tests of opening, writing, reading and reopening a log.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -41,7 +41,7 @@ fn entries_are_readable_immediately_and_after_reopening() {
     let wal = Wal::open(directory.path(), small_options()).unwrap();
     assert_eq!(read_all(&wal), written);
     assert_eq!(wal.read(100..103, usize::MAX).unwrap(), written[100..103]);
-    assert_eq!(wal.read(100..200, 1).unwrap(), written[100..101], "however small the limit");
+    assert_eq!(wal.read(100..200, 1).unwrap(), written[100..101], "at least one entry is returned");
     assert_eq!(wal.read(498..900, usize::MAX).unwrap(), written[498..]);
     assert_eq!(wal.read(600..900, usize::MAX).unwrap(), []);
     assert!(wal.metrics().segments == 0, "nothing was written after reopening");
@@ -107,7 +107,7 @@ fn idle_log_flushes_mark_and_commit_index_only_once() {
     }
     assert_eq!(open(&disk.copy()).committed(), Some(id(1, 0)));
     let fsyncs = wal.metrics().fsyncs;
-    // Twenty times the idle time: a log that keeps flushing would show it (that nothing happens can't be awaited).
+    // The absence of flushes cannot be awaited, so sleep for twenty idle intervals.
     std::thread::sleep(Duration::from_millis(20));
     assert_eq!(wal.metrics().fsyncs, fsyncs);
 }
@@ -135,7 +135,7 @@ fn truncation_survives_reopening() {
 #[test]
 fn pipelined_truncations_and_appends_keep_the_newest_entries() {
     let disk = FakeDisk::new();
-    // A cache of nothing: reads go to the places that the writer reported.
+    // Without a cache, reads use the locations that the writer has reported.
     let wal = open_without_cache(&disk);
     let term_entries = |term: u64| entries(term, 0..3, &term.to_le_bytes());
     for term in 1..200 {
@@ -152,11 +152,11 @@ fn late_write_of_a_truncated_entry_does_not_evict_its_replacement() {
     assert!(state.append(vec![entry(1, 0, b"old")]).is_ok());
     assert!(state.truncate_after(None).is_ok());
     assert!(state.append(vec![entry(2, 0, b"new")]).is_ok());
-    // Only now does the writer say where the old one went.
+    // The writer reports the location of the old entry only after the truncation.
     let location = EntryLocation::new(1, 12288, 44, 0).unwrap();
     state.mark_written([(0, location)].into_iter());
     let (_, cached) = state.find(0..1, usize::MAX);
-    assert_eq!(cached, [entry(2, 0, b"new")], "it left the cache before it was written");
+    assert_eq!(cached, [entry(2, 0, b"new")], "the entry was evicted before it was written");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Purged segments: reused, bounded in number, and never mistaken for what they held before.
+//! Tests of segment recycling: purged segments are reused, their number is bounded, and their stale contents are ignored.
 
 use super::*;
 use crate::log::disk::Disk;
@@ -66,7 +66,7 @@ fn stale_records_in_a_reused_segment_are_ignored() {
     wal.close().unwrap();
     assert!(!files(&disk, ".spare").is_empty(), "{:?}", files(&disk, ""));
 
-    // Into a reused segment, with records of the same length: the remains line up with the new ones.
+    // Write records of the same length into a reused segment, so that the stale records align with the new ones.
     let wal = open(&disk);
     let has_stale_data = |name: &String| disk.bytes(name).windows(50).any(|window| window == [0x5A; 50]);
     let mut next = 100;

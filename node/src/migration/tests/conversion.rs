@@ -1,4 +1,4 @@
-//! Converted rows and converted entries agree.
+//! Tests that converted rows and converted log entries agree.
 
 use std::fs;
 
@@ -50,8 +50,8 @@ fn comparable(rows: impl Iterator<Item = Result<Row, crate::storage::StoreError>
     rows.map(Result::unwrap).filter(|(key, _)| key != keys::TTL_CURSOR).collect()
 }
 
-/// The journal of the old rows has every batch that 0.1.0 wrote, so each prefix of it is a state that a member can stop in. This takes
-/// the states around large batches (sweeps, reaps, large values), the last ones (the key quota), and a sample of the others.
+/// The old journal contains every batch that 0.1.0 wrote, so each prefix of it is a state in which a member can stop. The test covers the
+/// states after large batches (sweeps, reaps, large values), the last states (the key quota), and a sample of the others.
 #[test]
 fn rows_converted_at_any_index_equal_the_replay_of_the_converted_log() {
     let old = TestDir::release_0_1();
@@ -88,7 +88,7 @@ fn rows_converted_at_any_index_equal_the_replay_of_the_converted_log() {
     assert!(compared >= 15, "only {compared} states were compared");
 }
 
-/// Members that later versions migrate must get the same bytes as those that this one migrates.
+/// Every release must convert to the same bytes, because members may be migrated by different releases.
 #[test]
 fn converted_bytes_are_stable() {
     let tenant = hex("010461636d650108070175036e2f740304058080808004c0843d80048080408008e1d4030002");

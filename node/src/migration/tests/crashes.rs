@@ -1,4 +1,4 @@
-//! A migration that is killed at any step loses nothing.
+//! Tests that a migration loses no data if it is killed at any step.
 
 use std::fs;
 
@@ -22,7 +22,7 @@ fn killed_at(target: MigrationStep) -> TestDir {
     copies.into_iter().find(|(step, _)| *step == target).unwrap().1
 }
 
-/// Appends an entry, as a member that runs would.
+/// Appends an entry, as a running member would.
 fn append(directory: &TestDir, payload: &'static [u8]) -> Entry {
     let mut appended = None;
     directory.edit_log(|wal| {

@@ -1,4 +1,4 @@
-//! Damage or a full disk stops the migration with the cause, and leaves the old data as it was.
+//! Tests that damage or a full disk stops the migration, reports the cause, and leaves the old data unchanged.
 
 use std::{fs, process::Command};
 
@@ -81,7 +81,7 @@ fn missing_log_is_rejected() {
 #[test]
 fn log_identifies_format_1_when_rows_are_unreadable() {
     for (file, cause) in [
-        ("sm/CURRENT", "no directory of ours"),
+        ("sm/CURRENT", "not a store directory"),
         ("sm/0/version", "cannot open the state store"),
     ] {
         let directory = TestDir::release_0_1();

@@ -1,7 +1,7 @@
-//! What happens on one connection. In: requests that begin and end, writes that wait. Out: of how little use the connection is.
+//! Tracks the requests and blocked writes of one connection, and ranks it for shedding.
 //!
-//! Its own task writes, without a lock; the roster reads, and takes the connection away with one exchange that a beginning request loses or
-//! wins as a whole: an idle connection that is let go has begun nothing.
+//! The connection's task updates the state without a lock. The limiter sheds a connection with a single compare-and-swap, which a starting
+//! request either wins or loses, so an idle connection that is shed has started no request.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
@@ -10,54 +10,54 @@ use std::{
 
 use tokio::time::Instant;
 
-/// A client that connects sends a request's head with it, or within this time on any network.
+/// On any network, a client sends its request head within this time of connecting.
 const SILENT_AFTER: Duration = Duration::from_secs(1);
-/// A client that has taken nothing of its answers for this long does not read.
+/// A client that has read nothing of its responses for this long is stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(5);
-/// One that has taken nothing for this long may not.
+/// A client that has read nothing for this long is slow.
 const SLOW_AFTER: Duration = Duration::from_secs(1);
-/// One that has not taken all of its answers within this time takes them slowly, perhaps on purpose.
+/// A client that has not drained its responses within this time is slow, perhaps on purpose.
 const DRIP_AFTER: Duration = Duration::from_secs(10);
-/// A client that takes nothing for this long is cut off, also when there is room.
+/// A client that reads nothing for this long is disconnected, even if the port is not full.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The low bits of the word: where the connection stands. The rest is since when, in milliseconds.
+/// The low bits of the state hold the phase. The remaining bits hold its start time in milliseconds.
 const PHASE_BITS: u32 = 3;
 const PHASE_MASK: u64 = (1 << PHASE_BITS) - 1;
-/// No request has come.
+/// No request has arrived yet.
 const NEW: u64 = 0;
-/// A request is under way.
+/// A request is in progress.
 const BUSY: u64 = 1;
-/// Its answer has been handed over, and is not sent yet.
+/// The response is ready but not fully sent.
 const RESPONDING: u64 = 2;
 /// Between two requests.
 const IDLE: u64 = 3;
-/// Let go.
+/// The connection was shed.
 const SHED: u64 = 4;
 
-/// Of how little use a connection is, the least first.
+/// Shedding priority: earlier variants are closed first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ShedClass {
-    /// It has asked for nothing, and had the time.
+    /// No request has arrived within `SILENT_AFTER`.
     Silent,
-    /// It takes no answers.
+    /// The client does not read its responses.
     Stuck,
     /// Between two requests.
     Idle,
-    /// It takes its answers slowly.
+    /// The client reads its responses slowly.
     Slow,
-    /// It has just come.
+    /// The client has just connected.
     New,
 }
 
-/// One connection's.
+/// The request and write state of one connection.
 #[derive(Debug)]
 pub struct ConnectionActivity {
     epoch: Instant,
     state: AtomicU64,
-    /// Since when a write has waited and nothing was taken, plus one; 0 while none waits.
+    /// The time since which a write has made no progress, plus one; 0 if no write is blocked.
     blocked: AtomicU64,
-    /// Since when answers have waited, plus one; 0 when all are sent.
+    /// The time since which response data has been pending, plus one; 0 if all is sent.
     unsent: AtomicU64,
 }
 
@@ -78,12 +78,12 @@ impl ConnectionActivity {
         u64::try_from(self.epoch.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// A request begins; false when the connection has been let go, and nothing may begin.
+    /// Marks the start of a request. Returns false if the connection was shed, in which case the request must not run.
     pub fn begin_request(&self) -> bool {
         self.transition(|phase| (phase != SHED).then_some(BUSY))
     }
 
-    /// The answer has been handed over.
+    /// Records that the response was passed to the connection.
     pub fn response_ready(&self) {
         self.transition(|phase| (phase == BUSY).then_some(RESPONDING));
     }
@@ -93,7 +93,7 @@ impl ConnectionActivity {
         matches!(self.state.load(Ordering::Relaxed) & PHASE_MASK, NEW | IDLE)
     }
 
-    /// All that was handed over is sent.
+    /// Records that all buffered output was sent.
     pub(super) fn on_flush(&self) {
         if self.state.load(Ordering::Relaxed) & PHASE_MASK == RESPONDING {
             let now = self.now();
@@ -106,14 +106,14 @@ impl ConnectionActivity {
         }
     }
 
-    /// The client has taken something.
+    /// Records that a write made progress.
     pub(super) fn on_write(&self) {
         if self.blocked.load(Ordering::Relaxed) != 0 {
             self.blocked.store(0, Ordering::Relaxed);
         }
     }
 
-    /// The client takes nothing at the moment.
+    /// Records that a write would block.
     pub(super) fn on_write_blocked(&self) {
         for since in [&self.blocked, &self.unsent] {
             if since.load(Ordering::Relaxed) == 0 {
@@ -122,7 +122,7 @@ impl ConnectionActivity {
         }
     }
 
-    /// Whether the client has taken nothing for so long that the connection ends.
+    /// Checks whether the client has read nothing for `WRITE_TIMEOUT`, so that the connection must be closed.
     pub fn is_write_timed_out(&self) -> bool {
         self.elapsed(&self.blocked, self.now())
             .is_some_and(|elapsed| elapsed >= WRITE_TIMEOUT)
@@ -133,7 +133,8 @@ impl ConnectionActivity {
         Some(Duration::from_millis(now.saturating_sub(since)))
     }
 
-    /// Of how little use it is, and since when (milliseconds); none while a request is under way whose client takes what it is sent.
+    /// Returns the connection's class and the time (milliseconds) since which it applies. Returns `None` while a request is in progress and
+    /// the client keeps reading.
     pub(super) fn shed_rank(&self) -> Option<(ShedClass, u64)> {
         let now = self.now();
         let state = self.state.load(Ordering::Relaxed);
@@ -162,13 +163,13 @@ impl ConnectionActivity {
         }
     }
 
-    /// Lets the connection go, unless something has happened on it that makes it more useful than `class`, or as useful but later.
+    /// Marks the connection as shed, unless its rank has since risen above `(class, since)`.
     pub(super) fn shed(&self, class: ShedClass, since: u64) -> bool {
         let state = self.state.load(Ordering::Relaxed);
         if self.shed_rank().is_none_or(|shed_rank| shed_rank > (class, since)) {
             return false;
         }
-        // A client that does not read loses what is under way: it would not read the answer.
+        // This may abort a request in progress, but only of a client that would not read the response.
         let shed = self.state.compare_exchange(state, SHED, Ordering::Relaxed, Ordering::Relaxed);
         shed.is_ok()
     }
@@ -200,7 +201,7 @@ mod tests {
         assert!(activity.begin_request());
         assert_eq!(class(&activity), None);
         activity.on_flush();
-        assert_eq!(class(&activity), None, "100 Continue is no answer");
+        assert_eq!(class(&activity), None, "100 Continue is not the response");
         activity.response_ready();
         assert_eq!(class(&activity), None, "not sent yet");
         activity.on_flush();
@@ -215,7 +216,7 @@ mod tests {
         activity.on_write_blocked();
         assert_eq!(class(&activity), None);
         advance(SLOW_AFTER).await;
-        // Asked again, the socket has no room still: that is no progress.
+        // The socket is still full on the next attempt, which is not progress.
         activity.on_write_blocked();
         assert_eq!(class(&activity), Some(ShedClass::Slow));
         advance(STUCK_AFTER - SLOW_AFTER).await;
@@ -226,7 +227,7 @@ mod tests {
         advance(DRIP_AFTER - STUCK_AFTER).await;
         assert_eq!(class(&activity), Some(ShedClass::Stuck));
         activity.on_write();
-        assert_eq!(class(&activity), Some(ShedClass::Slow), "a little now and then");
+        assert_eq!(class(&activity), Some(ShedClass::Slow), "the client reads only a trickle");
         activity.on_write_blocked();
         advance(WRITE_TIMEOUT).await;
         assert!(activity.is_write_timed_out());
@@ -241,13 +242,13 @@ mod tests {
         let activity = ConnectionActivity::new(Instant::now());
         let (class, since) = activity.shed_rank().expect("new");
         assert!(activity.begin_request());
-        assert!(!activity.shed(class, since), "a request has begun");
+        assert!(!activity.shed(class, since), "a request has started");
         activity.response_ready();
         activity.on_flush();
-        assert!(!activity.shed(ShedClass::Silent, u64::MAX), "it has become more useful");
+        assert!(!activity.shed(ShedClass::Silent, u64::MAX), "its rank has risen");
         let (class, since) = activity.shed_rank().expect("idle");
         assert!(activity.shed(class, since));
-        assert!(!activity.begin_request(), "nothing begins after that");
-        assert!(!activity.shed(class, since), "once");
+        assert!(!activity.begin_request(), "no request starts on a shed connection");
+        assert!(!activity.shed(class, since), "a connection is shed only once");
     }
 }

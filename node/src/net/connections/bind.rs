@@ -1,4 +1,4 @@
-//! Listening sockets. `[::]` means every address that the machine has: IPv6 and IPv4, or IPv4 alone where the kernel has no IPv6.
+//! Binds listening sockets. `[::]` listens on both IPv6 and IPv4, or on IPv4 alone if the kernel has no IPv6.
 
 use std::{
     io,
@@ -17,14 +17,14 @@ pub(crate) async fn bind(address: String) -> io::Result<TcpListener> {
 
 fn dual_stack(address: SocketAddrV6) -> io::Result<TcpListener> {
     let socket = TcpSocket::new_v6()?;
-    // Whatever `net.ipv6.bindv6only` says.
+    // Override `net.ipv6.bindv6only`.
     rustix::net::sockopt::set_ipv6_v6only(&socket, false)?;
     socket.set_reuseaddr(true)?;
     socket.bind(SocketAddr::V6(address))?;
     socket.listen(1_024)
 }
 
-/// A port that is taken stays an error: half of the clients would reach the other process.
+/// Falls back to IPv4, unless the port is in use: half of the clients would then reach the other process.
 async fn or_ipv4(bound: io::Result<TcpListener>, port: u16) -> io::Result<TcpListener> {
     match bound {
         Err(error) if error.kind() != io::ErrorKind::AddrInUse => TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await,

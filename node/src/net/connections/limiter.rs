@@ -1,9 +1,9 @@
-//! All connections of one port. In: a listener. Out: accepted streams, each with a seat, at once even when the port is full: then the connection
-//! that is of least use goes. A client address that holds more than a quarter of the port is a crowd: its connections go before those of others
-//! that are idle, slow or new. Of equals the oldest goes. So an address may fill a port that no other wants, and is the first to give.
+//! Limits the connections of one port. A full port still accepts immediately, and sheds its least useful connection. An address that holds
+//! more than a quarter of the port is heavy: its connections are shed before the idle, slow or new ones of other addresses. Ties go to the
+//! oldest. One address may thus fill an otherwise unused port, but is the first to yield.
 //!
-//! What it costs: a lock when a connection comes and when it goes; when the port is full, a look at all connections (at most 8,192: half a
-//! millisecond) for up to [`MAX_CANDIDATES`] of them that go.
+//! Opening and closing a connection each take a lock. A full port scans all connections (at most 8,192, in half a millisecond) once for up
+//! to [`MAX_CANDIDATES`] that it sheds.
 
 use std::{
     collections::HashMap,
@@ -25,20 +25,20 @@ use tokio::{
 use super::activity::{ConnectionActivity, ShedClass};
 use crate::{logging::LogSampler, runtime::descriptors};
 
-/// How many are chosen at a look.
+/// Number of connections that one scan selects for shedding.
 const MAX_CANDIDATES: usize = 128;
-/// For how long a choice holds: others may be of less use by then.
+/// Lifetime of a selection. After it, other connections may be less useful.
 const CANDIDATE_TTL: Duration = Duration::from_millis(100);
-/// A connection that was let go leaves its seat when its task is next scheduled. After this time another one has to go.
+/// A shed connection releases its slot when its task is next scheduled. After this timeout another one is shed.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
-/// When every request of a full port makes progress: how soon that is looked at again.
+/// Retry interval while the port is full and no connection can be shed.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// How long after a failed `accept` (no file descriptors left, usually) the next is tried.
+/// Delay after a failed `accept`, which usually means that file descriptors are exhausted.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
-/// An address that holds more than one part in so many of a port goes first.
+/// An address that holds more than this fraction of the port is shed first.
 const HEAVY_DIVISOR: usize = 4;
 
-/// A port's connections.
+/// Tracks and limits the connections of one port.
 #[derive(Debug)]
 pub struct ConnectionLimiter {
     port: &'static str,
@@ -55,7 +55,7 @@ struct State {
     last_id: u64,
     entries: HashMap<u64, Entry>,
     addresses: HashMap<IpAddr, usize>,
-    /// The least useful last.
+    /// The next connection to shed is last.
     candidates: Vec<(ShedClass, u64, u64)>,
     selected_at: Option<Instant>,
 }
@@ -64,40 +64,39 @@ struct State {
 struct Entry {
     activity: Arc<ConnectionActivity>,
     address: IpAddr,
-    /// None before its task has begun.
+    /// `None` until the task is spawned.
     task: Option<AbortHandle>,
 }
 
-/// What a port's metrics show.
+/// Connection metrics of one port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionStats {
     /// `data`, `health`, …
     pub port: &'static str,
-    /// Connections now.
+    /// Currently open connections.
     pub open: u64,
-    /// The most at a time.
+    /// Maximum open connections.
     pub limit: u64,
-    /// Let go to make room, since the start.
+    /// Connections shed since startup.
     pub shed: u64,
 }
 
-/// A connection's place; dropping it gives the place up.
+/// A connection's slot in its port, released on drop.
 #[derive(Debug)]
 pub struct ConnectionSlot {
     limiter: Arc<ConnectionLimiter>,
     id: u64,
     activity: Arc<ConnectionActivity>,
-    // After the number is struck off: fields are dropped after `drop`.
+    // Released only after the entry is removed, because fields are dropped after `drop` runs.
     _permit: OwnedSemaphorePermit,
 }
 
 impl ConnectionSlot {
-    /// What happens on the connection.
     pub fn activity(&self) -> &Arc<ConnectionActivity> {
         &self.activity
     }
 
-    /// The name by which [`ConnectionLimiter::set_task`] knows it.
+    /// Returns the id to pass to [`ConnectionLimiter::set_task`].
     pub fn id(&self) -> u64 {
         self.id
     }
@@ -110,7 +109,7 @@ impl Drop for ConnectionSlot {
 }
 
 impl ConnectionLimiter {
-    /// A port without connections. `limit` is at least 1.
+    /// `limit` must be at least 1.
     pub fn new(port: &'static str, limit: usize) -> Arc<Self> {
         Arc::new(ConnectionLimiter {
             port,
@@ -123,7 +122,6 @@ impl ConnectionLimiter {
         })
     }
 
-    /// What the metrics show.
     pub fn stats(&self) -> ConnectionStats {
         ConnectionStats {
             port: self.port,
@@ -133,7 +131,7 @@ impl ConnectionLimiter {
         }
     }
 
-    /// The next connection. May be dropped at any moment; one that was accepted and has no seat yet is closed then.
+    /// Accepts the next connection. If the future is canceled, an accepted connection that has no slot yet is closed.
     pub async fn accept(self: &Arc<Self>, listener: &TcpListener) -> (TcpStream, std::net::SocketAddr, ConnectionSlot) {
         loop {
             match listener.accept().await {
@@ -154,7 +152,7 @@ impl ConnectionLimiter {
         }
     }
 
-    /// A place for a connection from this address.
+    /// Acquires a slot for a connection from `address`, shedding another connection if necessary.
     async fn acquire_slot(self: &Arc<Self>, address: IpAddr) -> ConnectionSlot {
         let permit = loop {
             if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
@@ -175,15 +173,15 @@ impl ConnectionLimiter {
         }
     }
 
-    /// Tells which task a seat's connection runs in: it is aborted when the connection has to go.
+    /// Registers the task that serves a connection. Shedding the connection aborts the task.
     pub fn set_task(&self, id: u64, task: AbortHandle) {
-        // A connection that has ended meanwhile has left.
+        // The connection may have ended already.
         if let Some(entry) = self.state().entries.get_mut(&id) {
             entry.task = Some(task);
         }
     }
 
-    /// Whether there was one that may go.
+    /// Sheds one connection. Returns false if none is eligible.
     fn shed_one(&self) -> bool {
         let mut state = self.state();
         let was_shed = state.shed(self.limit);
@@ -199,7 +197,7 @@ impl ConnectionLimiter {
     }
 }
 
-/// A network that one client may have whole: an IPv6 client chooses among 2^64 addresses.
+/// Maps an IPv6 address to its /64 network, because one client can choose among all 2^64 addresses in it.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => IpAddr::V6(Ipv6Addr::from_bits(address.to_bits() & !u128::from(u64::MAX))),
@@ -273,7 +271,7 @@ impl State {
             ranked.truncate(MAX_CANDIDATES);
         }
         ranked.sort_unstable();
-        // While there are some of a crowd, or of no use, those of others are not even considered: more of the former may come before they all are gone.
+        // While heavy, silent or stuck connections exist, select no others: more of them may arrive before these are all shed.
         if let Some((spared, ..)) = ranked.first().copied() {
             ranked.retain(|candidate| candidate.0 == spared);
         }

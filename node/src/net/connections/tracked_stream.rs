@@ -1,4 +1,4 @@
-//! A stream that tells how its client takes what it is sent. In: reads and writes. Out: the same, and an [`ConnectionActivity`] that knows of it.
+//! A stream wrapper that reports write progress to a [`ConnectionActivity`].
 
 use std::{
     io::{self, IoSlice},
@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::activity::ConnectionActivity;
 
-/// Nothing is copied: every call goes on to the stream.
+/// Delegates every call to the inner stream, without buffering.
 pub(crate) struct TrackedStream<S> {
     stream: S,
     activity: Arc<ConnectionActivity>,
@@ -26,7 +26,7 @@ impl<S> TrackedStream<S> {
         match written {
             Poll::Pending => self.activity.on_write_blocked(),
             Poll::Ready(Ok(length)) if *length > 0 => self.activity.on_write(),
-            // The connection ends.
+            // The connection is closing.
             Poll::Ready(_) => {}
         }
     }
@@ -55,7 +55,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TrackedStream<S> {
         self.stream.is_write_vectored()
     }
 
-    /// hyper and rustls flush when they have written all that they hold.
+    /// hyper and rustls flush after they have written all buffered data.
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = Pin::new(&mut self.stream).poll_flush(context);
         if matches!(flushed, Poll::Ready(Ok(()))) {

@@ -3,12 +3,12 @@ use super::*;
 const NOON: u64 = 1_800_000_000_000;
 const HOUR: i64 = 3_600_000;
 const DAY: i64 = 24 * HOUR;
-/// How often a leader sends a frame to each of the others.
+/// Interval between the leader's frames to each follower.
 const FRAME_INTERVAL: Duration = Duration::from_millis(75);
-/// What a stamp may be off by for being heard and not asked for.
+/// Allowed error of a time that is derived from received frames.
 const TOLERANCE_MS: u64 = 100;
 
-/// Members and their machines: clocks that can be set, and monotonic time that cannot.
+/// Members with adjustable wall clocks and a shared monotonic time.
 struct Cluster {
     clocks: Vec<ShardClock>,
     offsets: Vec<i64>,
@@ -31,7 +31,6 @@ impl Cluster {
         }
     }
 
-    /// The true time.
     fn true_time(&self) -> u64 {
         NOON + millis(self.now - self.started)
     }
@@ -45,7 +44,7 @@ impl Cluster {
         self.clocks[to].observe_at(from as u64, clock_ms, timestamp_ms, self.now);
     }
 
-    /// Time passes while this member leads.
+    /// Advances time with `leader` leading.
     fn run(&mut self, time: Duration, leader: usize) {
         for (index, clock) in self.clocks.iter().enumerate() {
             clock.set_leading(index == leader);
@@ -109,7 +108,7 @@ fn single_clock_step_never_makes_time_jump() {
 fn time_catches_up_after_a_full_outage() {
     for members in [1, 2, 3, 5] {
         for (skewed, offset) in [(0, 0), (0, DAY), (0, -DAY), (members - 1, DAY), (members - 1, -DAY)] {
-            // A single member has but its own clock, and one of two that is behind is a reason to doubt the other.
+            // A single member has only its own clock. With two members, one slow clock prevents a majority.
             if offset != 0 && (members == 1 || (members == 2 && offset < 0)) {
                 continue;
             }
@@ -157,17 +156,21 @@ fn single_voter_slews_to_its_clock_and_jumps_only_at_startup() {
     let last = cluster.timestamp(0);
     assert!(
         is_close(last, cluster.true_time() + 1_000),
-        "a hundredth faster: {}",
+        "time runs 1% faster: {}",
         difference(last, cluster.true_time())
     );
-    // The process is started again.
+    // The process restarts.
     let restarted = ShardClock::new(0);
     restarted.set_voters(vec![0]);
     restarted.lock().raise(last, cluster.now);
     assert_eq!(restarted.timestamp_at(|| cluster.wall(0), cluster.now), cluster.wall(0));
     let later = cluster.now + Duration::from_secs(10);
     let stepped = cluster.wall(0) + HOUR.unsigned_abs();
-    assert_eq!(restarted.timestamp_at(|| stepped, later), cluster.wall(0) + 10_100, "once");
+    assert_eq!(
+        restarted.timestamp_at(|| stepped, later),
+        cluster.wall(0) + 10_100,
+        "only the first timestamp jumps"
+    );
 }
 
 #[test]
@@ -175,7 +178,7 @@ fn first_timestamp_uses_the_majority_of_clocks() {
     let now = Instant::now();
     let clock = ShardClock::new(1);
     clock.set_voters(Vec::new());
-    // Their votes; who the voters are is known a moment later.
+    // The votes arrive shortly before the voters are known.
     clock.observe_at(2, NOON, 0, now);
     clock.observe_at(3, NOON + 3, 0, now);
     clock.set_voters(vec![1, 2, 3]);
@@ -189,12 +192,16 @@ fn timestamps_are_monotonic() {
     cluster.run(Duration::from_secs(1), 0);
     let first = cluster.timestamp(0);
     cluster.clocks[0].observe_at(1, cluster.wall(1), first + 500, cluster.now);
-    assert_eq!(cluster.timestamp(0), first + 500, "a stamp heard is the least that the next one is");
+    assert_eq!(
+        cluster.timestamp(0),
+        first + 500,
+        "a received timestamp is a lower bound for the next one"
+    );
     cluster.offsets = vec![-DAY; 3];
     for _ in 0..100 {
         let before = cluster.timestamp(0);
         cluster.run(Duration::from_millis(20), 0);
-        assert!(cluster.timestamp(0) > before, "nor does it stand still");
+        assert!(cluster.timestamp(0) > before, "time keeps advancing");
     }
 }
 
@@ -278,10 +285,10 @@ fn local_clock_step_is_reported_once() {
         clock.poll_at((NOON + after_ms).saturating_add_signed(offset), time, was_delayed)
     };
     assert_eq!(poll(0, 0, false), None);
-    assert_eq!(poll(100, 20, false), None, "it is slewed");
+    assert_eq!(poll(100, 20, false), None, "a slew is not a step");
     assert_eq!(poll(200, 2 * HOUR, false), Some(2 * HOUR - 20));
     assert_eq!(poll(300, 2 * HOUR, false), None);
     assert_eq!(poll(400, DAY, true), None, "the process was stopped between the two readings");
-    assert_eq!(poll(500, 0, false), None, "and what came before says nothing of what comes after");
+    assert_eq!(poll(500, 0, false), None, "a delayed poll is not used as a baseline");
     assert_eq!(poll(600, -DAY, false), Some(-DAY));
 }

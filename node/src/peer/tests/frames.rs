@@ -1,4 +1,4 @@
-//! Frames of later programs, and of other shards.
+//! Tests of frames from newer versions and from other shards.
 
 use ::bytes::BufMut;
 
@@ -18,7 +18,6 @@ fn address_of(transport: &Transport, id: u64) -> PeerAddress {
     }
 }
 
-/// Each is answered, and the connection goes on.
 #[tokio::test]
 async fn unknown_frames_are_refused_without_closing_the_connection() {
     let (net, member) = member().await;
@@ -51,7 +50,7 @@ async fn unknown_frames_are_refused_without_closing_the_connection() {
     let call = client.call(&peer, Lane::Calls, RpcMethod::Unknown(200), Bytes::new(), deadline());
     let error = call.await.unwrap_err();
     assert!(error.had_no_effect());
-    let expected = "member 11 refused: the other member's program does not know this call: upgrade it";
+    let expected = "member 11 refused: the peer's version does not support this call: upgrade it";
     assert_eq!(error.to_string(), expected);
 }
 
@@ -83,7 +82,7 @@ async fn truncated_frame_gets_no_response() {
     let whole = frame_of(&header(RpcMethod::Vote, 9), b"body");
     conn.send(&whole[..whole.len() - 1]).await;
     conn.stream.shutdown().await.unwrap();
-    assert!(conn.is_closed().await, "an answer to a part of a request");
+    assert!(conn.is_closed().await, "a partial request got a response");
 }
 
 #[tokio::test]
@@ -106,9 +105,9 @@ async fn frame_from_another_shard_is_refused() {
     assert_eq!(
         member.levels_of(REMOTE),
         None,
-        "those of another shard say nothing of this one's levels"
+        "the levels of another shard's member are not recorded"
     );
-    // The same from a member of this shard.
+    // A member of the same shard is served.
     let same_shard = net.member(REMOTE, 0).await;
     let (peer, body) = (address_of(&member, LOCAL), Bytes::from_static(b"v"));
     let response = same_shard.call(&peer, Lane::Calls, RpcMethod::Vote, body, deadline()).await;
@@ -126,7 +125,7 @@ async fn identify_reports_a_shard_mismatch() {
     let address = foreign.local_address().unwrap().to_string();
     let error = member.identify(&address, deadline()).await.unwrap_err();
     let expected =
-        format!("at {address} there is m22 of shard 3, and this member is of shard 0: give the address of a member of this shard");
+        format!("m22 at {address} belongs to shard 3, but this member belongs to shard 0: give the address of a member of this shard");
     assert_eq!(error.to_string(), expected);
     let info = net.member(0x33, 3).await.identify(&address, deadline()).await.unwrap();
     assert_eq!((info.id, info.shard, info.blank), (REMOTE, 3, true));
@@ -155,7 +154,7 @@ async fn response_from_another_shard_is_rejected() {
         if is_accepted {
             assert_eq!(response.unwrap().as_ref(), b"yes");
         } else {
-            let reason = "member 22 of shard 3 answered in shard 0".to_owned();
+            let reason = "member 22 of shard 3 responded on a connection for shard 0".to_owned();
             assert_eq!(response, Err(CallError::Disconnected { target: REMOTE, reason }));
         }
     }

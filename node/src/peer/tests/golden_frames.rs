@@ -1,4 +1,4 @@
-//! Golden bytes of what members speak before and around the calls.
+//! Golden bytes of hellos and frame headers.
 
 use super::*;
 use crate::peer::{PeerInfo, PeerRefusal, golden};

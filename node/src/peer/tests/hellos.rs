@@ -1,4 +1,4 @@
-//! Hellos.
+//! Tests of the hello exchange.
 
 use futures::{FutureExt, StreamExt};
 use prost::Message as _;
@@ -9,12 +9,12 @@ use crate::peer::{CallError, Lane, hello::Greeter};
 async fn wait_for_refusals(member: &Transport, count: u64) {
     let until = deadline();
     while member.refused_hellos() < count {
-        assert!(Instant::now() < until, "{count} were not refused");
+        assert!(Instant::now() < until, "timed out waiting for {count} refusals");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
 }
 
-/// A member that only knows older formats, and one that only knows newer ones, on either end of the connection.
+/// Covers a peer with only older formats and one with only newer formats, on either end of the connection.
 #[tokio::test]
 async fn without_a_common_format_the_connection_is_refused() {
     let (net, member) = member().await;
@@ -22,7 +22,7 @@ async fn without_a_common_format_the_connection_is_refused() {
     for (lowest, highest, upgrade) in [(1, 2, "upgrade m22"), (4, 9, "upgrade m11")] {
         let mut conn = net.dial(&member).await;
         let hello = conn.greet(lowest, highest).await;
-        assert_eq!((hello.lowest, hello.highest), (3, 3), "it says what it knows all the same");
+        assert_eq!((hello.lowest, hello.highest), (3, 3), "the member still sends its own formats");
         assert!(conn.is_closed().await);
         refused += 1;
         wait_for_refusals(&member, refused).await;
@@ -57,7 +57,7 @@ async fn newest_common_format_is_used_and_levels_are_recorded() {
     let (response, _) = conn.read_frame().await;
     assert_eq!((response.format, response.kind, response.request_id), (3, FrameKind::Response, 5));
     assert_eq!(member.levels_of(REMOTE), Some(levels(7)));
-    // After its program was exchanged.
+    // The peer reconnects with another version.
     let mut conn = net.dial(&member).await;
     let older = Hello {
         levels: levels(1),
@@ -76,7 +76,7 @@ async fn unknown_hello_fields_are_skipped() {
     let (net, member) = member().await;
     let mut conn = net.dial(&member).await;
     let mut message = hello_of(3, 3).encode_to_vec();
-    // Field 1000, a text.
+    // Field 1000, a string.
     message.extend(b"\xc2\x3e\x04more");
     let length = u16::try_from(message.len()).unwrap().to_be_bytes();
     conn.send(&[&b"kvhi"[..], &length, &message].concat()).await;
@@ -85,7 +85,7 @@ async fn unknown_hello_fields_are_skipped() {
     assert_eq!(conn.read_frame().await.0.kind, FrameKind::Response);
 }
 
-/// The first frame of a program from before the hello; a hello that is too long; and one that is no message.
+/// The inputs are the first frame of release 0.1.0, an oversized hello, and an undecodable one.
 #[tokio::test]
 async fn invalid_hello_is_refused() {
     let (net, member) = member().await;
@@ -99,7 +99,7 @@ async fn invalid_hello_is_refused() {
     }
 }
 
-/// Time is made up here: both ends are in this process.
+/// Time can be paused, because the stream is in memory.
 #[tokio::test(start_paused = true)]
 async fn missing_hello_times_out() {
     let greeter = Greeter::new(hello_of(3, 3));
@@ -135,7 +135,7 @@ async fn hello_from_another_cluster_is_refused() {
     wait_for_refusals(&member, 1).await;
 }
 
-/// A member that cannot be spoken to dials ten times a second.
+/// An incompatible member dials ten times per second.
 #[test]
 fn refusal_is_logged_once_per_member_until_it_changes() {
     let greeter = Greeter::new(hello_of(3, 3));
@@ -143,15 +143,15 @@ fn refusal_is_logged_once_per_member_until_it_changes() {
         let format = greeter.negotiate(&hello);
         greeter.remember(hello, format.err())
     };
-    assert!(is_logged(hello_of(1, 2)), "told");
+    assert!(is_logged(hello_of(1, 2)), "the first refusal is logged");
     for _ in 0..100 {
-        assert!(!is_logged(hello_of(1, 2)), "told again");
+        assert!(!is_logged(hello_of(1, 2)), "a repeated refusal is not logged");
     }
-    assert!(is_logged(hello_of(1, 1)), "it says something else");
-    assert!(!is_logged(hello_of(3, 4)), "it is heard");
-    assert!(is_logged(hello_of(1, 1)), "and is refused again");
+    assert!(is_logged(hello_of(1, 1)), "a different refusal is logged");
+    assert!(!is_logged(hello_of(3, 4)), "a compatible hello is not logged");
+    assert!(is_logged(hello_of(1, 1)), "a refusal after a success is logged");
     assert_eq!(greeter.refused(), 103);
-    // However many come.
+    // The number of recorded peers is bounded.
     for sender in 1..1_000 {
         is_logged(Hello { sender, ..hello_of(3, 3) });
     }

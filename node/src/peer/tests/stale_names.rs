@@ -1,4 +1,4 @@
-//! Dialing a member whose name still resolves to the address that it had before.
+//! Tests of dialing a member whose name still resolves to its previous address.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use tokio_rustls::TlsConnector;
 use super::{Echo, REMOTE, RawConnection, deadline, member, settings};
 use crate::peer::{CallError, Lane, PeerAddress, RpcMethod, Transport};
 
-/// Calls `OTHER` by a name that resolves to 127.0.0.1, after its hello came from 127.0.0.2, where the member `listening` runs.
+/// Calls `REMOTE` by a name that resolves to 127.0.0.1, after its hello came from 127.0.0.2, where the member `listening` runs.
 async fn call_by_stale_name(listening: u64) -> Result<Bytes, CallError> {
     let (net, member) = member().await;
     let moved = Transport::start(settings(listening, 0), "127.0.0.2:0", net.tls()).await.unwrap();
@@ -40,7 +40,7 @@ async fn a_member_is_dialed_at_the_source_of_its_hello() {
     assert_eq!(call_by_stale_name(REMOTE).await.unwrap(), "ping");
 }
 
-/// A proxy or a network address translation makes the source of a hello another member's address.
+/// Behind a proxy or NAT, the source of a hello can be another member's address.
 #[tokio::test]
 async fn another_member_at_the_source_of_a_hello_is_not_called() {
     let error = call_by_stale_name(0x33).await.unwrap_err();

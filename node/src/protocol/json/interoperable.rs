@@ -33,7 +33,7 @@ fn scan(mut rest: &[u8]) -> Option<()> {
     Some(())
 }
 
-/// The text after the closing quote; none if the string has an unpaired surrogate.
+/// Returns the text after the closing quote, or `None` if the string has an unpaired surrogate.
 fn skip_string(mut rest: &[u8]) -> Option<&[u8]> {
     loop {
         rest = rest.get(rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))?..)?;
@@ -53,7 +53,7 @@ fn escaped_unit(text: &[u8]) -> Option<u16> {
     u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
 }
 
-/// The text after a leading number; none if the number overflows a double.
+/// Returns the text after a leading number, or `None` if the number overflows a double.
 fn skip_number(text: &[u8]) -> Option<&[u8]> {
     let end = text
         .iter()

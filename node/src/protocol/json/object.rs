@@ -1,6 +1,7 @@
-//! An object where an object is meant. In: any JSON. Out: the struct that it stands for. Absent: objects further inside, unless they ask for it, too.
+//! Deserializes structs from JSON objects only. It applies to one level: nested structs need their own wrapper.
 //!
-//! serde takes a struct from an array of its members' values as well: `[true, []]` would be a batch, and another one when a member is added.
+//! serde also accepts an array of field values for a struct: `[true, []]` would be a batch, and would change its meaning when a field is
+//! added.
 
 use std::fmt;
 
@@ -10,10 +11,10 @@ use serde::{
     forward_to_deserialize_any,
 };
 
-/// What is read from it, if it is a struct, is read from an object.
+/// Deserializer adapter that requires an object for a struct.
 pub(crate) struct ObjectDeserializer<D>(pub(crate) D);
 
-/// A `T` that was an object.
+/// A `T` that, if it is a struct, must be sent as an object.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Object<T>(pub(crate) T);
 
@@ -36,7 +37,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for ObjectDeserializer<D> {
         self.0.deserialize_any(visitor)
     }
 
-    /// Raw JSON is asked for by this.
+    /// `RawValue` is deserialized through this method.
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, D::Error> {
         self.0.deserialize_newtype_struct(name, visitor)
     }
@@ -87,9 +88,12 @@ mod tests {
     fn struct_requires_an_object() {
         let read = |text| serde_json::from_str::<Object<Pair>>(text).map(|Object(pair)| pair);
         assert_eq!(read(r#"{"one":1}"#).unwrap(), Pair { one: 1, other: None });
-        assert!(serde_json::from_str::<Pair>("[1,2]").is_ok(), "serde has changed: this file can go");
+        assert!(
+            serde_json::from_str::<Pair>("[1,2]").is_ok(),
+            "serde rejects arrays by itself: remove this module"
+        );
         assert!(read("[1,2]").unwrap_err().to_string().contains("expected an object"));
-        // What is no struct stays as it is.
+        // Other types are unaffected.
         let list = serde_json::from_str::<Object<Vec<Option<u8>>>>("[1,null]").unwrap();
         assert_eq!(list.0, [Some(1), None]);
     }

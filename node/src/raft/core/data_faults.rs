@@ -1,5 +1,4 @@
-//! What is wrong with this member's data, once it is found: it is damaged, or of a feature level above this program's. Either way this
-//! member cannot go on.
+//! Fatal problems with this member's data: damage, or a feature level that this binary does not support.
 
 use std::sync::OnceLock;
 
@@ -7,11 +6,11 @@ use tokio::sync::watch;
 
 use crate::{state::Level, storage::StoreError};
 
-/// Told by every part that reads or applies data.
+/// Collects faults from every component that reads or applies data.
 pub(crate) struct DataFaults {
-    /// The newest feature level that this program knows.
+    /// The highest feature level that this binary supports.
     pub(crate) max_level: Level,
-    /// A level above it that the log or a snapshot asks for.
+    /// A higher level that the log or a snapshot requires.
     unsupported_level: OnceLock<Level>,
     damage: watch::Sender<Option<String>>,
 }
@@ -25,7 +24,6 @@ impl DataFaults {
         }
     }
 
-    /// Takes in why an entry cannot be applied.
     pub(crate) fn record_apply_error(&self, error: &StoreError) {
         match error {
             StoreError::NewerLevel { found, .. } => self.record_level(Level(*found)),
@@ -34,13 +32,13 @@ impl DataFaults {
         }
     }
 
-    /// The log or a snapshot is of this level, which the program does not know.
+    /// Records that the log or a snapshot requires an unsupported level.
     pub(crate) fn record_level(&self, level: Level) {
-        // The first is the one that is told.
+        // Only the first level is reported.
         let _ = self.unsupported_level.set(level);
     }
 
-    /// Why this member cannot go on, if it is for its program's level.
+    /// The error to report if the data requires an unsupported level.
     pub(crate) fn level_error(&self) -> Option<StoreError> {
         let supported = self.max_level.0;
         self.unsupported_level
@@ -48,7 +46,7 @@ impl DataFaults {
             .map(|found| StoreError::NewerLevel { found: found.0, supported })
     }
 
-    /// The first finding is the one that is told.
+    /// Only the first reason is kept.
     pub(crate) fn record_damage(&self, reason: String) {
         self.damage.send_if_modified(|current| {
             let first = current.is_none();

@@ -1,8 +1,7 @@
-//! What the leader counts for requests that other members bring on, and what those take over from its answer. In: whose, and how many. Out: how
-//! many may be served. Absent: the buckets (`rates`).
+//! Enforces a tenant's rate limit across members.
 //!
-//! A request has been counted where it came in. The leader counts it again, among those of all members, so its count is the tenant's. Below the
-//! level that knows limits nothing is counted: some members would, others not.
+//! A request is counted on the member that received it, and again on the leader, whose count therefore covers the whole tenant. Nothing is
+//! counted below the feature level that introduces rate limits, because only some members would count.
 
 use super::Core;
 use crate::{
@@ -10,10 +9,7 @@ use crate::{
     state::TenantId,
 };
 
-/// Counts requests of this tenant that another member brings, and bytes that it has had.
-///
-/// # Errors
-/// [`PartialGrant`] when not all of them may be served.
+/// On the leader: charges a tenant for requests and bytes that another member reports. Fails if not all of the requests may be served.
 pub(crate) fn charge(core: &Core, tenant: TenantId, requests: u64, bytes: u64) -> Result<(), PartialGrant> {
     let view = core.views.peek();
     let Some(limit) = view.rate_limit(tenant) else { return Ok(()) };
@@ -21,8 +17,8 @@ pub(crate) fn charge(core: &Core, tenant: TenantId, requests: u64, bytes: u64) -
     core.rates.try_acquire_many(tenant, limit, RateScope::Leader, requests)
 }
 
-/// On the member that asked: the leader has refused one. From here on its bucket is as empty as the leader's, so what would be refused there is
-/// refused here.
+/// On a follower, after the leader has rejected a request: drains the local bucket to the leader's level, so that further requests are
+/// rejected locally.
 pub(crate) fn sync_rate_limit(core: &Core, tenant: TenantId, over: RateExceeded) {
     if let Some(limit) = core.views.peek().rate_limit(tenant) {
         core.rates.apply_rejection(tenant, limit, over);

@@ -1,7 +1,7 @@
 //! The time that a member has run without contact with its leader or, as the leader, with a quorum.
 //!
 //! The time is counted in heartbeat ticks, not read from a clock. A process that the scheduler or the hypervisor has paused could not have
-//! heard anything, so a pause of any length counts as one tick.
+//! received anything, so a pause of any length counts as one tick.
 
 use std::{
     sync::atomic::{AtomicU32, Ordering::Relaxed},

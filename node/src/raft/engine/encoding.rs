@@ -1,9 +1,9 @@
-//! Our own bytes for what openraft speaks of: log entries, the membership, and the calls between members. In: openraft's values. Out:
-//! bytes, and values again; what cannot be read is an error, never a panic. Absent: the bytes of a command (`state` has them).
+//! Encodings of log entries, memberships and peer RPCs, independent of openraft's types. Malformed input is an error, never a panic.
+//! Commands are encoded by `state`.
 //!
-//! The bodies of calls and answers are messages with numbered fields: a reader skips those that it does not know, and none that has its
-//! default value is sent. What must not be skipped belongs to a feature level. Only the two calls that carry much (`Append`, `Snapshot`)
-//! are laid out by hand, with a head that says how long it is.
+//! Request and response bodies are Protocol Buffers messages: a reader skips unknown fields, and default values are not sent. A field that
+//! must not be skipped needs a feature level. Only the two bulk RPCs (`Append`, `Snapshot`) have a custom layout, with a length-prefixed
+//! header.
 
 mod append;
 mod calls;
@@ -41,16 +41,16 @@ pub(crate) use snapshot::{CheckpointsResponse, SnapshotRequest, SnapshotResponse
 
 use fields::{WireResult, decode_message, encode_message};
 
-/// Messages that are bodies as they are.
+/// Implements `RpcBody` for messages that need no conversion.
 macro_rules! bodies {
     ($($body:ty),* $(,)?) => {$(
-        impl Body for $body {
+        impl RpcBody for $body {
             fn encode(&self) -> Bytes {
-                put(self)
+                encode_message(self)
             }
 
-            fn decode(bytes: Bytes) -> Read<Self> {
-                take(bytes)
+            fn decode(bytes: Bytes) -> WireResult<Self> {
+                decode_message(bytes)
             }
         }
     )*};

@@ -1,7 +1,6 @@
-//! The write-ahead log as openraft wants to see it. In: entries and votes. Out: completion after the `fdatasync`, entries again. Absent:
-//! files (`log`), and when the log may be cut (`maintenance::purge_log`).
+//! openraft's log storage, implemented on the write-ahead log. Writes complete after their `fdatasync`.
 //!
-//! The log's ids have a place for the leader beside the term; with one leader per term it says nothing new and stays 0.
+//! Log ids in the WAL have a leader field. With one leader per term it is redundant and always 0.
 
 use std::{
     fmt::Debug,
@@ -25,7 +24,7 @@ use crate::{
     runtime,
 };
 
-/// What one call to a follower, and one step of reading for apply, carries at most (one entry may be larger).
+/// Limit on one append to a follower, and on one chunk read for applying. A single entry may be larger.
 const MAX_READ_BYTES: usize = 4 << 20;
 
 /// The log, shared with openraft's tasks.
@@ -35,17 +34,17 @@ pub(crate) struct LogStore {
     durable: watch::Sender<DurableEnd>,
 }
 
-/// How far this member's own disk has the log.
+/// The extent of the log on this member's own disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DurableEnd {
     /// Entries below this index are on disk.
     Below(u64),
-    /// The log takes nothing any more.
+    /// The log accepts no more writes.
     Failed,
 }
 
 impl LogStore {
-    /// Over an open log. What was recovered is durable.
+    /// Entries that the log has recovered count as durable.
     pub(crate) fn new(wal: Wal) -> Self {
         let end = wal.last().map_or(0, |last| last.index.saturating_add(1));
         LogStore {
@@ -54,22 +53,21 @@ impl LogStore {
         }
     }
 
-    /// Tells how far the log is durable.
     pub(crate) fn durable_end(&self) -> watch::Receiver<DurableEnd> {
         self.durable.subscribe()
     }
 
-    /// Waits for a write. openraft calls these rarely (votes, truncation), so each waits for its own `fdatasync`.
+    /// Starts a write and waits until it is durable. Used for rare writes (votes, truncation), so each may wait for its own `fdatasync`.
     pub(crate) async fn write_durably(&self, write: impl FnOnce(&Wal, log::WriteCallback)) -> io::Result<()> {
         let (done, durable) = oneshot::channel();
-        // A waiter that has gone needs no answer.
+        // The waiter may have been dropped.
         write(&self.wal, Box::new(move |outcome| drop(done.send(outcome))));
         durable
             .await
             .map_err(|_| io::Error::other("the log closed before the write was durable"))?
     }
 
-    /// Reads without disturbing the async threads: what the log holds in memory is copied at once, the rest is read on a thread for it.
+    /// Reads cached entries directly and all others on a blocking thread.
     async fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<Entry>> {
         let entries = if range.start >= self.wal.cached_from() {
             self.wal.read(range, max_bytes)?
@@ -80,7 +78,7 @@ impl LogStore {
         entries.into_iter().map(from_stored).collect()
     }
 
-    /// The part of a range that the log can hold.
+    /// Limits a range to the end of the log.
     fn clamp_range(&self, range: &impl RangeBounds<u64>) -> Range<u64> {
         let start = match range.start_bound() {
             Bound::Included(start) => *start,
@@ -128,7 +126,7 @@ impl RaftLogReader<Types> for LogStore {
         self.read(start..end, MAX_READ_BYTES).await
     }
 
-    /// In steps: after a restart the whole log may have to be applied, and it may be larger than memory.
+    /// Reads in chunks: after a restart the whole log may have to be applied, and it may be larger than memory.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -141,18 +139,18 @@ impl RaftLogReader<Types> for LogStore {
             let Some(last) = entries.last() else {
                 return Err(io::Error::new(
                     io::ErrorKind::InvalidData,
-                    format!("the log holds no entry {}, which it should", remaining.start),
+                    format!("entry {} is missing from the log", remaining.start),
                 ));
             };
             let remaining = last.log_id.index.saturating_add(1)..remaining.end;
             Ok(Some((stream::iter(entries.into_iter().map(Ok)), (log, remaining))))
         });
-        // Pinned: openraft asks for streams that can be moved.
+        // openraft requires an `Unpin` stream.
         Box::pin(chunks.try_flatten())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        // A term without a vote is never saved: openraft knows a term only through a candidate.
+        // A term is never saved without a vote: openraft learns of a term only through a candidate.
         Ok(self
             .wal
             .vote()

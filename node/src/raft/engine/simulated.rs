@@ -1,4 +1,4 @@
-//! openraft's runtime in the simulation: tokio, with tasks that belong to a process that can be paused, and with seeded randomness.
+//! openraft's async runtime for the simulation: Tokio, with seeded randomness and with tasks that pause with their simulated process.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use openraft::{
 
 type Tokio = openraft::impls::TokioRuntime;
 
-/// Delegates to tokio all but spawning and randomness.
+/// Delegates everything to Tokio except spawning and randomness.
 #[derive(Debug)]
 pub struct Runtime(Tokio);
 

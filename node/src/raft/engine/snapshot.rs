@@ -1,4 +1,4 @@
-//! What openraft hands around as a snapshot: a view of this member, or the state that came from another.
+//! openraft's snapshot types. A snapshot is either a local view or a state received from another member.
 
 use std::{io, sync::Arc};
 
@@ -13,15 +13,14 @@ use crate::state::{EntryId, View, snapshot::ReceivedSnapshot};
 pub(crate) type SnapshotMeta = openraft::storage::SnapshotMeta<Committed, u64, Member>;
 pub(crate) type Snapshot = openraft::storage::Snapshot<Committed, u64, Member, SnapshotContents>;
 
-/// What openraft hands around as a snapshot.
 pub(crate) enum SnapshotContents {
-    /// This member's own, to be sent.
+    /// This member's state, to be sent.
     View(Arc<View>),
-    /// Another member's, on disk, to be installed.
+    /// Another member's state, on disk, to be installed.
     Received(ReceivedSnapshot),
 }
 
-/// The membership of a state as openraft wants it.
+/// Converts a stored membership to openraft's type.
 pub(crate) fn membership(stored: Option<(EntryId, Bytes)>) -> io::Result<StoredMembership> {
     let Some((applied_at, bytes)) = stored else {
         return Ok(StoredMembership::default());
@@ -40,7 +39,7 @@ pub(crate) fn meta(applied: EntryId, stored: Option<(EntryId, Bytes)>) -> io::Re
     })
 }
 
-/// A view as a snapshot; none of a state that is empty.
+/// Returns `None` if nothing has been applied.
 pub(crate) fn from_view(view: Arc<View>) -> io::Result<Option<Snapshot>> {
     let Some(applied) = view.applied() else {
         return Ok(None);

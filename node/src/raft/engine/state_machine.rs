@@ -1,12 +1,11 @@
-//! The state machine as openraft wants to see it, and the thread that it runs on. In: committed entries. Out: their answers, to the callers
-//! that proposed them; snapshots, which are the published view and nothing else, so making one costs nothing and pauses no writer. Absent: what a
-//! command does (`state`), and the way of a snapshot to another member (`snapshot`).
+//! openraft's state machine, and the thread that applies committed entries. A snapshot is just the published view, so taking one is free
+//! and pauses no writer.
 //!
-//! Applying has an OS thread of its own: a write to the store may stall for hundreds of milliseconds, and neither heartbeats nor the log
-//! may wait for it.
+//! Applying has a dedicated OS thread: a write to the store may stall for hundreds of milliseconds, and must not delay heartbeats or the
+//! log.
 //!
-//! openraft offers an entry as soon as a quorum has it, which need not include this member's disk. It is applied only when it is durable
-//! here: after a power cut the state machine must not know entries that the log has lost.
+//! openraft delivers an entry as soon as a quorum has it, which need not include this member. The entry is applied only once it is durable
+//! locally, so that after a power failure the state machine is never ahead of the log.
 
 mod full_disk;
 pub(crate) mod input;
@@ -36,16 +35,15 @@ use crate::{
     storage::{BulkLoader, Keyspace, Store, StoreError},
 };
 
-/// A batch is this many writes …
+/// A batch ends when it reaches either limit.
 const MAX_BATCH_WRITES: usize = 1024;
-/// … or this many bytes, whichever comes first.
 const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// The index after the last one that this process has made durable in the state machine; 0 for none. What was applied by an earlier process
-/// counts only after a flush by this one: it may have ended before its own.
+/// The index after the last entry that this process has made durable in the state machine; 0 if none. Entries applied by an earlier process
+/// count only after a flush by this one, because that process may have exited without flushing.
 pub(crate) type PersistedEnd = watch::Receiver<u64>;
 
-/// openraft's end of the apply thread. Dropping it ends the thread.
+/// openraft's handle to the apply thread. Dropping it stops the thread.
 pub(crate) struct StateMachine {
     applied: Option<LogId>,
     membership: StoredMembership,
@@ -57,45 +55,45 @@ pub(crate) struct StateMachine {
 
 type Done<T> = oneshot::Sender<io::Result<T>>;
 
-/// What the apply thread does, in order.
+/// A job for the apply thread. Jobs run in order.
 enum Work {
-    /// Applies entries, and answers one response per write.
+    /// Applies entries and returns one response per write.
     Apply(Vec<Entry>, Done<Vec<Response>>),
-    /// Makes durable what is applied, and answers the view of it.
+    /// Makes the applied state durable and returns its view.
     Persist(Done<Arc<View>>),
-    /// Puts another state in the place of this one.
+    /// Replaces the state with a snapshot.
     Install(SnapshotContents, Done<()>),
 }
 
-/// Has the apply thread do something, and waits for its answer.
+/// Sends a job to the apply thread and waits for the result.
 async fn submit<T>(thread: &mpsc::UnboundedSender<Work>, work: impl FnOnce(Done<T>) -> Work) -> io::Result<T> {
-    let stopped = || io::Error::other("the apply thread has ended");
+    let stopped = || io::Error::other("the apply thread has stopped");
     let (done, result) = oneshot::channel();
     thread.send(work(done)).map_err(|_| stopped())?;
     result.await.map_err(|_| stopped())?
 }
 
-/// Answers openraft, which has stopped listening only when it is closing down, and says whether the work has failed.
+/// Sends the result to openraft, which stops listening only during shutdown. Returns whether the job failed.
 fn reply<T>(done: Done<T>, outcome: io::Result<T>) -> bool {
     let failed = outcome.is_err();
     let _ = done.send(outcome);
     failed
 }
 
-/// Who waits for an entry, and for how many answers.
+/// The proposer of an entry, and the number of responses that it expects.
 struct Waiter {
     responder: Option<ApplyResponder<Types>>,
     responses: usize,
 }
 
-/// Tells when the apply thread has ended: everything applied is durable then.
+/// Resolves when the apply thread has exited. On success, everything applied is durable.
 pub(crate) type ApplyExit = oneshot::Receiver<Result<(), StoreError>>;
 
-/// Starts the apply thread over `machine`; `durable` holds it back until the log has what is to be applied, `progress` shows what it does,
-/// and `on_error` is told why an entry cannot be applied.
+/// Starts the apply thread. `durable` holds entries back until the log has them on disk, `progress` exposes the thread's activity, and
+/// `on_error` is called when an entry cannot be applied.
 ///
 /// # Errors
-/// When the machine's membership cannot be read, or the system gives no thread.
+/// Fails if the stored membership cannot be decoded or the thread cannot be spawned.
 pub(crate) fn start<S: Store>(
     machine: Machine<S>,
     durable: watch::Receiver<DurableEnd>,
@@ -151,7 +149,7 @@ async fn run<S: Store>(
             return Err(StoreError::Failed);
         }
     }
-    // So that the next start has nothing to apply again.
+    // Flush, so that the next start has nothing to replay.
     machine.persist()
 }
 
@@ -162,7 +160,7 @@ fn install<S: Store>(machine: &mut Machine<S>, contents: SnapshotContents) -> Re
             received.mark_installed();
             Ok(())
         }
-        // Of a member in this process: openraft's own tests do this.
+        // A view of another member in this process. Only openraft's test suite does this.
         SnapshotContents::View(view) => {
             let stores = machine.stores().ok_or(StoreError::NotReplaceable)?;
             let applied = view.applied().ok_or(StoreError::Closed)?;
@@ -187,7 +185,6 @@ fn copy(view: &View, mut target: Box<dyn BulkLoader>) -> Result<u64, StoreError>
 }
 
 impl StateMachine {
-    /// How far the rows are durable.
     pub(crate) fn persisted(&self) -> PersistedEnd {
         self.persisted.subscribe()
     }
@@ -202,7 +199,7 @@ impl StateMachine {
             }
         }
         let responses = submit(&self.work, |done| Work::Apply(entries, done)).await?;
-        // Here and not on the apply thread: from there each waiter would be woken by a system call of its own.
+        // Respond here: on the apply thread, waking each waiter would cost a system call.
         let mut remaining = responses.into_iter();
         for Waiter { responder, responses } in waiters {
             let chunk = remaining.by_ref().take(responses);
@@ -269,7 +266,7 @@ impl RaftStateMachine<Types> for StateMachine {
         self.membership = meta.last_membership.clone();
         self.persisted
             .send_replace(meta.last_log_id.map_or(0, |id| id.index.saturating_add(1)));
-        tracing::info!(applied = ?meta.last_log_id, "a received snapshot is in use");
+        tracing::info!(applied = ?meta.last_log_id, "installed a received snapshot");
         Ok(())
     }
 
@@ -278,7 +275,7 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 }
 
-/// Makes the log droppable: what it answers is durable here.
+/// Flushes the state machine and returns the durable view as a snapshot, which allows the log to be purged.
 pub(crate) struct Builder {
     work: mpsc::UnboundedSender<Work>,
     persisted: watch::Sender<u64>,

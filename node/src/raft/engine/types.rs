@@ -1,5 +1,5 @@
-//! What openraft is told to work with. The types here are openraft's and ours glued together; nothing of them is written to disk or
-//! wire as it is (`encoding` has our own bytes, so another openraft changes none).
+//! openraft's type configuration. None of these types is serialized directly: `encoding` defines the formats, so upgrading openraft cannot
+//! change them.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ use openraft::{
 use crate::{peer::PeerAddress, state::Response};
 
 openraft::declare_raft_types!(
-    /// One shard's Raft: a leader per term, members by random u64.
+    /// One leader per term; member ids are random `u64` values.
     pub Types:
         D = EntryData,
         R = Responses,
@@ -37,7 +37,7 @@ pub(crate) type Entry = RaftEntry<Committed, Payload>;
 pub(crate) type Membership = openraft::Membership<u64, Member>;
 pub(crate) type StoredMembership = openraft::StoredMembership<Committed, u64, Member>;
 
-/// A proposal or a list of writes, as `state` encodes it (`state::codec::entry`). Shared, never copied, from the request that built it to the disk.
+/// A proposal or a list of writes, encoded by `state::codec::entry`. The bytes are shared, never copied, from the request to the disk.
 #[derive(Clone, PartialEq, Eq)]
 pub struct EntryData(pub Bytes);
 
@@ -47,25 +47,25 @@ impl fmt::Debug for EntryData {
     }
 }
 
-/// The length only: values do not belong in a log line.
+/// Prints only the length, to keep values out of logs.
 impl fmt::Display for EntryData {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} bytes", self.0.len())
     }
 }
 
-/// What an entry's proposer is told: one answer per write, in their order.
+/// The result of an entry: one response per write, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Responses(pub Vec<Response>);
 
 impl fmt::Display for Responses {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{} answers", self.0.len())
+        write!(formatter, "{} responses", self.0.len())
     }
 }
 
-/// What the membership says of a member besides its id.
-// openraft's storage suite makes members out of nothing.
+/// A member's name and address, as stored in the membership.
+// openraft's storage test suite needs `Default`.
 #[cfg_attr(test, derive(Default))]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
@@ -76,7 +76,6 @@ pub struct Member {
 }
 
 impl Member {
-    /// Where this member is called.
     pub(crate) fn peer_address(&self, id: u64) -> PeerAddress {
         let address = self.peer.clone();
         PeerAddress { id, address }
@@ -90,7 +89,7 @@ impl From<&MemberAddress> for Member {
     }
 }
 
-/// The members of a configuration, for people.
+/// Lists the members with their names, addresses and voter flags.
 pub(crate) fn members(membership: &Membership) -> Vec<MemberAddress> {
     let voters: Vec<u64> = membership.voter_ids().collect();
     let address = |(id, Member { name, peer }): (&u64, &Member)| MemberAddress {

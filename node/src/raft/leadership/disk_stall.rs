@@ -1,4 +1,4 @@
-//! Measures how long this member's disk has kept a call waiting, and tells a broken disk from a pause of the storage that all members share.
+//! Measures disk stalls on this member, and distinguishes a broken disk from a pause of storage that all members share.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -10,12 +10,12 @@ use tokio::time::{Instant, MissedTickBehavior};
 use crate::raft::core::Core;
 use crate::raft::engine::state_machine::progress::ApplyProgress;
 
-/// Stall from which a member should neither lead nor get requests, if another member's disk works.
+/// Stall duration above which a member should neither lead nor receive requests, if another member's disk works.
 pub(crate) const SLOW_STALL: Duration = Duration::from_millis(1_500);
-/// Stall from which a member reports it to its peers: early enough for them to know before they reach [`SLOW_STALL`] themselves.
+/// Stall duration above which a member notifies its peers: early enough for them to know before they reach [`SLOW_STALL`] themselves.
 const REPORT_AFTER: Duration = Duration::from_millis(400);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
-/// Most time that one sample adds to a stall. During a longer gap the process did not run, so the gap says nothing about the disk.
+/// Maximum time that one sample adds to a stall. A longer gap means that the process did not run, which is no evidence about the disk.
 const MAX_SAMPLE: Duration = Duration::from_millis(300);
 
 /// A call that waits for the disk.
@@ -136,7 +136,7 @@ impl StallMonitor {
         (has_led_during_stall && space.peer_free(leader).is_some() && !space.is_stalled(leader)).then_some(stall)
     }
 
-    /// Whether a stall, here or on a peer, is recent enough to explain why no leader is heard.
+    /// Whether a stall, here or on a peer, is recent enough to explain the lack of contact with a leader.
     pub(crate) fn explains_missing_leader(&self) -> bool {
         let grace = 4 * self.core.settings.election_timeout;
         self.lock().last_reported.is_some_and(|at| at.elapsed() < grace)

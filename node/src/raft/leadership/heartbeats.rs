@@ -23,7 +23,7 @@ enum Contact {
     },
 }
 
-/// Sends heartbeats while this member leads, and counts its silence in every role. Ends with openraft.
+/// Sends heartbeats while this member leads, and counts ticks without contact in every role. Runs until openraft stops.
 pub(crate) async fn run(core: Arc<Core>) {
     let mut ticks = tokio::time::interval(core.settings.heartbeat_interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -1,14 +1,12 @@
-//! Whether this member is fit to lead, and what may be proposed. In: its disk (how long it has kept a write waiting, how much room it has),
-//! what the others tell of theirs, the clocks. Out: leadership in better hands, and what `write` takes meanwhile. Absent: the end of a
-//! process whose disk hangs (`lifecycle`).
+//! Monitors whether this member is fit to lead, transfers leadership if it is not, and decides which commands may be proposed.
 //!
-//! - A disk that keeps one call of the log or of the state machine waiting for [`SLOW_STALL`]: another member leads, unless too many disks are
-//!   stalled for an election. Heartbeats do not need the leader's disk, so a leader whose disk hangs would otherwise go on leading.
-//! - Little room: writes that add data are slowed down, so that they cannot overrun the reserve between two measurements.
-//! - No room above the reserve here, while a quorum has some: another member leads. No quorum with room: commands that add data are
-//!   refused, the others go on.
-//! - A clock that is off by more than [`MAX_SKEW_MS`] for [`MAX_SKEW_DURATION`]: a voter whose clock is not.
-//! - A member that is fenced: any other voter.
+//! - The disk stalls one log or state machine call for [`SLOW_STALL`]: leadership is transferred, unless too many disks are stalled for an
+//!   election. Heartbeats do not touch the disk, so a leader with a hung disk would otherwise keep leading.
+//! - Free space is low: writes that add data are throttled, so that they cannot overrun the reserve between two measurements.
+//! - No space is left above the reserve: leadership is transferred if a quorum has space. Otherwise commands that add data are rejected,
+//!   and all others continue.
+//! - The clock is off by more than [`MAX_SKEW_MS`] for [`MAX_SKEW_DURATION`]: leadership moves to a voter with an accurate clock.
+//! - The member is fenced: leadership moves to any other voter.
 
 use std::{
     sync::{
@@ -38,43 +36,41 @@ use crate::{
     state::{Command, Operation, View},
 };
 
-/// How often the member looks at itself.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Below this room, bytes, the writes that add data are limited per [`CHECK_INTERVAL`] …
+/// Below this much free space, writes that add data are throttled.
 const THROTTLE_BELOW_BYTES: u64 = 1 << 30;
-/// … to this part of the room. Each byte is stored up to four times: in the log, the journal, the history and a table.
+/// While throttled, the free space divided by this is admitted per [`CHECK_INTERVAL`]. Each byte is stored up to four times: in the log,
+/// the journal, the history and a table.
 const FREE_DIVISOR: u64 = 8;
-/// Bytes per [`CHECK_INTERVAL`] that are admitted however little room there is.
+/// Bytes admitted per [`CHECK_INTERVAL`] however little space is free.
 const MIN_ADMITTED_BYTES: u64 = 256 << 10;
-/// How far a leader's clock may be from the median of the voters' clocks, milliseconds …
+/// Maximum distance of a leader's clock from the median of the voters' clocks.
 const MAX_SKEW_MS: u64 = 500;
-/// … and for how long it may be further.
+/// Time for which a leader may exceed `MAX_SKEW_MS`.
 const MAX_SKEW_DURATION: Duration = Duration::from_secs(3);
-/// How long one attempt to hand over may take.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1_000);
-/// How long steps of the clock are not told of again, so that one that will not stand still fills no log.
+/// Minimum interval between warnings about clock steps, so that an unstable clock does not flood the log.
 const CLOCK_WARNING_INTERVAL: Duration = Duration::from_secs(10);
-/// After a hand-over, or a failed attempt, for want of room or for the clock: long enough that leadership does not go round in circles.
+/// Delay after an attempted transfer before the next one for disk space or clock skew, so that leadership does not keep rotating.
 const TRANSFER_COOLDOWN: Duration = Duration::from_secs(30);
 /// Time for a new leader to learn the free space of every voter, and for a leadership transfer that timed out to finish after all.
 const SETTLING_TIME: Duration = Duration::from_secs(2);
 
-/// What is taken into the log.
+/// The commands that the leader currently accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum WriteMode {
-    /// Everything.
     All,
-    /// What adds no data.
+    /// Only commands that add no data.
     NoGrowth,
     /// Commands that add no data. The others wait instead of failing, because a quorum may turn out to have free space.
     DelayGrowth,
-    /// Nothing: the log or the state machine itself waits for space, so nothing could be answered.
+    /// None: the log or the state machine is waiting for space, so no command could complete.
     Nothing,
-    /// Nothing here: another member is about to lead.
+    /// None: another member is about to lead, and callers retry there.
     Transferring,
 }
 
-/// Why another member should lead.
+/// The reason why another member should lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Unfit {
     SlowDisk,
@@ -83,13 +79,13 @@ enum Unfit {
     Fenced,
 }
 
-/// Looks at this member, and holds back what may not be proposed here.
+/// Health monitor and admission check of the leader.
 pub(crate) struct LeaderHealth {
     core: Arc<Core>,
     progress: Arc<ApplyProgress>,
     pub(crate) disk: StallMonitor,
     mode: watch::Sender<WriteMode>,
-    /// Bytes of commands that add data since the last look; counted only while there is little room.
+    /// Bytes of data-adding commands since the last check. Counted only while free space is low.
     admitted: AtomicU64,
     fenced: AtomicBool,
 }
@@ -114,12 +110,12 @@ impl LeaderHealth {
         self.fenced.load(Ordering::Relaxed)
     }
 
-    /// The outcome of a command of `bytes` that is not proposed here now; none when it may be.
+    /// Returns the result for a command of `bytes` that must not be proposed here now, or `None` if it may be.
     pub(crate) fn rejection(&self, command: &Command, bytes: usize) -> Option<ProposeAttempt> {
         let no_space = ProposeAttempt::Done(Err(ProposeError::NoSpace));
         match *self.mode.borrow() {
             WriteMode::All => self.is_throttled(command, bytes).then_some(ProposeAttempt::NotProposed),
-            // What this member found of itself as the leader: the next look forgets it, and the one that leads now decides.
+            // The mode is left over from this member's time as leader. The next check resets it, and the current leader decides.
             _ if !self.core.leadership.borrow().is_leader => None,
             WriteMode::NoGrowth => grows(command, &self.core.views.latest()).then_some(no_space),
             WriteMode::DelayGrowth => grows(command, &self.core.views.latest()).then_some(ProposeAttempt::NotProposed),
@@ -136,7 +132,7 @@ impl LeaderHealth {
     }
 
     pub(crate) async fn watch(self: Arc<Self>) {
-        // Two loops, because a hand-over must not interrupt the sampling.
+        // Two loops, because a transfer must not interrupt the sampling.
         futures::future::join(self.disk.run(), self.watch_fitness()).await;
     }
 
@@ -172,7 +168,7 @@ impl LeaderHealth {
             }
             let quorum_space = self.quorum_space(None);
             self.set_mode(match unfit {
-                // It is asked again at the next look; nothing can be stored here meanwhile.
+                // The transfer is retried at the next check. Nothing can be stored here until then.
                 Some(Unfit::SlowDisk) => WriteMode::Transferring,
                 _ if blocked => WriteMode::Nothing,
                 _ if self.core.transport.disk_space().local_free() > 0 && quorum_space == QuorumSpace::Free => WriteMode::All,
@@ -182,18 +178,18 @@ impl LeaderHealth {
         }
     }
 
-    /// A step of this machine's clock is told of.
+    /// Logs a warning if this machine's clock was stepped.
     fn check_clock(&self, quiet_until: &mut Instant) {
         let clock = self.core.transport.clock();
-        // Entries replayed after a start may bear a later stamp than the state that was opened.
+        // Entries replayed after a start may have a later timestamp than the state that was opened.
         clock.observe_timestamp(self.core.views.latest().clock_ms());
         let step = clock.poll().filter(|_| Instant::now() >= *quiet_until);
         if let Some(step_ms) = step {
             *quiet_until = Instant::now() + CLOCK_WARNING_INTERVAL;
             tracing::warn!(
                 step_ms,
-                "this machine's clock was stepped, or the machine was suspended: expiry goes on by monotonic time; look at the machine's \
-                 time synchronisation"
+                "this machine's clock was stepped, or the machine was suspended: expiry continues on monotonic time; check the \
+                 machine's time synchronisation"
             );
         }
     }
@@ -226,7 +222,7 @@ impl LeaderHealth {
         if !voters.iter().any(|id| *id != own_id && eligible(*id)) {
             return;
         }
-        // A vote must be flushed. Without a majority of working disks a hand-over would only leave the group without a leader.
+        // A vote must be flushed. Without a majority of working disks, a transfer would only leave the group without a leader.
         let can_vote = |id: &&u64| {
             if **id == own_id {
                 unfit != Unfit::SlowDisk
@@ -243,13 +239,13 @@ impl LeaderHealth {
                 .current()
                 .map_or_else(|| "the disk is slow".to_owned(), |stall| stall.to_string()),
             Unfit::Fenced => "this member is fenced".to_owned(),
-            Unfit::NoSpace => "the disk has no room above its reserve".to_owned(),
+            Unfit::NoSpace => "the disk has no free space above its reserve".to_owned(),
             Unfit::ClockSkew => format!("the clock is {} ms from the median of the voters' clocks", clock.skew_ms()),
         };
         tracing::warn!(reason, "another member should lead");
         self.set_mode(WriteMode::Transferring);
         if let Err(error) = transfer(&self.core, Instant::now() + TRANSFER_TIMEOUT, eligible).await {
-            tracing::warn!(%error, "leadership could not be handed over");
+            tracing::warn!(%error, "leadership transfer failed");
         }
     }
 
@@ -257,9 +253,12 @@ impl LeaderHealth {
         self.mode.send_if_modified(|current| {
             let changed = *current != mode;
             if changed && matches!(mode, WriteMode::NoGrowth | WriteMode::Nothing) {
-                tracing::warn!(?mode, "the shard's disks have no room above their reserve: growth is refused");
+                tracing::warn!(
+                    ?mode,
+                    "the shard's disks have no free space above their reserve: writes that add data are rejected"
+                );
             } else if changed && matches!(current, WriteMode::NoGrowth | WriteMode::Nothing) {
-                tracing::info!("the shard's disks have room again");
+                tracing::info!("the shard's disks have free space again");
             }
             *current = mode;
             changed
@@ -279,13 +278,13 @@ impl LeaderHealth {
             }
         };
         let metrics = self.core.raft.metrics();
-        // Two sets while one replaces another.
+        // Two voter sets during joint consensus.
         let voters = metrics.borrow_watched().membership_config.membership().get_joint_config().clone();
         QuorumSpace::of(&voters, free)
     }
 }
 
-/// Whether a command adds data. What frees it, and what configures the shard, must go on when the disks are full.
+/// Whether a command adds data. Commands that free space or configure the shard must still work when the disks are full.
 fn grows(command: &Command, view: &View) -> bool {
     match command {
         Command::Write(write) => write.all_operations().any(Operation::may_grow),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 /// Free disk space of a majority of the voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum QuorumSpace {
-    /// A majority has free space, or no voter is known to be full: a silent voter alone is no reason to refuse writes.
+    /// A majority has free space, or no voter is known to be full: a missing report alone is no reason to reject writes.
     Free,
     /// The result depends on voters that have not reported.
     Unknown,

@@ -1,5 +1,4 @@
-//! Where a member stands in its group. In: openraft's metrics. Out: a status for people and probes, the leadership that proposals watch,
-//! and news of failure. Absent: acting on any of it.
+//! Derives a member's status from openraft's metrics, and publishes leadership changes and fatal errors.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,35 +10,30 @@ use tokio::sync::watch;
 use crate::raft::core::{Core, leader::Leadership};
 use crate::raft::engine::types::{Types, members};
 
-/// A member's own view of its group.
+/// A member's own status in its group.
 #[derive(Clone, Debug, PartialEq)]
 pub struct GroupStatus {
-    /// Where the member stands in its life.
     pub state: MemberState,
-    /// Its role; none while blank, and once removed.
+    /// `None` while blank and after removal.
     pub role: Option<Role>,
-    /// The current term.
     pub term: u64,
-    /// The leader that it knows.
     pub leader: Option<MemberAddress>,
-    /// The members as its log says, by id.
+    /// The members according to the local log, sorted by id.
     pub members: Vec<MemberAddress>,
-    /// The last log index on its disk (or on its way there).
+    /// The last log index that is on disk or being written.
     pub last_log_index: Option<u64>,
     /// The last index known to be committed in the group.
     pub committed_index: Option<u64>,
-    /// The last applied log index.
     pub applied_index: Option<u64>,
-    /// When a follower last heard its leader, a leader last heard a quorum: how long ago.
+    /// Time since the last contact with the leader or, on the leader, with a quorum.
     pub last_heartbeat_age: Option<Duration>,
-    /// How far the member's clock is ahead of the voters' median, milliseconds.
+    /// Offset of this member's clock from the voters' median, in milliseconds. Positive if ahead.
     pub clock_skew_ms: i64,
-    /// Whether it has caught up with what it knew before it was started.
+    /// Whether the member has recovered the state that it had before it started.
     pub recovered: bool,
 }
 
 impl GroupStatus {
-    /// As of now.
     pub(crate) fn of(core: &Core) -> Self {
         let metrics = core.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -80,7 +74,7 @@ impl GroupStatus {
     }
 }
 
-/// Tells when the status changes.
+/// Publishes status changes.
 pub(crate) struct StatusWatch {
     core: Arc<Core>,
     published: watch::Sender<GroupStatus>,
@@ -100,10 +94,10 @@ impl StatusWatch {
         self.published.send_replace(GroupStatus::of(&self.core));
     }
 
-    /// Follows openraft until it stops: who leads, whose clocks count, whether it has failed.
+    /// Tracks the leader, the voters whose clocks count, and fatal errors until openraft stops.
     ///
-    /// Woken by what changes rarely, and otherwise once per heartbeat: openraft's figures change with every batch of entries, and following
-    /// each change cost a loaded leader a tenth of its time.
+    /// Wakes on server metrics, which change rarely, and otherwise once per heartbeat interval. The full metrics change with every batch of
+    /// entries, and following each change would cost a loaded leader a tenth of its time.
     pub(crate) async fn watch_metrics(self: Arc<Self>) {
         let metrics = self.core.raft.metrics();
         let mut server = self.core.raft.server_metrics();
@@ -122,7 +116,7 @@ impl StatusWatch {
                     stopped = true;
                 }
                 if stopped {
-                    // No member leads from here any more, and every caller that waits for an answer is told.
+                    // Wake all waiting callers: no leader can be reached through this member any more.
                     self.core.publish_leadership(Leadership::STOPPED);
                     return;
                 }
@@ -149,10 +143,10 @@ impl StatusWatch {
                 last_published = Some(coarse);
                 self.published.send_replace(status);
             }
-            // The end of the pause is what notices that a quorum is no longer heard.
+            // The timeout is what detects the loss of a quorum.
             match tokio::time::timeout(self.core.settings.heartbeat_interval, server.changed()).await {
                 Ok(Ok(())) | Err(_) => {}
-                // The figures' last word says why.
+                // The final metrics contain the reason.
                 Ok(Err(_)) => stopped = true,
             }
         }
@@ -161,7 +155,7 @@ impl StatusWatch {
     fn leadership_of(&self, metrics: &RaftMetrics<Types>, lease: Duration) -> Leadership {
         let is_leader = metrics.state == ServerState::Leader && metrics.current_leader == Some(self.core.settings.id);
         let alone = metrics.membership_config.voter_ids().count() == 1;
-        // A leader that has just been elected has heard a quorum: of votes.
+        // A newly elected leader has just received votes from a quorum.
         let has_quorum = is_leader && (alone || metrics.last_quorum_acked.is_none_or(|at| at.elapsed() < 2 * lease));
         Leadership {
             term: metrics.current_term,

@@ -1,4 +1,4 @@
-//! Handing leadership over. In: a deadline. Out: another member leads. Absent: who should lead (any voter that has everything will do).
+//! Transfers leadership to another up-to-date voter.
 
 use openraft::{Instant as _, RaftMetrics, async_runtime::watch::WatchReceiver as _};
 use tokio::time::Instant;
@@ -7,14 +7,11 @@ use crate::raft::core::Core;
 use crate::raft::engine::types::Types;
 use crate::raft::error::TransferError;
 
-/// Hands leadership to an `eligible` voter that has stored the last entry and answered recently, and returns when this member knows another
-/// leader. If this member does not lead it returns as soon as it knows one.
+/// Transfers leadership to an `eligible` voter that has the last entry and has responded recently, and returns once another leader is
+/// known. On a follower it only waits until a leader is known.
 ///
-/// openraft stops proposing and heartbeating when it starts, and cannot stop halfway: a target that is cut off at that very moment
-/// costs an election.
-///
-/// # Errors
-/// [`TransferError`].
+/// openraft stops proposals and heartbeats when a transfer starts, and cannot abort it. A target that is partitioned at that moment costs
+/// an election.
 pub(crate) async fn transfer(core: &Core, deadline: Instant, eligible: impl Fn(u64) -> bool) -> Result<(), TransferError> {
     let mut metrics = core.raft.metrics();
     let mut pending: Option<(u64, Instant)> = None;
@@ -31,11 +28,11 @@ pub(crate) async fn transfer(core: &Core, deadline: Instant, eligible: impl Fn(u
                 None => None,
             }
         };
-        // Asked once, a target has the time of an election; after that, another one (or the same one again) is asked.
+        // A target gets one election timeout to take over. After that a target is chosen again.
         let now = Instant::now();
         pending = pending.filter(|(_, until)| now < *until);
         if let Some(target) = target.filter(|_| pending.is_none()) {
-            tracing::info!(target = format_args!("{target:x}"), "handing leadership over");
+            tracing::info!(target = format_args!("{target:x}"), "transferring leadership");
             core.raft
                 .trigger()
                 .transfer_leader(target)
@@ -43,7 +40,7 @@ pub(crate) async fn transfer(core: &Core, deadline: Instant, eligible: impl Fn(u
                 .map_err(|fatal| TransferError::Failed(fatal.to_string()))?;
             pending = Some((target, now + core.settings.election_timeout));
         }
-        // With no member to ask, only news can change that.
+        // Without a target, only a change of the metrics can make progress.
         let until = pending.map_or(deadline, |(_, until)| until.min(deadline));
         match tokio::time::timeout_at(until, metrics.changed()).await {
             Ok(Ok(())) => {}
@@ -54,7 +51,7 @@ pub(crate) async fn transfer(core: &Core, deadline: Instant, eligible: impl Fn(u
     }
 }
 
-/// The voter that answered last among those that have the last entry and have answered recently.
+/// The most recently responding voter among those that have the last entry and have responded recently.
 fn successor(core: &Core, metrics: &RaftMetrics<Types>, eligible: impl Fn(u64) -> bool) -> Option<u64> {
     let matched = metrics.replication.as_ref()?;
     let acked = metrics.heartbeat.as_ref()?;

@@ -1,9 +1,8 @@
-//! The records of one cache that were used least recently, in that order. In: a view, and what was read. Out: which records may make room for a
-//! write. Absent: their removal (`state`).
+//! The eviction pool of one cache: its least recently used records, from which victims are chosen.
 //!
-//! As Redis does it: a pool of cold records is filled by a look at many, and serves many writes. A look passes 10,000 records. Of a tenant with
-//! fewer all are seen, and the choice is exact: whatever was used after the look is warmer than all that is in the pool, and what is in it is looked
-//! at again before it is given away. A larger tenant is looked at in turns, ten thousand records at a time, and the coldest of those go.
+//! As in Redis, one scan of many records fills a pool that serves many writes. A scan covers 10,000 records. For a smaller tenant the
+//! choice is exact: any record used after the scan is warmer than the whole pool, and candidates are checked again before they are chosen.
+//! A larger tenant is scanned 10,000 records at a time, and the coldest of those are evicted.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -18,35 +17,35 @@ use crate::{
     storage::StoreError,
 };
 
-/// Records that a pool keeps beyond what was asked for …
+/// Limit on the unreserved candidates in a pool.
 const MAX_CANDIDATES: usize = 1_000;
-/// … and how long their keys may be together.
+/// Limit on the total key length of those candidates.
 const MAX_KEY_BYTES: usize = 256 << 10;
-/// Looks for one write.
+/// Limit on the scans for one write.
 const MAX_SCANS: usize = 10;
-/// For so long a record that was given to a write is not counted on for another one: most likely it is gone, or will be …
+/// For this long, a record chosen for one write does not count as freed space for another: it is probably evicted, or about to be.
 const RESERVATION_TTL: Duration = Duration::from_millis(500);
-/// … The other gets it all the same, in case that the first was refused, unless more writes than these have asked meanwhile.
+/// A reserved record is still offered to other writes, in case the first one was rejected, unless there are more recent writes than this.
 const MAX_SHARING_WRITES: usize = 8;
 
-/// What a write needs.
+/// A write's request for eviction victims.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct VictimQuery {
     pub(crate) tenant: TenantId,
-    /// What it brings; nothing when the cache is to shrink, because its quota was lowered.
+    /// The records and bytes that the write adds. Zero when the cache is shrinking to a lowered quota.
     pub(crate) space: Capacity,
-    /// Records that it names: they stay.
+    /// Keys that the write refers to. They are not evicted.
     pub(crate) protected: Vec<String>,
 }
 
-/// Cold records of one tenant.
+/// The eviction candidates of one tenant.
 #[derive(Default)]
 pub(crate) struct EvictionPool {
     /// Coldest first.
     candidates: Vec<Candidate>,
-    /// Where the next look begins; empty at the beginning, and where one look sees all.
+    /// The key at which the next scan starts. Empty initially, and if one scan covers all records.
     cursor: String,
-    /// When the last writes were answered.
+    /// The times of recent calls to `choose`.
     recent_choices: Vec<Instant>,
 }
 
@@ -66,10 +65,10 @@ fn is_recent(time: Instant, now: Instant) -> bool {
     now.saturating_duration_since(time) < RESERVATION_TTL
 }
 
-/// What was found for a write.
+/// The victims selected for a write.
 #[derive(Default)]
 struct Selection {
-    /// Their places in the pool.
+    /// Indexes into the pool's candidates.
     indexes: Vec<usize>,
     freed: Capacity,
     key_bytes: usize,
@@ -83,23 +82,18 @@ impl Selection {
     }
 }
 
-/// What a choice goes by.
 struct Criteria<'w> {
     shortfall: Capacity,
-    /// So many records at most.
     max_records: usize,
     protected: HashSet<&'w str>,
     now: Instant,
-    /// Whether records that were given to others are given again.
+    /// Whether records reserved for other writes may be selected too.
     reuse_reserved: bool,
 }
 
 impl EvictionPool {
-    /// The keys of records that may go for this write, coldest first: enough of them, or all that there are. None when as many as a write may
-    /// have would leave the cache above its quota: they would be logged and evicted for nothing, again and again. Blocks.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Returns the keys that a write may evict, coldest first: enough of them, or all there are. Returns none if the maximum number of
+    /// victims would leave the cache above its quota, because they would be logged and evicted repeatedly to no effect. Blocks.
     pub(crate) fn choose(
         &mut self,
         view: &View,
@@ -127,7 +121,7 @@ impl EvictionPool {
                 break;
             }
             if scanned_all {
-                // More writers than records: they share what there is.
+                // There are more writers than records, so they share the candidates.
                 criteria.reuse_reserved = true;
             } else {
                 scanned_all = self.scan(view, recency, query.tenant, now)?;
@@ -149,7 +143,7 @@ impl EvictionPool {
         Ok(keys)
     }
 
-    /// Whether a cache that is so far above its quota is within it without these.
+    /// Whether evicting `selection` frees at least `excess`.
     fn restores_quota(&self, selection: &Selection, excess: Capacity) -> bool {
         let bytes: u64 = selection
             .indexes
@@ -160,7 +154,7 @@ impl EvictionPool {
         selection.indexes.len() as u64 >= excess.records && bytes >= excess.bytes
     }
 
-    /// Drops those that would be picked and are gone or were used since, until none of them is.
+    /// Drops selected candidates that were deleted or used since the scan, until the selection contains none.
     fn drop_warm(&mut self, view: &View, recency: &ReadRecency, tenant: TenantId, criteria: &Criteria<'_>) -> Result<(), StoreError> {
         let mut checked = HashSet::new();
         loop {
@@ -204,12 +198,12 @@ impl EvictionPool {
         selection
     }
 
-    /// Looks at the next records, and puts those into the pool that are not there. Whether these are all of the tenant.
+    /// Scans the next records and merges them into the pool. Returns whether the scan covered the whole tenant.
     fn scan(&mut self, view: &View, recency: &ReadRecency, tenant: TenantId, now: Instant) -> Result<bool, StoreError> {
         let (records, next) = view.record_stats(tenant, &self.cursor)?;
         let is_all = self.cursor.is_empty() && next.is_none();
         self.cursor = next.unwrap_or_default();
-        // What was known of them is old, but for who was given them.
+        // The scan supersedes an existing entry, except for its reservation.
         let mut previous: HashMap<String, Candidate> = self.candidates.drain(..).map(|entry| (entry.record.key.clone(), entry)).collect();
         for record in records {
             let written = AccessTime::written(record.revision);
@@ -227,7 +221,7 @@ impl EvictionPool {
         Ok(is_all)
     }
 
-    /// Forgets the warmest.
+    /// Drops the warmest candidates above the limits.
     fn trim(&mut self, now: Instant) {
         let (mut kept, mut bytes) = (0, 0);
         self.candidates.retain(|entry| {
@@ -253,7 +247,7 @@ mod tests {
 
     const TENANT: TenantId = TenantId(1);
 
-    /// A write may name victims with 1 MiB of keys: here that is half of the records.
+    /// A write may list 1 MiB of victim keys, which is half of the records here.
     #[test]
     fn nothing_is_evicted_if_the_write_would_still_exceed_the_quota() {
         let directory = tempfile::tempdir().unwrap();
@@ -314,6 +308,6 @@ mod tests {
         assert_eq!(choose(1), 101);
         run(quota(10));
         assert_eq!(choose(1), 0);
-        assert_eq!(choose(0), WorkLimit::STEP.rows as usize, "it shrinks in steps");
+        assert_eq!(choose(0), WorkLimit::STEP.rows as usize, "the cache shrinks in steps");
     }
 }

@@ -1,4 +1,4 @@
-//! What was read last, and when. Absent: which records are cold (`pool`).
+//! Bounded in-memory record of when each cache key was last read.
 
 #[cfg(test)]
 mod tests;
@@ -10,19 +10,19 @@ use std::{
 
 use crate::state::TenantId;
 
-/// Reads of one tenant that are remembered, bytes …
+/// Memory limit for the reads of one tenant.
 const MAX_TENANT_BYTES: usize = 4 << 20;
-/// … and of all tenants together.
+/// Memory limit for the reads of all tenants.
 const MAX_TOTAL_BYTES: usize = 64 << 20;
-/// What a key takes beside its own bytes: its place in a table that is half empty, and the allocation.
+/// Memory per key in addition to its bytes: a slot in a half-empty table, and the allocation.
 const KEY_OVERHEAD: usize = 80;
 
-/// Reads that the leader has not been told of, bytes: of one tenant …
+/// Limit on one tenant's reads that wait to be reported to the leader.
 const MAX_TENANT_REPORT_BYTES: usize = 64 << 10;
-/// … and of all together. What comes above it until the next call is not told.
+/// Limit for all tenants. Reads above either limit are not reported.
 const MAX_REPORT_BYTES: usize = 1 << 20;
 
-/// When a record was used: after the write of a revision, and among reads of the same state in the order in which they came.
+/// Logical time of an access. Reads sort after the write of their revision, and by arrival among reads of the same revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AccessTime {
     revision: u64,
@@ -30,22 +30,22 @@ pub(crate) struct AccessTime {
 }
 
 impl AccessTime {
-    /// By the write of this revision.
+    /// The access time of the write at `revision`.
     pub(crate) fn written(revision: u64) -> Self {
         AccessTime { revision, order: 0 }
     }
 }
 
-/// A read, as the leader is told of it.
+/// A read, as reported to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ReadEvent {
     pub(crate) tenant: TenantId,
     pub(crate) key: String,
-    /// Of the state that was read.
+    /// Revision of the state that was read.
     pub(crate) revision: u64,
 }
 
-/// The reads that one member remembers.
+/// The recent reads known to one member.
 #[derive(Default)]
 pub(crate) struct ReadRecency(Mutex<Reads>);
 
@@ -71,7 +71,7 @@ struct ReadSet {
 }
 
 impl ReadSet {
-    /// Answers how many bytes that has taken.
+    /// Returns the number of bytes added.
     fn insert(&mut self, key: &str, used: AccessTime) -> usize {
         if let Some(last) = self.keys.get_mut(key) {
             *last = used.max(*last);
@@ -89,7 +89,7 @@ impl ReadRecency {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that a record was read in the state of this revision. `tell` keeps it for the next call to the leader, too.
+    /// Records a read at `revision`. With `report`, also queues it for the next request to the leader.
     pub(crate) fn record(&self, tenant: TenantId, key: &str, revision: u64, report: bool) {
         let mut reads = self.reads();
         reads.order += 1;
@@ -103,19 +103,18 @@ impl ReadRecency {
         }
     }
 
-    /// When the record was read last; none when that is not known.
+    /// Returns `None` if no read of the key is remembered.
     pub(crate) fn last_read(&self, tenant: TenantId, key: &str) -> Option<AccessTime> {
         let reads = self.reads();
         let generations = reads.tenants.get(&tenant)?;
         generations.newer.keys.get(key).or_else(|| generations.older.keys.get(key)).copied()
     }
 
-    /// Whether the leader is to be told anything.
     pub(crate) fn has_unreported(&self) -> bool {
         self.reads().unreported_bytes > 0
     }
 
-    /// What the leader is to be told, oldest first, once.
+    /// Takes the reads to report to the leader, oldest first.
     pub(crate) fn take_unreported(&self) -> Vec<ReadEvent> {
         let unreported = {
             let mut reads = self.reads();
@@ -151,7 +150,7 @@ impl Reads {
         while self.bytes > MAX_TOTAL_BYTES && self.shrink() {}
     }
 
-    /// Forgets the older half of the tenant that has most.
+    /// Drops the older generation of the tenant that uses the most memory.
     fn shrink(&mut self) -> bool {
         let largest = self
             .tenants

@@ -1,10 +1,8 @@
-//! Members compare what they hold. In: checkpoints of the other voters. Out: nothing while they agree; a member that most others
-//! contradict stops, because its data is wrong, and says so. Absent: what is in a checkpoint (`state`), and mending (a damaged member is
-//! replaced).
+//! Detects damaged data by comparing checkpoints with the other voters and by scrubbing. A member whose digest differs from that of a
+//! majority stops, and has to be replaced.
 //!
-//! A checkpoint is the state after one entry, so members that are at different places of the log can be compared. The scrub reads every
-//! row of this member and compares it with what was kept when it was written: a row that has changed on disk is found although no client
-//! asks for it.
+//! A checkpoint is a digest of the state after one entry, so members at different log positions can be compared. A scrub verifies every row
+//! against what was recorded when it was written, which finds corruption in rows that no client reads.
 
 use std::{
     collections::BTreeMap,
@@ -26,19 +24,15 @@ use crate::{
     runtime,
 };
 
-/// How often members compare.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
-/// How long another member may take.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Every row is read soon after a start, when damage is likeliest …
+/// The first scrub runs soon after a start, when damage is most likely.
 const FIRST_SCRUB_DELAY: Duration = Duration::from_secs(10);
-/// … and this often.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 
-/// What this member holds, beside what the others do.
 pub(crate) struct DigestChecker {
     core: Arc<Core>,
-    /// Another member holds other data, and it is not known which is right.
+    /// Set while another member has different data and no majority decides which is correct.
     mismatch: AtomicBool,
 }
 
@@ -75,7 +69,8 @@ impl DigestChecker {
                 tracing::error!(
                     index,
                     member = format_args!("{member:x}"),
-                    "two members hold different data after the same entry, and no majority says which is right; this one reads all its rows"
+                    "two members hold different data after the same entry, and no majority decides which is correct; scrubbing this \
+                     member"
                 );
                 let mismatch = self.mismatch.swap(true, Ordering::Relaxed);
                 if !mismatch {
@@ -83,7 +78,7 @@ impl DigestChecker {
                 }
             }
             Comparison::Outvoted { index } => self.core.faults.record_damage(format!(
-                "after entry {index} this member's data has another digest than that of most voters: replace this member"
+                "after entry {index} this member's data has a different digest than most voters: replace this member"
             )),
         }
     }
@@ -110,15 +105,15 @@ impl DigestChecker {
     pub(crate) async fn scrub(&self) {
         let view = self.core.views.latest();
         match runtime::blocking(move || view.scrub()).await {
-            Ok(Ok(())) => tracing::debug!("every row is as it was written"),
+            Ok(Ok(())) => tracing::debug!("the scrub found no damage"),
             Ok(Err(error)) if error.is_damage() => self.core.faults.record_damage(format!("a scrub of every row: {error}")),
-            // The rows are closed, for now or permanently.
+            // The store is closed, temporarily or permanently.
             Ok(Err(_)) | Err(_) => {}
         }
     }
 }
 
-/// Digests by index.
+/// Digests by log index.
 type DigestMap = BTreeMap<u64, u128>;
 
 fn digest_map(response: CheckpointsResponse) -> DigestMap {
@@ -127,11 +122,11 @@ fn digest_map(response: CheckpointsResponse) -> DigestMap {
 
 #[derive(Debug, PartialEq, Eq)]
 enum Comparison {
-    /// No member says otherwise; perhaps none was there to be asked.
+    /// No member reported a different digest. Possibly none responded.
     Agreed,
-    /// Some say otherwise, too few to tell who is right.
+    /// Some members differ, but too few to decide which is correct.
     Split { index: u64, member: u64 },
-    /// More than half of all voters agree with each other, and not with us.
+    /// More than half of all voters agree on a different digest.
     Outvoted { index: u64 },
 }
 
@@ -186,7 +181,7 @@ mod tests {
         assert_eq!(
             compare(&own, &[(2, differs.1.clone()), differs], 5),
             Comparison::Split { index: 8192, member: 2 },
-            "two of five are no majority"
+            "two of five are not a majority"
         );
     }
 }

@@ -1,19 +1,18 @@
-//! How much of the log is kept. In: how far entries are applied, what each member has, how large the volume is. Out: the state machine made
-//! durable (through `state_machine`), then word to openraft how far the log may be dropped. Absent: the files (`log`), and which follower gets a
-//! snapshot (openraft decides, by what was dropped).
+//! Log compaction: flushes the state machine, then lets openraft purge the log. openraft sends a snapshot to a follower that lacks purged
+//! entries.
 //!
-//! The log drops nothing that is not in the state machine on disk: after a power cut the rows go back to the last flush, and everything
-//! after it must be found in the log. So `PersistedEnd` bounds every cut. Above that the log is kept by bytes:
+//! No entry is purged before it is durable in the state machine: a power failure rolls the rows back to the last flush, and the log must
+//! contain everything after it. So `PersistedEnd` bounds every purge. Beyond that, retention is measured in bytes:
 //!
-//! - what every member has goes, but for a short end of the log, [`RetentionLimits::min_kept`];
-//! - for members that lack entries the log is held, up to [`RetentionLimits::max_held`]. A member that lacks more is held for no longer: it is sent a
-//!   snapshot, and needs the entries after that one only;
-//! - only a leader knows what the others have. It tells them with each append what no member needs any more, so that all cut alike, and the
-//!   next leader still has what a member lacks that is away.
+//! - Entries that every member has are purged, except for a short tail, [`RetentionLimits::min_kept`].
+//! - Entries that a member lacks are retained, up to [`RetentionLimits::max_held`]. A member that is further behind gets a snapshot, and
+//!   needs only the entries after it.
+//! - Only the leader knows each member's progress. Every append carries the first index that is still needed, so all members purge alike,
+//!   and the next leader still has the entries that an absent member lacks.
 //!
-//! openraft (0.10.0-alpha.37) puts a leader's cut off for as long as a stream of appends to any member is behind it, and carries it out as a
-//! whole or not at all: a follower that is slow but answers would hold the leader's log without a bound. A cut beyond such a member is
-//! therefore told to `network`, which ends the stream with the next append: then openraft cuts, and sends a snapshot.
+//! openraft (0.10.0-alpha.37) defers a leader's whole purge while any replication stream is behind it, so a slow but responsive follower
+//! would make the log grow without bound. `network` therefore ends such a stream at its next append. openraft then purges and sends a
+//! snapshot.
 
 mod plan;
 
@@ -38,41 +37,38 @@ use crate::{
 
 const MIB: u64 = 1 << 20;
 
-/// When it is time for a flush or a cut.
+/// The thresholds for flushing the state machine and purging the log. Reaching any one of them is enough.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PurgePolicy {
-    /// How often it looks.
     check_interval: Duration,
-    /// A flush of the state machine holds up apply for a moment, and a cut holds up the log, so neither is made for a few entries …
+    /// A flush briefly blocks applying and a purge blocks the log, so both wait for this many entries or `min_bytes`.
     min_entries: u64,
-    /// … nor for a few bytes …
     min_bytes: u64,
-    /// … but a shard that is written to slowly gets one all the same, so that a restart has little to apply again, and an idle one keeps
-    /// little.
+    /// A shard with few writes is flushed and purged at this interval, so that a restart has little to replay and an idle shard keeps
+    /// little log.
     max_interval: Duration,
-    /// How much is kept.
     limits: RetentionLimits,
 }
 
-/// What is kept of entries that could go.
+/// Limits on the retention of entries that could be purged.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RetentionLimits {
-    /// The end of the log that is kept although every member has it: a leader that has just been elected does not know yet who has what.
+    /// The tail that is kept even if every member has it, because a newly elected leader does not know the members' progress yet.
     min_kept: LogSize,
-    /// What is held for members that lack it, on a volume of any size …
+    /// The most that is retained for lagging members, on a volume of any size.
     max_held: LogSize,
-    /// … and what at least, however small or full the volume is.
+    /// Lower bound of that limit in bytes, however small or full the volume is.
     max_held_floor: u64,
 }
 
 impl RetentionLimits {
-    /// Of a volume, this part may be log that is held for others.
+    /// The log retained for lagging members may use the volume's size divided by this.
     const VOLUME_DIVISOR: u64 = 10;
 
-    /// What is held on a volume of this size (if that is known) with this much room above its reserve.
+    /// The retention limit on a volume of the given size, if known, with `free` bytes above its reserve.
     fn max_held_on(&self, volume: Option<u64>, free: u64) -> LogSize {
         let bytes = match volume {
-            // A member that is away must not stop the writes of all.
+            // An absent member must not fill the disk and block all writes.
             _ if free == 0 => self.max_held_floor,
             Some(total) => (total / Self::VOLUME_DIVISOR).min(self.max_held.bytes).max(self.max_held_floor),
             None => self.max_held.bytes,
@@ -82,8 +78,8 @@ impl RetentionLimits {
 }
 
 impl PurgePolicy {
-    /// 64 MiB are one segment of the log, and cutting less would free none. Two million entries cost 64 MiB of memory (`log`'s table):
-    /// they are an hour at 500 a second.
+    /// 64 MiB is one log segment; purging less would free nothing. Two million entries take 64 MiB of memory in the log's index, and last
+    /// an hour at 500 entries a second.
     pub(crate) const DEFAULT: PurgePolicy = PurgePolicy {
         check_interval: Duration::from_secs(1),
         min_entries: 100_000,
@@ -102,7 +98,7 @@ impl PurgePolicy {
         },
     };
 
-    /// This pace on a volume of `total` bytes. A small one has smaller segments, and fills sooner.
+    /// Scales the policy to a volume of `total` bytes. A small volume has smaller segments and fills up sooner.
     fn scaled_to(mut self, total: Option<u64>) -> PurgePolicy {
         let budget = VolumeBudget::new(total);
         if budget.is_small() {
@@ -123,16 +119,16 @@ impl PurgePolicy {
 /// Interval of the checks on a volume that a second of writes could fill.
 const SMALL_VOLUME_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A flush that takes longer is not waited for; it counts when it is done.
+/// The task stops waiting for a flush after this long. The flush still counts once it completes.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What is known here of what may go.
+/// The purge bounds, shared with the replication code.
 pub(crate) struct LogRetention {
     policy: Mutex<PurgePolicy>,
     persisted: PersistedEnd,
-    /// No member that the log is held for needs an entry below this index. Rises only: what is committed stays so.
+    /// No member for which the log is retained needs entries below this index. Never decreases, because committed entries stay committed.
     first_needed: AtomicU64,
-    /// Appends that begin below this index are not sent any more: what they carry is about to be dropped.
+    /// Appends that start below this index are not sent, because their entries are about to be purged.
     send_floor: AtomicU64,
 }
 
@@ -150,33 +146,32 @@ impl LogRetention {
         *self.policy.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// For another member: the index below which no member needs anything.
     pub(crate) fn first_needed(&self) -> u64 {
         self.first_needed.load(Ordering::Relaxed)
     }
 
-    /// Takes in what a leader tells. Also of one that has been replaced: it speaks of committed entries only.
+    /// Records the index from an append. It is valid even from a deposed leader, because it refers to committed entries only.
     pub(crate) fn advance(&self, first_needed: u64) {
         self.first_needed.fetch_max(first_needed, Ordering::Relaxed);
     }
 
-    /// Whether an append whose first entry would have this index may still be sent.
+    /// Whether an append that starts at index `first` may still be sent.
     pub(crate) fn may_send(&self, first: u64) -> bool {
         first >= self.send_floor.load(Ordering::Relaxed)
     }
 }
 
-/// What one look after another must remember.
+/// State kept between checks.
 struct PurgeState {
     last_flush: Instant,
     last_purge: Instant,
-    /// The index up to which the last cut was to go; openraft may have put it off.
+    /// The target of the last purge, which openraft may have deferred.
     purge_to: u64,
-    /// Members of which a leader knows nothing, and that have been held for once.
+    /// Members of unknown progress for which the log has already been retained up to the limit.
     abandoned: BTreeSet<u64>,
 }
 
-/// Flushes the state machine and cuts the log.
+/// The task that flushes the state machine and purges the log.
 pub(crate) struct LogPurger {
     core: Arc<Core>,
     retention: Arc<LogRetention>,
@@ -192,7 +187,7 @@ impl LogPurger {
         }
     }
 
-    /// Looks, flushes and cuts until openraft stops.
+    /// Runs until openraft stops.
     pub(crate) async fn run(self: Arc<Self>) {
         let metrics = Instant::now();
         let mut state = PurgeState {
@@ -216,17 +211,14 @@ impl LogPurger {
         let mut pending = self.core.wal.size_from(persisted);
         pending.entries = pending.entries.min(applied.saturating_sub(persisted));
         if policy.is_due(pending, state.last_flush.elapsed()) {
-            // Before the flush: what comes meanwhile waits as long as it would have.
+            // Taken before the flush, so that its duration does not delay the next one.
             state.last_flush = Instant::now();
             self.flush().await?;
         }
         Ok(())
     }
 
-    /// Makes everything applied durable.
-    ///
-    /// # Errors
-    /// When openraft has stopped.
+    /// Makes the applied state durable. Fails if openraft has stopped.
     pub(crate) async fn flush(&self) -> Result<(), ()> {
         let mut persisted = self.retention.persisted.clone();
         persisted.borrow_and_update();
@@ -235,7 +227,7 @@ impl LogPurger {
             return Ok(());
         };
         let durable = *persisted.borrow();
-        // openraft must have heard of it, too, or it would cut less.
+        // Wait until openraft has registered the snapshot, or it would purge less.
         let covers = |snapshot: Option<u64>| snapshot.map_or(0, |index| index + 1) >= durable;
         let wait = self.core.raft.wait(Some(FLUSH_TIMEOUT));
         let made = wait.metrics(
@@ -263,7 +255,7 @@ impl LogPurger {
             entries: held.entries.saturating_sub(kept.entries),
             bytes: held.bytes.saturating_sub(kept.bytes),
         };
-        // One that openraft has put off is not asked for again until there is more to cut.
+        // Do not repeat a deferred purge until there is more to purge.
         if purge_to <= state.purge_to || !policy.is_due(purgeable, state.last_purge.elapsed()) {
             return Ok(());
         }
@@ -273,19 +265,19 @@ impl LogPurger {
                 member = format_args!("{id:x}"),
                 entries = missing.entries,
                 bytes = missing.bytes,
-                "a member lacks more of the log than is held for one member: it is cut, and the member needs the whole state"
+                "a member is further behind than the log retention allows: the log is purged, and the member needs a snapshot"
             );
         }
         (state.last_purge, state.purge_to) = (Instant::now(), purge_to);
-        tracing::debug!(purge_to, ?purgeable, kept = ?kept, "cutting the log");
+        tracing::debug!(purge_to, ?purgeable, kept = ?kept, "purging the log");
         let Some(last) = purge_to.checked_sub(1) else { return Ok(()) };
         self.core.raft.trigger().purge_log(last).await.map_err(|_| ())?;
-        // Only now: a stream that ended before openraft knows of the cut would be taken up again.
+        // Only after the purge is requested: openraft would restart a stream that ended earlier.
         self.retention.send_floor.fetch_max(purge_to, Ordering::Relaxed);
         Ok(())
     }
 
-    /// The first index that the log holds, or would.
+    /// The first index in the log, or the next one if the log is empty.
     fn first_index(&self) -> u64 {
         self.core.wal.purged().map_or(0, |purged| purged.index + 1)
     }
@@ -328,7 +320,7 @@ impl LogPurger {
 
 #[cfg(test)]
 impl PurgePolicy {
-    /// At once, and again; and a few KiB are kept.
+    /// Purges almost continuously and keeps a few KiB.
     pub(crate) const FAST: PurgePolicy = PurgePolicy {
         check_interval: Duration::from_millis(10),
         max_interval: Duration::from_millis(10),
@@ -346,7 +338,7 @@ impl PurgePolicy {
         ..PurgePolicy::DEFAULT
     };
 
-    /// As [`PurgePolicy::FAST`], with other limits for members that lack entries.
+    /// [`PurgePolicy::FAST`] with a different limit for lagging members.
     pub(crate) fn with_max_held(max_held: LogSize) -> PurgePolicy {
         let limits = RetentionLimits {
             max_held,
@@ -410,6 +402,6 @@ mod tests {
             let entries = 2_000_000;
             assert_eq!(max_held(volume, 1), LogSize { entries, bytes }, "of {volume:?}");
         }
-        assert_eq!(max_held(Some(1 << 40), 0).bytes, 64 * MIB, "a volume that is full holds little");
+        assert_eq!(max_held(Some(1 << 40), 0).bytes, 64 * MIB, "a full volume retains little");
     }
 }

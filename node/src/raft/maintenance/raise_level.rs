@@ -1,9 +1,7 @@
-//! Raising the feature level of the group, and what may not be used below it. In: what the members say that their programs know, and whether
-//! something holds the level. Out: `RaiseLevel`, in the log, when every member knows the next level. Absent: what a level means
-//! (`state::level`).
+//! Raises the group's feature level once every member supports the next one and nothing holds it.
 //!
-//! Every member, learners too, is asked right before the level is raised. What one said earlier does not count: its program may have been
-//! rolled back since, and a member above whose level the group goes cannot go on. So a member that does not answer holds the level.
+//! Every member, including learners, is queried right before the raise. An earlier response does not count: the member may have been rolled
+//! back since, and cannot run at a level that it does not support. An unreachable member therefore holds the level.
 
 use std::{
     sync::{
@@ -29,14 +27,12 @@ use crate::{
     state::{Command, Level, LevelSupport, Proposal},
 };
 
-/// How often a leader looks whether the level can be raised, as long as it knows a higher one. While no settings have been put, the first
-/// look comes as late: they may bring a hold, and in a new group an operator is about to put them.
+/// Interval between checks while the leader supports a higher level. The first check also waits this long for missing settings: in a new
+/// group an operator is about to write them, and they may hold the level.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// How often it is seen whether the settings are there.
 const SETTINGS_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// How long a member may take to say what it knows.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the entry may take. Meanwhile no member is taken in.
+/// Timeout of the `RaiseLevel` entry. No member can be added meanwhile.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest wait of a starting member for the level, once it knows a leader. A member that is down may hold the level indefinitely.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -53,16 +49,15 @@ impl From<LevelSupport> for FeatureLevels {
     }
 }
 
-/// What a look has found.
 enum CheckResult {
     Raised(Level),
-    /// Who or what holds the level, for a person.
+    /// Human-readable reasons why the level is held.
     Held(Vec<String>),
-    /// The membership is being changed, or this member has stopped leading.
+    /// A membership change is in progress, or this member has lost leadership.
     Retry,
 }
 
-/// A member of the group as it answered, or did not.
+/// The levels that a member supports. `levels` is `None` if it did not respond.
 struct MemberLevels {
     name: String,
     voter: bool,
@@ -70,25 +65,25 @@ struct MemberLevels {
 }
 
 impl MemberLevels {
-    /// Why the level may not become `next`, if it is for this member.
+    /// The reason why this member prevents a raise to `next`, if any.
     fn objection(&self, next: Level) -> Option<String> {
         let MemberLevels { name, voter, levels } = self;
         match levels {
-            None => Some(format!("{name} does not answer")),
-            Some(FeatureLevels { highest, .. }) if *highest < next.0 => Some(format!("{name} knows up to level {highest}")),
+            None => Some(format!("{name} does not respond")),
+            Some(FeatureLevels { highest, .. }) if *highest < next.0 => Some(format!("{name} supports up to level {highest}")),
             Some(FeatureLevels { hold_level: true, .. }) if *voter => Some(format!("{name} was started with --hold-level")),
             Some(_) => None,
         }
     }
 }
 
-/// Raises the level whenever this member leads, as far as that goes.
+/// The task that raises the level as far as possible while this member leads.
 pub(crate) struct LevelRaiser {
     core: Arc<Core>,
     changes: Arc<ChangeRunner>,
-    /// On the leader: who or what holds the level.
+    /// On the leader: the reasons why the level is held.
     pub(crate) held_by: watch::Sender<Vec<String>>,
-    /// Whether an operator may be about to put the first settings.
+    /// Whether an operator may be about to write the initial settings.
     expects_settings: AtomicBool,
 }
 
@@ -106,7 +101,7 @@ impl LevelRaiser {
         self.expects_settings.store(false, Ordering::Relaxed);
     }
 
-    /// Returns when this member has applied the newest level that it knows, when the level is held, or after [`SETTLE_TIMEOUT`].
+    /// Waits until this member has applied the highest level that it supports, the level is held, or [`SETTLE_TIMEOUT`] has passed.
     pub(crate) async fn settled(&self) {
         let (mut applied, mut leadership) = (self.core.views.subscribe(), self.core.leadership.subscribe());
         let reached = async { while self.level() < self.core.faults.max_level && applied.changed().await.is_ok() {} };
@@ -132,7 +127,7 @@ impl LevelRaiser {
         self.core.views.peek().level()
     }
 
-    /// Whether the settings or a reachable member hold the level. Followers ask too: the leader does not tell them.
+    /// Whether the settings or a reachable member hold the level. Followers query the members too, because the leader does not notify them.
     async fn is_held(&self) -> bool {
         if self.core.views.peek().settings().hold_level {
             return true;
@@ -166,18 +161,18 @@ impl LevelRaiser {
                 continue;
             }
             if checked_term.replace(leader_state.term) == Some(leader_state.term) {
-                // A new group goes through all levels at once: who has waited for one has waited for all.
+                // No delay after a successful raise, so that a new group passes through all levels at once.
                 if !raised {
                     tokio::time::sleep(CHECK_INTERVAL).await;
                 }
             } else {
-                // At the latest after a pause, so whether they are there makes no difference.
+                // The check runs after the timeout even without settings.
                 let _ = tokio::time::timeout(CHECK_INTERVAL, self.wait_for_settings()).await;
             }
             let result = self.try_raise(leader_state).await;
             raised = matches!(result, CheckResult::Raised(_));
             match result {
-                CheckResult::Raised(level) => tracing::info!(%level, "the feature level is raised: every member knows it"),
+                CheckResult::Raised(level) => tracing::info!(%level, "the feature level is raised: every member supports it"),
                 CheckResult::Held(reasons) => self.set_held_by(reasons),
                 CheckResult::Retry => {}
             }
@@ -190,7 +185,7 @@ impl LevelRaiser {
         }
     }
 
-    /// Told when it changes: a level may be held for weeks.
+    /// Logs only on change, because a level may be held for weeks.
     fn set_held_by(&self, reasons: Vec<String>) {
         self.held_by.send_if_modified(|current| {
             if *current == reasons {
@@ -206,7 +201,7 @@ impl LevelRaiser {
 
     async fn try_raise(&self, leader_state: Leadership) -> CheckResult {
         let _guard = self.changes.level_lock.lock().await;
-        // A hold that was acknowledged before is in force, also on a leader that has not applied it yet.
+        // A linearizable read, so that an acknowledged hold is honored even if this leader has not applied it yet.
         let Ok(ReadPoint { view, .. }) = internal_read(&self.core, Instant::now() + PEER_TIMEOUT).await else {
             return CheckResult::Retry;
         };
@@ -223,7 +218,7 @@ impl LevelRaiser {
         if !held.is_empty() {
             return CheckResult::Held(held);
         }
-        // Who was asked must be the group still, and this its leader.
+        // The queried members must still be the group, and this member must still be its leader.
         let settled = self.settled_members().map(|(membership, _)| membership);
         if settled != Some(membership)
             || self.core.leadership.borrow().term != leader_state.term
@@ -245,7 +240,7 @@ impl LevelRaiser {
         MemberLevels { name, voter, levels }
     }
 
-    /// Under this leader or not at all: the command is not handed on to another one, whose members may be others.
+    /// Proposes only locally. The command is never forwarded, because another leader may have different members.
     async fn write_level(&self, level: Level) -> CheckResult {
         let proposal = Proposal {
             time_ms: self.core.transport.clock().timestamp(),
@@ -255,14 +250,14 @@ impl LevelRaiser {
         match written {
             Ok(Ok(_)) => CheckResult::Raised(level),
             Ok(Err(error)) => {
-                tracing::debug!(%error, "the feature level is left for later");
+                tracing::debug!(%error, "the feature level was not raised; retrying later");
                 CheckResult::Retry
             }
             Err(_) => CheckResult::Retry,
         }
     }
 
-    /// The members, and where in the log they were last changed: none while a change is under way.
+    /// The log id of the membership, and its members. `None` while a change is in progress.
     fn settled_members(&self) -> Option<(Option<LogId>, Vec<MemberAddress>)> {
         let metrics = self.core.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -295,16 +290,19 @@ mod tests {
         let next = Level(2);
         assert_eq!(member(2, false, true).objection(next), None);
         assert_eq!(member(3, false, false).objection(next), None);
-        assert_eq!(member(1, false, false).objection(next).as_deref(), Some("m1 knows up to level 1"));
+        assert_eq!(
+            member(1, false, false).objection(next).as_deref(),
+            Some("m1 supports up to level 1")
+        );
         assert_eq!(
             member(2, true, true).objection(next).as_deref(),
             Some("m1 was started with --hold-level")
         );
-        assert_eq!(member(2, true, false).objection(next), None, "a learner has no say");
+        assert_eq!(member(2, true, false).objection(next), None, "a learner cannot hold the level");
         let unreachable = MemberLevels {
             levels: None,
             ..member(2, false, true)
         };
-        assert_eq!(unreachable.objection(next).as_deref(), Some("m1 does not answer"));
+        assert_eq!(unreachable.objection(next).as_deref(), Some("m1 does not respond"));
     }
 }

@@ -1,6 +1,7 @@
-//! What only the leader does of its own accord: it has expired records swept, the records of range deletes, old tombstones and the rows of
-//! deleted tenants reaped, and caches shrunk whose quota was lowered; a bounded piece of work per log entry, one entry at a time, and half of the
-//! time none. In: the latest view. Out: commands, proposed like any other. Absent: which rows go (`state` and `recency` decide).
+//! The leader's garbage collection. Sweeps expired records, reaps range deletes, old tombstones and deleted tenants, and shrinks caches
+//! whose quota was lowered.
+//!
+//! The work is proposed as ordinary commands: a bounded amount per log entry, one entry at a time, and idle for half of the time.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,36 +17,37 @@ use crate::{
     state::{Command, EntryId, Response, TenantId, View, WorkLimit},
 };
 
-/// The shortest pause between two sweeps that leave nothing behind, so that many records that expire one by one cost few commands.
+/// Minimum interval after a sweep that leaves nothing behind, so that records that expire one by one cost few commands.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
-/// How long a command may take before it is left for the next look.
+/// A command that takes longer is retried in a later iteration.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
-/// After a command pauses as much time as it took, up to this: those who write meanwhile have the log and the apply threads half of the time.
+/// After each command the task sleeps as long as the command took, up to this limit. That leaves the log and the apply threads to client
+/// writes for half of the time.
 const MAX_COOLDOWN: Duration = Duration::from_millis(200);
 
-/// Sweeps may be configured to be rare. Whether anything else is to be done is looked at this often all the same: what is remembered of requests
-/// has a bound, and what is not forgotten in time would keep new ones out.
+/// Other work is checked at least this often, however long the sweep interval is. The table of remembered requests is bounded, and entries
+/// that are not removed in time would block new ones.
 const MAX_SLEEP: Duration = Duration::from_secs(10);
 
-/// For so long a range delete is left to the member that was asked for it: it removes a small one itself, and counts the records.
+/// A range delete is left for this long to the member that received it, which reaps a small range itself and counts the records.
 const RANGE_GRACE_MS: u64 = 1_000;
 
-/// What is to be done next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Task {
     Sweep,
     /// The rows of deleted tenants.
     Reap,
-    /// What range deletes of this tenant hide.
+    /// The records hidden by this tenant's range deletes.
     ReapRange(TenantId),
-    /// Tombstones of this tenant that are old, or more than it keeps.
+    /// This tenant's tombstones that are too old or too many.
     ReapTombstones(TenantId),
-    /// What this cache has above a quota that was lowered.
+    /// This cache's records above a lowered quota.
     Shrink(TenantId),
 }
 
 impl Task {
-    /// A bounded piece of it; none when there is nothing to do, or the store cannot be read: that is met again by the next that must read it.
+    /// Builds a command for a bounded part of the task. Returns `None` if there is nothing to do, or on a store error, which the next
+    /// operation that depends on the read reports.
     async fn command(self, view: &Arc<View>, evictor: &Evictor) -> Option<Command> {
         let limit = WorkLimit::STEP;
         match self {
@@ -70,16 +72,16 @@ impl Task {
     }
 }
 
-/// Whose turn it is. While records expire without end those that were deleted must go too, and the other way round.
+/// Round-robin scheduler, so that continuous expiry does not starve reaping, or the reverse.
 struct Scheduler {
     swept_last: bool,
-    /// Whose range deletes were reaped last; none when it was deleted tenants that were.
+    /// The tenant whose range deletes were reaped last. `None` after deleted tenants were reaped.
     reaped_last: Option<TenantId>,
-    /// Whose tombstones were reaped last, and whether that was the last thing that was reaped.
+    /// The tenant whose tombstones were reaped last, and whether that was the most recent reap.
     tombstones_last: (Option<TenantId>, bool),
-    /// Which cache was shrunk last, and whether that was the last thing that was done beside sweeps.
+    /// The cache that was shrunk last, and whether that was the most recent task other than a sweep.
     shrunk_last: (Option<TenantId>, bool),
-    /// When the next sweep may come.
+    /// The earliest time of the next sweep.
     sweep_at: Instant,
 }
 
@@ -102,7 +104,7 @@ impl Scheduler {
         reap
     }
 
-    /// What is to be reaped next: each tenant with range deletes has its turn, and so have all deleted tenants together.
+    /// The next task other than a sweep. Each tenant with range deletes gets one slot per round, and all deleted tenants share one.
     fn next_reap(&self, view: &View, now_ms: u64) -> Option<Task> {
         let until_ms = now_ms.saturating_sub(RANGE_GRACE_MS);
         let range = |last| view.reap_range_due(last, until_ms).map(Task::ReapRange);
@@ -122,7 +124,7 @@ impl Scheduler {
         if was_last { rows().or_else(caches) } else { caches().or_else(rows) }
     }
 
-    /// How long to sleep when there is nothing to do now, and no sweep is wanted before `pause` is over.
+    /// The time to sleep when there is nothing to do and no sweep is needed within `interval`.
     fn idle_delay(&mut self, interval: Duration) -> Duration {
         let now = Instant::now();
         if now >= self.sweep_at {
@@ -131,7 +133,7 @@ impl Scheduler {
         self.sweep_at.saturating_duration_since(now).min(MAX_SLEEP)
     }
 
-    /// Notes what was done, and whether it has left more behind.
+    /// Records a completed task. `more` is true if it left work behind.
     fn done(&mut self, task: Task, more: bool) {
         self.swept_last = task == Task::Sweep;
         if task != Task::Sweep {
@@ -151,7 +153,7 @@ impl Scheduler {
     }
 }
 
-/// Where the leader has looked for expiries: at nothing twice while no entry is applied.
+/// Position of the leader's scan for expiries. Nothing is scanned twice until another entry is applied.
 #[derive(Default)]
 struct ExpiryScan {
     applied: Option<EntryId>,
@@ -159,7 +161,7 @@ struct ExpiryScan {
 }
 
 impl ExpiryScan {
-    /// When a sweep is due, if that is within `longest`.
+    /// The time at which a sweep is due, if that is within `interval`.
     async fn sweep_due(&mut self, view: &Arc<View>, now_ms: u64, interval: Duration) -> Option<u64> {
         let until_ms = now_ms.saturating_add(u64::try_from(interval.as_millis()).unwrap_or(u64::MAX));
         if view.next_expiry_ms() > until_ms {
@@ -172,7 +174,7 @@ impl ExpiryScan {
             };
         }
         let (view, from_ms) = (Arc::clone(view), self.until_ms);
-        // A store that cannot be read is met again by the next that must read it.
+        // A store error is reported by the next operation that depends on the read.
         let due = runtime::blocking(move || view.sweep_due(from_ms, until_ms)).await.ok()?.ok()?;
         self.until_ms = due.unwrap_or(u64::MAX).saturating_sub(1).min(now_ms);
         due
@@ -196,7 +198,7 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
         };
         drop(view);
         if let Some(idle) = task.filter(|_| command.is_none()) {
-            // It keeps no other chore waiting.
+            // Mark the task as done, so that it does not block the others.
             scheduler.done(idle, false);
         }
         let next = match task.zip(command) {
@@ -208,12 +210,12 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
                         started.elapsed().min(MAX_COOLDOWN)
                     }
                     Err(error) => {
-                        tracing::debug!(%error, "a sweep is left for later");
+                        tracing::debug!(%error, "a sweep failed; retrying later");
                         MIN_INTERVAL
                     }
                 }
             }
-            // A record written during the pause may expire within it; it is swept at its end, and absent for readers before.
+            // A record written during the sleep may also expire during it. Readers do not see it, and it is swept afterwards.
             None => scheduler.idle_delay(due.map_or(interval, |due| {
                 Duration::from_millis(due.saturating_sub(now_ms)).clamp(MIN_INTERVAL, interval)
             })),
@@ -229,7 +231,7 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
 mod tests {
     use super::*;
 
-    /// With a due expiry at every look the rows of deleted tenants still go, and while those do not end what expires still goes.
+    /// Neither continuous expiry nor continuous reaping starves the other.
     #[tokio::test(start_paused = true)]
     async fn sweeps_and_reaps_alternate() {
         let mut scheduler = Scheduler::new();
@@ -242,7 +244,7 @@ mod tests {
         assert_eq!(done, [true, false, true, false]);
     }
 
-    /// Requests are forgotten and deleted tenants go although records are swept once a day.
+    /// Remembered requests and deleted tenants are removed even if records are swept only once a day.
     #[tokio::test(start_paused = true)]
     async fn long_sweep_interval_does_not_delay_other_tasks() {
         const DAY: Duration = Duration::from_secs(86_400);

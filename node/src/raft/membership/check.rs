@@ -1,5 +1,4 @@
-//! The rules that a change must keep. In: a [`GroupProgress`] and the change. Out: that it holds already, that it may go on, or the rule that it
-//! breaks, in words. Absent: openraft, time, and every effect.
+//! Safety rules for membership changes, as pure functions of a [`GroupProgress`].
 
 use kvfleet_api::admin::MemberAddress;
 
@@ -13,22 +12,20 @@ use crate::{
     state::Level,
 };
 
-/// A member that lacks at most this many entries is caught up: at full load that is what is on its way …
+/// A member is caught up if it lacks at most this many entries, the number in flight at full load.
 pub(super) const MAX_LAG_ENTRIES: u64 = 1_000;
-/// … and at most this many bytes of them: as many as one append carries. Should its vote be needed at once, every write waits for that long.
-/// Less would keep a member that is sent values of a MiB one after the other from ever being caught up.
+/// A caught-up member also lacks at most this many bytes, the size of one append. If its vote is needed at once, writes wait until it has
+/// received them. With a lower limit, a member receiving a stream of 1 MiB values would never count as caught up.
 pub(super) const MAX_LAG_BYTES: u64 = 4 << 20;
-/// More voters make every write wait for more disks and add nothing that seven lack.
+/// More voters would make every write wait for more disks, without a practical gain.
 const MAX_VOTERS: usize = 7;
 
-/// What is to be done for a change.
+/// The next step for a valid change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Nothing.
     AlreadyDone,
-    /// First another voter must lead.
+    /// Another voter must become the leader first.
     TransferFirst,
-    /// Its steps.
     Proceed,
 }
 
@@ -38,7 +35,7 @@ pub(super) fn refuse<T>(refusal: Refusal, detail: String) -> Result<T, Membershi
     Err(MembershipError::Refused { refusal, detail })
 }
 
-/// Whether a change may begin.
+/// Checks whether a change may start.
 pub(super) fn check(group: &GroupProgress, change: &MemberChange) -> CheckResult {
     match change {
         MemberChange::AddLearner(new) => match find_existing(group, new, None)? {
@@ -51,7 +48,8 @@ pub(super) fn check(group: &GroupProgress, change: &MemberChange) -> CheckResult
     }
 }
 
-/// The member of this id, when it is in the group already; none when id, name and address are free. `instead_of` gives its own up.
+/// Returns the member if it is already in the group, or `None` if its id, name and address are free. The name and address of `instead_of`
+/// count as free.
 fn find_existing<'p>(
     group: &'p GroupProgress,
     new: &MemberAddress,
@@ -63,7 +61,8 @@ fn find_existing<'p>(
             return Ok(Some(existing));
         }
         let (other, address) = (&existing.name, &existing.peer);
-        let detail = format!("the id {id} belongs to {other} at {address}, not to {name} at {peer}; ask the new member for its own id");
+        let detail =
+            format!("the id {id} belongs to {other} at {address}, not to {name} at {peer}; use the id that the new member reports");
         return refuse(Refusal::IdTaken, detail);
     }
     let is_taken = |existing: &&MemberAddress| Some(existing.id) != instead_of && (existing.name == *name || existing.peer == *peer);
@@ -72,7 +71,8 @@ fn find_existing<'p>(
     };
     let (other, address) = (group.label(existing.id), &existing.peer);
     let detail = format!(
-        "the member {other} at {address} has the same name or address as {name} at {peer}; replace it, or give the new member others"
+        "the member {other} at {address} has the same name or address as {name} at {peer}; replace it, or give the new member a \
+             different name and address"
     );
     refuse(Refusal::AddressTaken, detail)
 }
@@ -87,7 +87,7 @@ fn promote(group: &GroupProgress, id: u64) -> CheckResult {
         Some(_) => {
             let voters: Vec<u64> = group.voters().chain([id]).collect();
             if voters.len() > MAX_VOTERS {
-                let detail = format!("the group has {MAX_VOTERS} voters, which is the most; remove one first");
+                let detail = format!("the group has {MAX_VOTERS} voters, which is the maximum; remove one first");
                 return refuse(Refusal::TooManyVoters, detail);
             }
             check_caught_up(group, id)?;
@@ -99,7 +99,7 @@ fn promote(group: &GroupProgress, id: u64) -> CheckResult {
 
 fn remove(group: &GroupProgress, id: u64) -> CheckResult {
     match group.member(id) {
-        // Whether it left or never came: it is not there, as was asked.
+        // Whether it has left or never joined, the requested state is reached.
         None => Ok(Verdict::AlreadyDone),
         Some(member) if !member.voter => Ok(Verdict::Proceed),
         Some(_) => {
@@ -135,7 +135,7 @@ fn replace(group: &GroupProgress, old: u64, new: &MemberAddress) -> CheckResult 
         (Some(_), Some(new)) if new.voter => format!("{name} ({}) votes already; remove {label}", new.id),
         (Some(_), _) => {
             let after: Vec<u64> = group.voters().filter(|voter| *voter != old).chain([new.id]).collect();
-            // It will be live before it votes.
+            // The new member is promoted only once it is live.
             check_quorum(group, &after, Some(new.id))?;
             let transfers = old == group.leader && after.iter().any(|voter| *voter != new.id);
             return Ok(if transfers { Verdict::TransferFirst } else { Verdict::Proceed });
@@ -144,34 +144,35 @@ fn replace(group: &GroupProgress, old: u64, new: &MemberAddress) -> CheckResult 
     refuse(Refusal::NoSuchMember, detail)
 }
 
-/// Whether a replacement that is caught up may vote.
+/// Checks whether the learner `new` may replace the voter `old` now.
 pub(super) fn check_swap(group: &GroupProgress, old: u64, new: u64) -> Result<(), MembershipError> {
     check_caught_up(group, new)?;
     let after: Vec<u64> = group.voters().filter(|voter| *voter != old).chain([new]).collect();
     check_quorum(group, &after, None)
 }
 
-/// Whether the member is heard and has what the group has, by entries and by bytes. Nothing else decides who may get a vote.
+/// Checks that a member is live and within both lag limits. This is the only readiness test for promotion.
 pub(super) fn check_caught_up(group: &GroupProgress, id: u64) -> Result<(), MembershipError> {
     let (backlog, member) = (group.backlog(id), group.label(id));
     if !group.is_live(id) {
-        let detail = format!("{member} is not heard (it lacks {backlog}); see that it runs and that its peer address can be reached");
+        let detail =
+            format!("{member} is not responding (it lacks {backlog}); make sure that it is running and that its peer address is reachable");
         return refuse(Refusal::NotCaughtUp, detail);
     }
     if backlog.snapshot || backlog.entries > MAX_LAG_ENTRIES || backlog.bytes > MAX_LAG_BYTES {
-        let detail = format!("{member} lacks {backlog}, and {}; ask again later", promotion_rule());
+        let detail = format!("{member} lacks {backlog}, and {}; try again later", promotion_rule());
         return refuse(Refusal::NotCaughtUp, detail);
     }
     Ok(())
 }
 
-/// For a message: when a member that lacks something may vote.
+/// Describes the lag limits, for error messages.
 pub(super) fn promotion_rule() -> String {
     let kib = MAX_LAG_BYTES >> 10;
     format!("may vote when it lacks at most {MAX_LAG_ENTRIES} entries and {kib} KiB")
 }
 
-/// Whether a majority of the voters that would be is live.
+/// Checks that a majority of the resulting `voters` is live.
 fn check_quorum(group: &GroupProgress, voters: &[u64], assume_live: Option<u64>) -> Result<(), MembershipError> {
     let count = voters.len();
     let needed = count / 2 + 1;
@@ -182,20 +183,19 @@ fn check_quorum(group: &GroupProgress, voters: &[u64], assume_live: Option<u64>)
         return Ok(());
     }
     let down = down.join(", ");
-    let detail =
-        format!("of the {count} voters that there would be, {live} are heard and {needed} are needed: bring back, or replace, {down}");
+    let detail = format!("of the resulting {count} voters, {live} are responding and {needed} are needed: bring back, or replace, {down}");
     refuse(Refusal::QuorumAtRisk, detail)
 }
 
-/// Whether a member with a program that knows these levels may come into a group of this one.
+/// Checks that a new member's binary supports the group's feature level.
 pub(super) fn check_level(new: &MemberAddress, levels: FeatureLevels, level: Level) -> Result<(), MembershipError> {
     if (levels.lowest..=levels.highest).contains(&level.0) {
         return Ok(());
     }
     let (MemberAddress { name, id, .. }, FeatureLevels { lowest, highest, .. }) = (new, levels);
     let detail = format!(
-        "the group is at feature level {level}, and the program of {name} ({id}) knows the levels {lowest} to {highest}: start it with a \
-         kvnode that knows level {level}"
+        "the group is at feature level {level}, and {name} ({id}) supports levels {lowest} to {highest}: start it with a kvnode that \
+         supports level {level}"
     );
     refuse(Refusal::LevelUnknown, detail)
 }

@@ -1,5 +1,4 @@
-//! Asking a group from outside, as a member that takes no part in it. In: addresses that members may have. Out: the leader's word. Absent:
-//! the decision (`replacement`, `join`), and what follows from it.
+//! Client for the `Release` and `Join` RPCs, used by a member that does not participate in the group.
 
 use std::time::Duration;
 
@@ -10,29 +9,24 @@ use crate::{
     raft::engine::encoding::{JoinMessage, JoinRequest, JoinResponse, ReleaseRequest, ReleaseResponse, RpcBody},
 };
 
-/// How long one member may take to say who it is.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the leader may take to answer, in times of an election: it asks and waits for the others first.
+/// Timeout of a release in election timeouts. The leader first waits for the other members.
 const RELEASE_TIMEOUT_FACTOR: u32 = 5;
 
-/// Why there is no word of a leader.
+/// Failure to reach the group's leader.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ContactError {
-    /// There is none to ask.
     #[error("no other member is known; name some with --members")]
     NoMember,
-    /// No member that answered knows a leader.
-    #[error("no leader answers ({last})")]
+    /// No responding member knows a leader.
+    #[error("no leader responds ({last})")]
     NoLeader {
-        /// What the last one that was asked said.
+        /// The result from the last address.
         last: String,
     },
 }
 
-/// Asks the members at these addresses for their leader's word, one after the other.
-///
-/// # Errors
-/// [`ContactError`].
+/// Sends a release request to each address in turn, until one yields the leader's response.
 pub async fn release(
     transport: &Transport,
     addresses: &[String],
@@ -43,7 +37,7 @@ pub async fn release(
     let mut last = None;
     for address in addresses {
         match request_release(transport, address, request, timeout).await {
-            Ok(ReleaseResponse::NotLeader(_)) => last = Some(format!("the member at {address} knows none")),
+            Ok(ReleaseResponse::NotLeader(_)) => last = Some(format!("the member at {address} knows no leader")),
             Ok(response) => return Ok(response),
             Err(error) => last = Some(error.to_string()),
         }
@@ -51,10 +45,7 @@ pub async fn release(
     Err(last.map_or(ContactError::NoMember, |last| ContactError::NoLeader { last }))
 }
 
-/// Asks the members at these addresses to take a member in, one after the other until one has the leader's word.
-///
-/// # Errors
-/// [`ContactError`].
+/// Sends a join request to each address in turn, until one yields the leader's response.
 pub async fn join(
     transport: &Transport,
     addresses: &[String],
@@ -64,7 +55,7 @@ pub async fn join(
     let mut last = None;
     for address in addresses {
         match request_join(transport, address, request, deadline).await {
-            Ok(JoinResponse::NoLeader) => last = Some(format!("the member at {address} finds none")),
+            Ok(JoinResponse::NoLeader) => last = Some(format!("the member at {address} cannot reach a leader")),
             Ok(response) => return Ok(response),
             Err(error) => last = Some(error.to_string()),
         }
@@ -74,13 +65,13 @@ pub async fn join(
 
 async fn request_join(transport: &Transport, address: &str, request: &JoinRequest, deadline: Instant) -> Result<JoinResponse, CallError> {
     let peer = identify(transport, address, deadline.min(Instant::now() + IDENTIFY_TIMEOUT)).await?;
-    // The asked member must say how far it is before we stop listening.
+    // Leave time for the progress report to arrive before the deadline.
     let timeout = deadline.saturating_duration_since(Instant::now()) * 9 / 10;
     let body = JoinMessage::new(u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX), request);
     call(transport, &peer, Lane::Calls, RpcMethod::Join, &body, deadline).await
 }
 
-/// Asks one member, and then the one that it takes for the leader.
+/// Sends the request to one member, and follows a redirect to the leader.
 async fn request_release(
     transport: &Transport,
     address: &str,

@@ -1,5 +1,5 @@
-//! Finishing what a lost leader had begun. In: the membership, on the leader. Out: one configuration where there were two. Absent:
-//! learners that were to replace a voter: they stay, and do no harm, until the replacement is asked for again.
+//! Finishes a joint consensus change that a previous leader left halfway. The learner of an unfinished replacement stays, harmlessly, until
+//! the replacement is requested again.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -7,8 +7,7 @@ use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver as _};
 
 use super::runner::ChangeRunner;
 
-/// Until openraft stops: whenever this member leads, two configurations hold and no change of its own is under way, goes on to the
-/// second of them.
+/// Leaves a committed joint configuration whenever this member leads and runs no change of its own. Runs until openraft stops.
 pub(crate) async fn finish_changes(changes: Arc<ChangeRunner>) {
     let core = &changes.core;
     let mut metrics = core.raft.metrics();
@@ -19,11 +18,11 @@ pub(crate) async fn finish_changes(changes: Arc<ChangeRunner>) {
                 && current.membership_config.log_id() == current.committed_membership_config.log_id()
         };
         if half_done && core.leadership.borrow().is_leader && changes.is_idle() {
-            tracing::info!("finishing the change of members that another leader has begun");
-            // A change of nothing: openraft leaves the first configuration.
+            tracing::info!("finishing a membership change that another leader started");
+            // An empty change makes openraft leave the joint configuration.
             let no_op = ChangeMembers::AddVoterIds(BTreeSet::new());
             if let Err(error) = core.raft.change_membership(no_op, false).await {
-                tracing::info!(%error, "the change of members could not be finished; trying again");
+                tracing::info!(%error, "the membership change could not be finished; retrying");
             }
         }
         if metrics.changed().await.is_err() {

@@ -1,4 +1,4 @@
-//! Forming a group. In: its members, once. Out: the same group on all of them. Absent: who they are (the operator, or `standalone`, says it).
+//! Forms a new group from a member list, which the operator or `standalone` supplies.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ pub(crate) async fn initialize(core: &Core, members: Vec<MemberAddress>) -> Resu
         tracing::warn!(
             listed = listed.peer,
             advertised = core.settings.peer_advertise,
-            "the group is formed with another address of this member than it advertises"
+            "the member list has a different address for this member than the one it advertises"
         );
     }
     match core.raft.initialize(listed.clone()).await {

@@ -1,5 +1,4 @@
-//! A change on its way to the leader. In: a change that is wished for, on any member. Out: that it holds, why it is refused, or how far it is.
-//! Absent: carrying it out (`carry_out`).
+//! Routes a membership change from any member to the leader, with retries until the deadline.
 
 use std::sync::Arc;
 
@@ -40,7 +39,7 @@ impl ChangeRunner {
         }
     }
 
-    /// For another member: if this one leads.
+    /// Handles a change forwarded by another member, if this one is the leader.
     pub(crate) async fn change_forwarded(self: &Arc<Self>, change: MemberChange, deadline: Instant) -> ChangeResponse {
         let current = *self.core.leadership.borrow();
         if self.core.is_draining() || !current.is_leader {
@@ -49,12 +48,12 @@ impl ChangeRunner {
         self.change_as_leader(&change, current, deadline).await
     }
 
-    /// Changes may be asked for twice, so nothing is unknown here: what was not answered is asked again.
+    /// Changes are idempotent, so a request without a response is simply retried.
     async fn forward_change(&self, change: &MemberChange, leader: u64, deadline: Instant) -> ChangeResponse {
         let Some(peer) = self.core.address_of(leader) else {
             return ChangeResponse::Retry;
         };
-        // The leader must say how far it is before we stop listening.
+        // Leave time for the leader's progress report to arrive before the deadline.
         let timeout = deadline.saturating_duration_since(Instant::now()) * 9 / 10;
         let request = MembershipRequest::Change {
             timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
@@ -68,7 +67,9 @@ impl ChangeRunner {
         };
         match response.map(ChangeResponse::decode) {
             Ok(Ok(response)) => response,
-            Ok(Err(error)) => ChangeResponse::Done(Err(MembershipError::Failed(format!("the leader's answer cannot be read: {error}")))),
+            Ok(Err(error)) => ChangeResponse::Done(Err(MembershipError::Failed(format!(
+                "cannot decode the leader's response: {error}"
+            )))),
             Err(_) => ChangeResponse::Retry,
         }
     }

@@ -1,5 +1,4 @@
-//! Taking a new member in. In: its wish, with a join token or with the place of a member that was released. Out: it votes, or why not.
-//! Absent: the change of members itself (`change`).
+//! Admits a blank member that presents a join token or replaces a released voter.
 
 use std::sync::{Arc, OnceLock};
 
@@ -17,10 +16,9 @@ use crate::{
     state::{Command, Response},
 };
 
-/// Says what a join token says, or why it lets no member in.
+/// Verifies a join token. Returns its claims, or the reason why it is invalid.
 pub type JoinTokenVerifier = Box<dyn Fn(&str) -> Result<JoinClaims, String> + Send + Sync>;
 
-/// Lets members in.
 pub(crate) struct JoinHandler {
     writes: Arc<WriteRouter>,
     changes: Arc<ChangeRunner>,
@@ -37,11 +35,11 @@ impl JoinHandler {
     }
 
     pub(crate) fn set_verifier(&self, verifier: JoinTokenVerifier) {
-        // The first one stays: there is one set of keys.
+        // The first verifier is kept: there is only one set of keys.
         let _ = self.verifier.set(verifier);
     }
 
-    /// Takes a new member in. May be asked for again and again.
+    /// Adds a new member as a voter. Idempotent.
     pub(crate) async fn join(&self, request: JoinRequest, deadline: Instant) -> JoinResponse {
         let JoinRequest {
             credential,
@@ -53,8 +51,8 @@ impl JoinHandler {
         }
     }
 
-    /// The log decides which member the token lets in, before any is let in: so it works once, whichever member leads and whichever has left since. The
-    /// member that it is for may show it again, after a crash on its way.
+    /// The token is bound to a member id in the log before any member is added, so it admits only one member, regardless of leader changes
+    /// and removals. That member may present it again after a crash.
     async fn join_with_token(&self, token: &str, joiner: MemberAddress, deadline: Instant) -> JoinResponse {
         let Some(verifier) = self.verifier.get() else {
             return JoinResponse::NoLeader;
@@ -93,7 +91,7 @@ impl JoinHandler {
     }
 
     async fn replace(&self, replaces: u64, joiner: MemberAddress, deadline: Instant) -> JoinResponse {
-        // A newcomer that was lost in its turn while it caught up: its name and address would stand in the way permanently.
+        // Remove learners of the same name that were lost while catching up. Their name and address would block the replacement forever.
         let is_stale = |member: &MemberAddress| !member.voter && member.id != joiner.id && member.name == joiner.name;
         for MemberAddress { id, .. } in self.members().into_iter().filter(is_stale) {
             if let Err(error) = self.changes.change_members(MemberChange::Remove { id }, deadline).await {

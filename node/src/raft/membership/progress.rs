@@ -1,5 +1,4 @@
-//! What a leader sees of its group, as the rules of membership need it. In: openraft's metrics. Out: members, and how far and how long ago
-//! each was heard. Absent: judging it (`check`).
+//! The leader's knowledge of each member's replication progress and liveness, as input to the membership rules.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -13,35 +12,30 @@ use crate::{
     raft::{core::Core, engine::types::members},
 };
 
-/// A group as its leader sees it.
 #[derive(Clone, Debug)]
 pub(super) struct GroupProgress {
-    /// The leader.
     pub(super) leader: u64,
-    /// By id; while two configurations hold, a member that votes in one of them is a voter.
+    /// Sorted by id. During joint consensus, a member that votes in either configuration is a voter.
     pub(super) members: Vec<MemberAddress>,
-    /// The last log index of the leader.
     pub(super) last_log_index: u64,
-    /// The others.
     pub(super) peers: BTreeMap<u64, PeerProgress>,
-    /// A member that was not heard for this long is not live.
+    /// A member that has not responded for this long is not live.
     pub(super) alive_within: Duration,
 }
 
-/// What the leader knows of another member.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct PeerProgress {
-    /// The last log index that it is known to have stored.
+    /// The last log index that the member is known to have stored.
     pub(super) matched: Option<u64>,
-    /// How long ago it answered.
+    /// Time since the member last responded.
     pub(super) last_ack: Option<Duration>,
-    /// Bytes of the entries that it lacks, as far as the leader has them.
+    /// Size of the missing entries that the leader still has.
     pub(super) bytes: u64,
-    /// It lacks entries that the leader has dropped, so it is sent a snapshot first.
+    /// The member lacks purged entries, so it must receive a snapshot first.
     pub(super) needs_snapshot: bool,
 }
 
-/// What a member lacks of the leader's log.
+/// The part of the leader's log that a member lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Backlog {
     pub(super) entries: u64,
@@ -55,7 +49,7 @@ impl fmt::Display for Backlog {
         if *snapshot {
             return write!(
                 formatter,
-                "{entries} entries, the first of which the leader has dropped, so it is sent the whole state"
+                "{entries} entries, some of which the leader has purged, so it is sent the whole state"
             );
         }
         write!(formatter, "{entries} entries of {} KiB", bytes.div_ceil(1 << 10))
@@ -80,19 +74,19 @@ impl GroupProgress {
         id == self.leader || last_ack().is_some_and(|age| age <= self.alive_within)
     }
 
-    /// Entries that the member lacks; all of them while nothing is known.
+    /// Number of entries that the member lacks; all of them if its progress is unknown.
     pub(super) fn lag(&self, id: u64) -> u64 {
         if id == self.leader {
             return 0;
         }
         let matched = self.peers.get(&id).and_then(|peer| peer.matched);
-        // Indexes start at 0, so one that has nothing lacks one more than the last index.
+        // Indexes start at 0, so an empty member lacks one more entry than the last index.
         matched.map_or(self.last_log_index.saturating_add(1), |matched| {
             self.last_log_index.saturating_sub(matched)
         })
     }
 
-    /// What the member lacks; all that there is while nothing is known of it.
+    /// The whole log if the member's progress is unknown.
     pub(super) fn backlog(&self, id: u64) -> Backlog {
         let peer = self.peers.get(&id).copied().unwrap_or_default();
         Backlog {
@@ -102,7 +96,7 @@ impl GroupProgress {
         }
     }
 
-    /// For a message: `name (id)`.
+    /// Formats a member as `name (id)`.
     pub(super) fn label(&self, id: u64) -> String {
         match self.member(id) {
             Some(member) => format!("{} ({id})", member.name),
@@ -111,8 +105,8 @@ impl GroupProgress {
     }
 }
 
-/// As [`group_progress`], with every member asked whether it is there: one that has just gone is still "heard" for a while, and a
-/// change that waits for its disk would stop all writes.
+/// Like [`group_progress`], but pings every member first. A member that has just failed still counts as live for a while, and a change that
+/// depends on it would block all writes.
 pub(super) async fn probe_progress(core: &Core) -> Option<GroupProgress> {
     group_progress(core)?;
     let deadline = Instant::now() + core.settings.election_timeout;
@@ -128,7 +122,7 @@ pub(super) async fn probe_progress(core: &Core) -> Option<GroupProgress> {
     Some(group)
 }
 
-/// None while this member does not lead.
+/// Returns `None` unless this member is the leader.
 pub(super) fn group_progress(core: &Core) -> Option<GroupProgress> {
     let metrics = core.raft.metrics();
     let metrics = metrics.borrow_watched();

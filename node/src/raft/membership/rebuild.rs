@@ -1,5 +1,5 @@
-//! A change of the voters without a quorum, as etcd's `--force-new-cluster`. In: the log of a member whose Raft does not run. Out: the same
-//! log with one more entry. Entries that were not known to be committed are kept: the lost leader may have acknowledged them.
+//! Forces a new membership without a quorum, like etcd's `--force-new-cluster`, by appending an entry to the log while Raft is stopped.
+//! Entries not known to be committed are kept, because the lost leader may have acknowledged them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,13 +17,10 @@ use crate::{
     },
 };
 
-/// Makes `itself` the only voter, from `term` on. Repeated for the same term it changes nothing.
-///
-/// # Errors
-/// When the log cannot be written.
+/// Makes `member` the only voter, starting at `term`. Repeating it with the same term changes nothing.
 pub async fn force_single_voter(wal: &Wal, applied: Option<LogId>, member: &MemberAddress, term: u64) -> io::Result<()> {
     let log = LogStore::new(wal.clone());
-    // After a crash behind a snapshot the state is ahead of the log, and an entry below it would never be applied.
+    // After a crash that follows a snapshot install, the state is ahead of the log, and an entry below it would never be applied.
     if let Some(applied) = applied.filter(|applied| wal.last().is_none_or(|last| last.index < applied.index)) {
         log.write_durably(|wal, done| wal.purge_through(applied, done)).await?;
     }
@@ -45,7 +42,7 @@ pub async fn force_single_voter(wal: &Wal, applied: Option<LogId>, member: &Memb
         },
         payload: encode_payload(&Payload::Membership(membership)),
     };
-    // The vote first: no entry may be of a term above it.
+    // Save the vote first: no entry may have a higher term than the vote.
     log.write_durably(|wal, done| wal.save_vote(vote, done)).await?;
     log.write_durably(|wal, done| wal.append(vec![entry], done)).await
 }

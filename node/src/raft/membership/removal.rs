@@ -1,6 +1,5 @@
-//! A member that was removed and may not know: a leader stops sending to a member that is not in the new configuration, often before that one
-//! is told. In: what the other members say is committed. Out: the certainty that this member has left permanently. Absent: what a
-//! removed member does (`lifecycle`).
+//! Detects that this member was removed, by polling the other members for their committed membership. A leader stops replicating to a
+//! removed member, often before that member has received the change.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,10 +16,9 @@ use crate::{
     },
 };
 
-/// Between two rounds of asking, and how long one answer may take.
+/// Interval between polling rounds, and the timeout of each request.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What this member knows to be committed, for another that asks.
 pub(crate) fn committed_membership(core: &Core) -> CommittedMembership {
     let metrics = core.raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -31,7 +29,7 @@ pub(crate) fn committed_membership(core: &Core) -> CommittedMembership {
     }
 }
 
-/// While no leader is heard, asks the others whether this member still belongs to them.
+/// While there is no contact with a leader, checks whether this member still belongs to the group.
 pub(crate) async fn detect_removal(core: Arc<Core>, status: Arc<StatusWatch>) {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -48,8 +46,8 @@ pub(crate) async fn detect_removal(core: Arc<Core>, status: Arc<StatusWatch>) {
             };
             if is_removed_by(&core, &committed) {
                 tracing::warn!(
-                    told_by = format_args!("{:x}", peer.id),
-                    "this member was removed from its group; its data is of no use to it any more"
+                    reported_by = format_args!("{:x}", peer.id),
+                    "this member was removed from its group; its data is obsolete"
                 );
                 core.raft.runtime_config().elect(false);
                 core.removed.send_replace(true);
@@ -67,8 +65,8 @@ fn has_lost_leader(core: &Core) -> bool {
         && status.last_heartbeat_age.is_none_or(|age| age > core.settings.alive_within())
 }
 
-/// A committed membership without this member, not older than the last one known here, in which it may still be: a blank member has no
-/// others to ask, so it cannot be one from before this member came; and a member that has left never comes back.
+/// Whether `committed` excludes this member and is at least as recent as the local membership. It cannot predate this member's joining,
+/// because a blank member has no peers to poll. A removed member never returns.
 fn is_removed_by(core: &Core, committed: &CommittedMembership) -> bool {
     let metrics = core.raft.metrics();
     let metrics = metrics.borrow_watched();

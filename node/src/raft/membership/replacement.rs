@@ -1,9 +1,9 @@
-//! May a member put its data aside and come back as a new one? In: the question, from a member that is quarantined, blank, or not heard of
-//! by its group any more. Out: the leader's word, after a look at the group as it is at this moment. Absent: the new member (`join`), and
-//! what the asker does then (`lifecycle`).
+//! Decides on the leader whether a member may set its data aside and rejoin under a new id. The request comes from a member that is
+//! quarantined, blank or out of contact with its group.
 //!
-//! The damaged copy may be the last one of something. So it is put aside only while the group can do without it: at least three voters, all
-//! the others heard within two heartbeats and with everything that was committed when they were asked, and nothing else being changed.
+//! A damaged copy may be the last copy of some data, so it is released only while the group can do without it. That requires at least three
+//! voters, no membership change in progress, and every other voter to have responded within two heartbeats and to have all entries
+//! committed at the time of the request.
 
 use openraft::{Instant as _, RaftMetrics, async_runtime::watch::WatchReceiver as _};
 use tokio::time::Instant;
@@ -18,14 +18,14 @@ use crate::raft::read::linearizable::read_index;
 /// With fewer voters a lost copy cannot be spared.
 const MIN_VOTERS: usize = 3;
 
-/// Answers a member's question. `asker` is the id that the asker has now.
+/// Handles a release request. `sender` is the current id of the requesting member.
 pub(crate) async fn release(core: &Core, sender: u64, request: ReleaseRequest) -> ReleaseResponse {
     let leadership = *core.leadership.borrow();
     if !leadership.is_leader {
         let leader = leadership.leader.filter(|leader| *leader != core.settings.id);
         return ReleaseResponse::NotLeader(leader.and_then(|leader| core.address_of(leader)));
     }
-    // A leader that was replaced without noticing must not let any member put data aside.
+    // A deposed leader must not allow any member to set its data aside.
     let deadline = Instant::now() + core.settings.grace();
     let read = tokio::time::timeout_at(deadline, read_index(core, Barrier::Quorum)).await;
     if !matches!(read, Ok(ReadIndex::At { .. })) {
@@ -36,7 +36,7 @@ pub(crate) async fn release(core: &Core, sender: u64, request: ReleaseRequest) -
     let (old, committed) = {
         let current = metrics.borrow_and_update();
         if !is_settled(&current) {
-            return ReleaseResponse::Refused("the group's members are being changed at the moment".to_owned());
+            return ReleaseResponse::Refused("a membership change is in progress".to_owned());
         }
         let members = members(current.membership_config.membership());
         let is_member = |id: u64| members.iter().any(|member| member.id == id);
@@ -44,7 +44,7 @@ pub(crate) async fn release(core: &Core, sender: u64, request: ReleaseRequest) -
             Some(old) if is_member(old) => Some(old),
             Some(_) => return ReleaseResponse::NotMember,
             None if is_member(sender) => return ReleaseResponse::StillMember,
-            // A newcomer that was lost while it caught up has the same name, and no place.
+            // Prefer the voter: a learner that was lost while catching up has the same name.
             None => {
                 let same_name = members.iter().filter(|member| member.name == name);
                 same_name.max_by_key(|member| member.voter).map(|member| member.id)
@@ -62,7 +62,7 @@ pub(crate) async fn release(core: &Core, sender: u64, request: ReleaseRequest) -
             Some(old) => (old, current.cluster_committed),
         }
     };
-    // A member that takes part is heard within the time of an election, also by a leader that is new.
+    // An active member responds within one election timeout, even to a new leader.
     tokio::time::sleep(core.settings.election_timeout).await;
     let deadline = Instant::now() + core.settings.grace();
     loop {
@@ -79,13 +79,13 @@ pub(crate) async fn release(core: &Core, sender: u64, request: ReleaseRequest) -
     }
 }
 
-/// Why the group cannot do without `old`; none if it can.
+/// The reason why the group cannot do without `old`, if any.
 fn release_blocker(core: &Core, current: &RaftMetrics<Types>, old: u64, committed: Option<LogId>) -> Option<String> {
     let (Some(matched), Some(acked)) = (&current.replication, &current.heartbeat) else {
-        return Some("the member that was asked does not lead any more".to_owned());
+        return Some("the contacted member is not the leader any more".to_owned());
     };
     if !is_settled(current) {
-        return Some("the group's members are being changed at the moment".to_owned());
+        return Some("a membership change is in progress".to_owned());
     }
     let voters: Vec<u64> = current.membership_config.voter_ids().collect();
     if voters.len() < MIN_VOTERS {
@@ -97,18 +97,18 @@ fn release_blocker(core: &Core, current: &RaftMetrics<Types>, old: u64, committe
     let max_age = core.settings.recent_ack();
     let age = |id: &u64| acked.get(id).and_then(Option::as_ref).map(|at| at.elapsed());
     if age(&old).is_some_and(|age| age <= max_age) {
-        return Some(format!("member {old:x} takes part: stop it before it is replaced"));
+        return Some(format!("member {old:x} is still active: stop it before it is replaced"));
     }
     voters.iter().filter(|id| **id != old && **id != core.settings.id).find_map(|id| {
         if age(id).is_none_or(|age| age > max_age) {
-            return Some(format!("member {id:x} is not heard: the group cannot spare another copy"));
+            return Some(format!("member {id:x} is not responding: the group cannot spare another copy"));
         }
         let behind = matched.get(id).and_then(Option::as_ref).map(|matched| matched.index) < committed.map(|id| id.index);
         behind.then(|| format!("member {id:x} has not caught up: the group cannot spare another copy"))
     })
 }
 
-/// Whether the last change of the members is over.
+/// Whether the last membership change is complete and committed.
 fn is_settled(current: &RaftMetrics<Types>) -> bool {
     let membership = &current.membership_config;
     membership.membership().get_joint_config().len() == 1 && membership.log_id().as_ref() <= current.cluster_committed.as_ref()

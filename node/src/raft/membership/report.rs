@@ -1,4 +1,4 @@
-//! The members and their change, as people are shown them. In: what the leader knows. Out: the contract's types. Absent: any decision.
+//! Converts the members and the running membership change to admin API types.
 
 use std::time::SystemTime;
 

@@ -1,5 +1,5 @@
-//! A change, carried out by the leader. In: a change that keeps the rules. Out: its outcome, to every caller that asked for it, and how far it
-//! is. Absent: what happens when leadership is lost halfway: the caller asks the next leader.
+//! Runs membership changes on the leader, and reports the result or the progress to every caller. If leadership is lost midway, the callers
+//! retry on the next leader.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,33 +36,30 @@ use crate::{
     runtime,
 };
 
-/// How long a member may take to say who it is.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long handing over may take before the removal of the leader is refused.
+/// Removing the leader is refused if its leadership transfer takes longer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
-/// A member that is silent for this long while it should catch up holds no caller up any longer.
+/// A replacement fails if the new member is unresponsive for this long while catching up.
 const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Between two looks at how far a member is.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What a change is doing.
+/// The current stage of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// A new learner is being made known.
+    /// The new member is being added as a learner.
     Adding,
-    /// It lacks this.
+    /// The learner is catching up.
     CatchingUp { backlog: Backlog },
     /// The voters are being changed.
     Committing,
 }
 
-/// A change under way.
 pub(super) struct RunningChange {
     pub(super) change: MemberChange,
     pub(super) started_at: SystemTime,
     pub(super) stage: watch::Sender<Stage>,
     result: watch::Sender<Option<ChangeResponse>>,
-    /// Set when its new member is to be removed instead.
+    /// Set when a request removes the change's new member.
     cancelled: watch::Sender<bool>,
 }
 
@@ -76,10 +73,13 @@ impl RunningChange {
             }
             Stage::Committing => "the voters are being changed".to_owned(),
         };
-        format!("{} goes on since {seconds} s: {stage}; GET /admin/members follows it", self.change)
+        format!(
+            "{} has been running for {seconds} s: {stage}; GET /admin/members shows its progress",
+            self.change
+        )
     }
 
-    /// The end, or a progress report at the deadline.
+    /// Waits for the result, or returns a progress report at the deadline.
     async fn wait(&self, deadline: Instant) -> ChangeResponse {
         let mut result = self.result.subscribe();
         match tokio::time::timeout_at(deadline, result.wait_for(Option::is_some)).await {
@@ -89,11 +89,11 @@ impl RunningChange {
     }
 }
 
-/// The changes of members that this member carries out while it leads, one at a time.
+/// Runs membership changes on the leader, one at a time.
 pub(crate) struct ChangeRunner {
     pub(super) core: Arc<Core>,
     running: Mutex<Option<Arc<RunningChange>>>,
-    /// Held while it is decided whether the level is raised, and while a new member is looked at and taken in: the one counts on the other.
+    /// Held while deciding to raise the feature level, and while checking and adding a member. Each depends on the other not changing.
     pub(crate) level_lock: tokio::sync::Mutex<()>,
 }
 
@@ -106,7 +106,6 @@ impl ChangeRunner {
         }
     }
 
-    /// Whether no change runs.
     pub(crate) fn is_idle(&self) -> bool {
         self.running().is_none()
     }
@@ -115,7 +114,7 @@ impl ChangeRunner {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// On the leader: joins the same change, refuses another one, or begins.
+    /// Joins an identical running change, refuses the request if a different one is running, or starts the change.
     pub(super) async fn change_as_leader(
         self: &Arc<Self>,
         change: &MemberChange,
@@ -130,7 +129,10 @@ impl ChangeRunner {
                     return running.wait(deadline).await;
                 }
                 if !cancels(&running.change, change) {
-                    let detail = format!("another change runs, and there is one at a time: {}", running.progress());
+                    let detail = format!(
+                        "only one change can run at a time, and another is in progress: {}",
+                        running.progress()
+                    );
                     return ChangeResponse::Done(refuse(Refusal::OtherChange, detail));
                 }
                 running.cancelled.send_replace(true);
@@ -147,16 +149,16 @@ impl ChangeRunner {
                     Ok(()) => return ChangeResponse::Retry,
                     Err(TransferError::Failed(reason)) => return ChangeResponse::Done(Err(MembershipError::Failed(reason))),
                     Err(error @ (TransferError::NoOtherVoter | TransferError::Deadline)) => {
-                        let detail = format!("{change} needs another leader first: {error}; see that the other voters are caught up");
+                        let detail = format!("{change} needs another leader first: {error}; make sure that the other voters are caught up");
                         return ChangeResponse::Done(refuse(Refusal::QuorumAtRisk, detail));
                     }
                 },
                 Ok(Verdict::Proceed) => match self.start(change, leader_state) {
                     Some(running) => return running.wait(deadline).await,
-                    // Another caller was quicker.
+                    // Another caller started a change first.
                     None => continue,
                 },
-                // A leader that has just been elected has not heard every member yet.
+                // A newly elected leader has not had a response from every member yet.
                 Err(MembershipError::Refused {
                     refusal: Refusal::QuorumAtRisk | Refusal::NotCaughtUp,
                     ..
@@ -173,7 +175,7 @@ impl ChangeRunner {
         if slot.is_some() {
             return None;
         }
-        tracing::info!(%change, "changing the members");
+        tracing::info!(%change, "starting a membership change");
         let running = Arc::new(RunningChange {
             change: change.clone(),
             started_at: SystemTime::now(),
@@ -199,10 +201,10 @@ impl ChangeRunner {
             () = wait_until(&mut leadership, |current| !(current.is_leader && current.term == leader_state.term)) => ChangeResponse::Retry,
             _ = cancelled.wait_for(|cancelled| *cancelled) => ChangeResponse::Done(refuse(
                 Refusal::OtherChange,
-                format!("{} was given up: its new member is removed", running.change),
+                format!("{} was cancelled: its new member is being removed", running.change),
             )),
         };
-        tracing::info!(change = %running.change, ?result, "the change of members has ended");
+        tracing::info!(change = %running.change, ?result, "the membership change has ended");
         *self.running() = None;
         running.result.send_replace(Some(result));
     }
@@ -229,7 +231,6 @@ impl ChangeRunner {
                     }
                 }
                 self.catch_up(running, *old, new.id).await?;
-                // No caller may stop it here any more, so it is not said to be giving up either.
                 running.stage.send_replace(Stage::Committing);
                 self.commit(ChangeMembers::Batch(vec![
                     ChangeMembers::RemoveVoters(BTreeSet::from([*old])),
@@ -240,21 +241,21 @@ impl ChangeRunner {
         }
     }
 
-    /// Makes a blank member known as a learner. It is asked who it is, at the address that the others will use: an id that was in a group
-    /// before is never taken again, because a member that bears it may have lost what it once acknowledged.
+    /// Adds a blank member as a learner, after verifying its identity at the address that the others will use. An id that has been in a
+    /// group is never accepted again, because that member may have lost entries that it acknowledged.
     async fn add(&self, new: &MemberAddress) -> Result<ChangeResponse, MembershipError> {
-        // What is found here must hold until the member is in the log: the level is not raised meanwhile.
+        // The level check below must stay valid until the member is in the log, so the level must not be raised meanwhile.
         let _guard = self.level_lock.lock().await;
         let MemberAddress { id, name, peer, .. } = new;
         let identity = match self.core.transport.identify(peer, Instant::now() + IDENTIFY_TIMEOUT).await {
             Ok(identity) => identity,
             Err(error) => {
-                let detail = format!("{name} does not answer at {peer}: {error}; start it first");
+                let detail = format!("{name} does not respond at {peer}: {error}; start it first");
                 return refuse(Refusal::Unreachable, detail);
             }
         };
         if identity.id != *id {
-            let detail = format!("at {peer} there is {} ({}), not {name} ({id})", identity.name, identity.id);
+            let detail = format!("the member at {peer} is {} ({}), not {name} ({id})", identity.name, identity.id);
             return refuse(Refusal::Unreachable, detail);
         }
         if !identity.blank {
@@ -262,7 +263,7 @@ impl ChangeRunner {
                 format!("{name} ({id}) has been in a group already, and an id is never used again; start it with an empty data directory");
             return refuse(Refusal::NotBlank, detail);
         }
-        // A level that an earlier leader has raised is in what a quorum says is committed.
+        // A quorum read includes any level that an earlier leader has raised.
         let Ok(point) = internal_read(&self.core, Instant::now() + IDENTIFY_TIMEOUT).await else {
             return Ok(ChangeResponse::Retry);
         };
@@ -270,7 +271,7 @@ impl ChangeRunner {
         self.commit(ChangeMembers::AddNodes(BTreeMap::from([(*id, new.into())]))).await
     }
 
-    /// Waits until the learner may vote.
+    /// Waits until the learner can be promoted.
     async fn catch_up(&self, running: &RunningChange, old: u64, new: u64) -> Result<(), MembershipError> {
         let mut silent_since = Instant::now();
         loop {
@@ -282,7 +283,7 @@ impl ChangeRunner {
                 backlog: group.backlog(new),
             });
             let refused = match check::check_swap(&group, old, new) {
-                // Once more, now that it would be: this time every member is asked.
+                // Check again before promoting, this time with a ping to every member.
                 Ok(()) => {
                     let Some(group) = probe_progress(&self.core).await else { continue };
                     match check::check_swap(&group, old, new) {
@@ -301,7 +302,7 @@ impl ChangeRunner {
         }
     }
 
-    /// Has openraft write it: for voters a joint configuration, then the new one alone. A member that is in neither any more is forgotten.
+    /// Commits the change through openraft: for voters a joint configuration, then the new one. A member in neither is dropped.
     async fn commit(&self, changes: ChangeMembers<u64, Member>) -> Result<ChangeResponse, MembershipError> {
         let until = Instant::now() + self.core.settings.election_timeout;
         let mut metrics = self.core.raft.metrics();
@@ -309,7 +310,7 @@ impl ChangeRunner {
             metrics.borrow_and_update();
             match self.core.raft.change_membership(changes.clone(), false).await {
                 Ok(_) => return Ok(ChangeResponse::Done(Ok(()))),
-                // A membership of the leader before this one is not committed yet; it will be, with this leader's first entry.
+                // The previous leader's membership is not committed yet. This leader's first entry will commit it.
                 Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_))))
                     if Instant::now() < until =>
                 {
@@ -319,7 +320,7 @@ impl ChangeRunner {
                     return Ok(ChangeResponse::Retry);
                 }
                 Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error))) => {
-                    let detail = format!("the membership cannot be changed now: {error}; ask again");
+                    let detail = format!("the membership cannot be changed now: {error}; try again");
                     return refuse(Refusal::OtherChange, detail);
                 }
                 Err(RaftError::APIError(error @ ClientWriteError::PreconditionFailed(_))) => {
@@ -331,7 +332,7 @@ impl ChangeRunner {
     }
 }
 
-/// Removing the member that a replacement waits for ends the replacement.
+/// Removing the new member of a running replacement cancels the replacement.
 fn cancels(running: &MemberChange, requested: &MemberChange) -> bool {
     match (running, requested) {
         (MemberChange::Replace { new, .. }, MemberChange::Remove { id }) => new.id == *id,

@@ -1,8 +1,8 @@
 //! Makes an expiry final before a linearizable read reports it.
 //!
-//! A read's time is later than the last stamp in the log, and only the members' memory holds it. A crash can take that time back, and a
-//! write that was stamped earlier can still extend the record's TTL. So a read that meets a record which has expired after the last
-//! stamp first commits an entry, and then reads as of that entry's stamp.
+//! A read's time is later than the last timestamp in the log, and exists only in the members' memory. A crash can roll that time back, and
+//! a write with an earlier timestamp can still extend the record's TTL. So a read that finds a record which expired after the last
+//! timestamp first commits an entry, and then reads as of that entry's timestamp.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ impl TimeRecorder {
         TimeRecorder { core, writes, proposing }
     }
 
-    /// Returns a later point whose time is a committed stamp.
+    /// Returns a later point whose time is a committed timestamp.
     pub(crate) async fn record(&self, point: ReadPoint, deadline: Instant) -> Result<ReadPoint, ReadError> {
         let ReadPoint { view, now_ms, .. } = point;
         drop(view);

@@ -1,16 +1,14 @@
-//! How old what this member has applied may be, by monotonic clocks only. In: what appends tell of the leader's commit index, and what
-//! openraft knows of the quorum. Out: the moment as of which the applied state is certainly complete. Absent: refusing a read for it
-//! (`local`).
+//! Computes an upper bound on the staleness of this member's applied state, from monotonic clocks only.
 //!
-//! That an append has just come says little: it may have lain in a buffer while the network was cut, and its sender may be a leader that
-//! the others have replaced. So each age is measured on one clock, and the ages are added up:
+//! The arrival time of an append proves little: it may have been buffered during a partition, and its sender may be a deposed leader. So
+//! each age is measured on a single clock, and the ages are added:
 //!
-//! - a follower puts a tick of its clock into each answer, and the leader puts the last tick that it has from that follower into each
-//!   append: the append was certainly made after that tick;
-//! - the leader adds how long ago it sent what a quorum has acknowledged since: until then no other member can have led.
+//! - A follower includes a tick of its clock in each response, and the leader echoes the latest tick in each append. The append was
+//!   therefore created after that tick.
+//! - The leader adds the time since it sent the latest request that a quorum has acknowledged. Up to then no other member can have led.
 //!
-//! So the commit index in an append covers everything that was acknowledged up to *tick − age*. A leader tells its commit index only when
-//! that is of its own term: before, it does not know how far its predecessor had come.
+//! The commit index in an append thus covers every write acknowledged up to *tick − age*. A leader sends its commit index only once it
+//! belongs to its own term, because until then it does not know how far its predecessor had committed.
 
 use std::{
     collections::VecDeque,
@@ -27,16 +25,16 @@ use tokio::time::Instant;
 
 use crate::raft::engine::{encoding::CommitInfo, types::Types};
 
-/// How many commit indexes that are not applied yet are remembered. The last one then stands for all that come after it.
+/// Limit on remembered commit indexes that are not applied yet. When full, a newer index replaces the last one.
 const MAX_PENDING: usize = 64;
 
-/// The last tick that was heard from one follower; 0 before the first.
+/// The latest tick received from one follower; 0 before the first.
 pub(crate) type LastTick = Arc<AtomicU64>;
 
-/// What one member knows of its own age.
+/// Tracks the staleness of this member's applied state.
 pub(crate) struct Freshness {
     origin: Instant,
-    /// Where its ticks begin, at random: a tick of an earlier life of this member is not taken for one of this life.
+    /// Random offset of the ticks, so that a tick from an earlier process run is not mistaken for one from this run.
     base: u64,
     metrics: OnceLock<WatchReceiverOf<Types, RaftMetrics<Types>>>,
     coverage: Mutex<Coverage>,
@@ -44,16 +42,16 @@ pub(crate) struct Freshness {
 
 #[derive(Debug, Default)]
 struct Coverage {
-    /// What is applied was complete at this moment.
+    /// The applied state includes every write acknowledged up to this time.
     complete: Option<Instant>,
-    /// Commit indexes that were not applied when they were last looked at, and as of when each covers everything; both rise.
+    /// Commit indexes not yet seen applied, each with the time up to which it covers all writes. Both values increase.
     pending: VecDeque<(u64, Instant)>,
 }
 
 impl Freshness {
     pub(crate) fn new() -> Self {
         let mut base = [0; 8];
-        // Without randomness ticks begin at 0, and one of an earlier life is still refused unless that life was shorter.
+        // Without randomness ticks start at 0. A tick from an earlier run is then still rejected, unless that run was shorter.
         let _ = SystemRandom::new().fill(&mut base);
         Freshness {
             origin: Instant::now(),
@@ -63,18 +61,18 @@ impl Freshness {
         }
     }
 
-    /// From now on this member knows when it leads.
+    /// Provides the metrics from which this member learns that it leads.
     pub(crate) fn set_metrics(&self, metrics: WatchReceiverOf<Types, RaftMetrics<Types>>) {
         // Called once, when the group starts.
         let _ = self.metrics.set(metrics);
     }
 
-    /// This member's clock, for an answer to an append.
+    /// This member's clock, for an append response.
     pub(crate) fn tick(&self) -> u64 {
         self.base.wrapping_add(micros(self.origin.elapsed()))
     }
 
-    /// What this member, if it leads, tells a follower that it heard this tick from.
+    /// On the leader: the commit information for a follower with this latest tick.
     pub(crate) fn commit_info(&self, last_tick: &AtomicU64) -> Option<CommitInfo> {
         let tick = last_tick.load(Ordering::Acquire);
         if tick == 0 {
@@ -88,12 +86,12 @@ impl Freshness {
         })
     }
 
-    /// Takes in what the leader told.
+    /// Records commit information from the leader.
     pub(crate) fn record(&self, commit: CommitInfo) {
         let now = Instant::now();
         let since = Duration::from_micros(self.tick().wrapping_sub(commit.tick));
         let age = since.saturating_add(Duration::from_micros(commit.age_us.into()));
-        // Older than this life: the tick is of another one, or the news is of no use.
+        // Ignore a tick older than this process: it belongs to an earlier run.
         if since <= now.saturating_duration_since(self.origin)
             && let Some(as_of) = now.checked_sub(age)
         {
@@ -101,7 +99,7 @@ impl Freshness {
         }
     }
 
-    /// How old at most the state is that has applied this index; none while that is not known.
+    /// Upper bound on the age of the state at index `applied`, if known.
     pub(crate) fn age(&self, applied: Option<u64>) -> Option<Duration> {
         let commit = self.leader_commit();
         let now = Instant::now();
@@ -114,7 +112,7 @@ impl Freshness {
         coverage.complete_at(applied?).map(|as_of| now.saturating_duration_since(as_of))
     }
 
-    /// On the leader: its commit index, and how long ago it certainly led.
+    /// On the leader: the commit index, and the time since its leadership was last confirmed.
     fn leader_commit(&self) -> Option<(u64, Duration)> {
         let metrics = self.metrics.get()?.borrow_watched();
         let committed = metrics.cluster_committed?;
@@ -142,7 +140,7 @@ impl Coverage {
         let full = self.pending.len() >= MAX_PENDING;
         match self.pending.back_mut() {
             Some((last, at)) if index == *last => *at = as_of.max(*at),
-            // Appends of two lanes may overtake each other: what says less than is known is left out.
+            // Appends on two lanes may be reordered. Ignore one that adds no information.
             Some((last, at)) if index < *last || as_of <= *at => {}
             Some(back) if full => *back = (index, as_of),
             _ => self.pending.push_back((index, as_of)),

@@ -1,13 +1,14 @@
-//! Reads that contain everything acknowledged before them. In: a wish to read, with a deadline. Out: a point to read at.
+//! Linearizable reads, which see every write acknowledged before they started.
 //!
-//! Such a read goes through the leader. The leader makes sure with a quorum that it still
-//! leads (ReadIndex), or trusts its lease: half of the time for which a quorum votes for no other member, so that it is over before the others'
-//! is even if their clocks run up to twice as fast. A follower asks the leader. Either way one question of each sort is under way at a time:
-//! reads that come meanwhile share the next one, so however many readers there are, the group is asked once per round trip. They may not
-//! share the one under way: it may have been answered before they came.
+//! The leader either confirms its leadership with a quorum (ReadIndex) or trusts its lease. It trusts the lease for half the time in which
+//! a quorum votes for no other member, which is safe even if the other clocks run twice as fast. A follower requests the read index from
+//! the leader.
 //!
-//! The question says whose reads wait, each tenant once, so the leader counts them with those that come by other members. Who is over its rate
-//! is left out of the answer, and the others get theirs: it costs a few bytes per tenant and round trip, and no call.
+//! One request per barrier type is in flight at a time. Reads that arrive meanwhile share the next one, so there is one request per round
+//! trip for any number of readers. They cannot share the one in flight, whose index may predate them.
+//!
+//! The request lists the waiting reads per tenant, so that the leader can enforce rate limits across members. Only tenants over their limit
+//! are rejected. This costs a few bytes per tenant and round trip, and no extra RPC.
 
 use std::{
     collections::BTreeMap,
@@ -42,17 +43,17 @@ use crate::{
     state::TenantId,
 };
 
-/// How many reads share a question: it bounds how long the question is. The others share the next one.
+/// Bounds the size of a request. Further reads share the next one.
 const MAX_BATCH_READS: usize = 4_096;
 
-/// A read that waits for the leader's word.
+/// A read that waits for a read index.
 struct PendingRead {
-    /// Whom it counts for; none when it is a part of a request that has been counted.
+    /// The tenant to charge; `None` if the read belongs to a request that was already charged.
     payer: Option<TenantId>,
     reply: oneshot::Sender<Result<ReadIndex, RateExceeded>>,
 }
 
-/// Reads that wait for the leader's word.
+/// Queues of reads that wait for a read index.
 pub(crate) struct ReadQueues {
     core: Arc<Core>,
     quorum: mpsc::UnboundedSender<PendingRead>,
@@ -60,8 +61,8 @@ pub(crate) struct ReadQueues {
 }
 
 impl ReadQueues {
-    /// Two queues, so that no read that trusts the lease waits for a round; `spawn` says where the tasks run that ask for all that wait in
-    /// one. They end with the queues, or with the group.
+    /// Each barrier type has its own queue, so that lease reads never wait for a quorum round. `spawn` starts each queue's batching task,
+    /// which ends when the queues are dropped or the group shuts down.
     pub(crate) fn new(core: &Arc<Core>, spawn: impl Fn(BoxFuture<'static, ()>) -> JoinHandle<()>) -> Self {
         let start_queue = |barrier| {
             let (queue, pending) = mpsc::unbounded_channel();
@@ -80,12 +81,12 @@ impl ReadQueues {
             Barrier::Quorum => &self.quorum,
             Barrier::Lease => &self.lease,
         };
-        // What is asked again counts once.
+        // Retries are not charged again.
         let counted = AtomicBool::new(false);
         let get_index = || async {
             let (sender, result) = oneshot::channel();
             let payer = payer.filter(|_| !counted.swap(true, Relaxed));
-            // The queue ends with the group, and then the answer does not come.
+            // If the queue has closed with the group, the reply channel is dropped too.
             let _ = queue.send(PendingRead { payer, reply: sender });
             match tokio::time::timeout_at(deadline, result).await {
                 Ok(Ok(result)) => result,
@@ -96,7 +97,7 @@ impl ReadQueues {
     }
 }
 
-/// For the group's own tasks: not in a queue with tenants' reads.
+/// A linearizable read for the group's own tasks. Bypasses the queues of tenant reads.
 pub(crate) async fn internal_read(core: &Core, deadline: Instant) -> Result<ReadPoint, ReadError> {
     let get_index = || async { Ok(fetch_read_index(core, Barrier::Quorum, &[]).await.result) };
     read_point(core, get_index, deadline).await
@@ -118,7 +119,7 @@ where
         if let ReadIndex::At { index, stamp_ms } = result {
             return match tokio::time::timeout_at(deadline, core.views.wait_applied(index)).await {
                 Ok(Ok(view)) => Ok(ReadPoint {
-                    // Not before what is in the view: after a restart the log may know a later stamp than the leader did.
+                    // Never earlier than the view: after a restart the log may contain a later timestamp than the leader knew.
                     now_ms: stamp_ms.max(view.clock_ms()),
                     view,
                     age: None,
@@ -133,9 +134,9 @@ where
     }
 }
 
-/// On the leader: the stamp first, then the round that shows that this member still led after the stamp. Every member that grants the
-/// round has heard the stamp with it, so no later leader stamps below it. (By the lease no member has heard it: a record that is absent
-/// for having expired may be there again for a moment after the leader has been replaced.)
+/// On the leader: takes the timestamp first, then confirms leadership. Every member that acknowledges the round receives the timestamp with
+/// it, so no later leader uses a lower one. With a lease no member receives it, so an expired record may briefly reappear after a leader
+/// change.
 pub(crate) async fn read_index(core: &Core, barrier: Barrier) -> ReadIndex {
     let stamp_ms = core.transport.clock().timestamp();
     let max_age = match barrier {
@@ -152,12 +153,12 @@ pub(crate) async fn read_index(core: &Core, barrier: Barrier) -> ReadIndex {
     }
 }
 
-/// Asks the leader for all reads that wait, again and again.
+/// Repeatedly fetches one read index for all waiting reads.
 async fn run_batches(core: Arc<Core>, barrier: Barrier, mut pending: mpsc::UnboundedReceiver<PendingRead>) {
     while let Some(first) = pending.recv().await {
         let mut readers = vec![first];
-        // Behind every request that is ready now, so that its question goes with this one: the leader's threads answer sooner than the readers'
-        // can ask, and small rounds cost as much as large ones.
+        // Let all ready requests join this batch. The leader's threads respond faster than readers can enqueue, and a small round costs as
+        // much as a large one.
         tokio::task::yield_now().await;
         while readers.len() < MAX_BATCH_READS
             && let Ok(next) = pending.try_recv()
@@ -168,20 +169,20 @@ async fn run_batches(core: Arc<Core>, barrier: Barrier, mut pending: mpsc::Unbou
         let mut throttled = allowances(&core, throttled);
         for PendingRead { payer, reply: reader } in readers {
             let refused = payer.and_then(|payer| throttled.get_mut(&payer)).and_then(Allowance::take_one);
-            // A reader whose deadline has passed is gone.
+            // A reader whose deadline has passed has dropped its receiver.
             let _ = reader.send(refused.map_or(Ok(result), Err));
         }
     }
 }
 
-/// What a tenant's reads may still have of an answer.
+/// The number of a throttled tenant's reads that may still use a read index.
 struct Allowance {
     allowed: u64,
     over: RateExceeded,
 }
 
 impl Allowance {
-    /// Takes one; a refusal when there is none left.
+    /// Consumes one read. Returns the rejection if none is left.
     fn take_one(&mut self) -> Option<RateExceeded> {
         let refused = self.allowed == 0;
         self.allowed = self.allowed.saturating_sub(1);
@@ -205,7 +206,7 @@ fn allowances(core: &Core, throttled: Vec<Throttled>) -> BTreeMap<TenantId, Allo
         .collect()
 }
 
-/// What the readers count for, each tenant once, with what was kept of it since the last call.
+/// Sums the reads per tenant, and adds the response bytes not yet reported to the leader.
 fn tenant_usage(core: &Core, readers: &[PendingRead]) -> Vec<TenantUsage> {
     let mut payers: Vec<TenantId> = readers.iter().filter_map(|reader| reader.payer).collect();
     payers.sort_unstable();
@@ -220,7 +221,7 @@ fn tenant_usage(core: &Core, readers: &[PendingRead]) -> Vec<TenantUsage> {
     payers.chunk_by(|one, other| one == other).filter_map(of_tenant).collect()
 }
 
-/// On the leader: the tenants that may not have all reads that another member asks for.
+/// On the leader: charges another member's reads, and returns the tenants that are over their rate limit.
 pub(crate) fn charge_reads(core: &Core, usage: &[TenantUsage]) -> Vec<Throttled> {
     let throttle = |&TenantUsage { tenant, requests, bytes }: &TenantUsage| {
         let PartialGrant {

@@ -1,4 +1,4 @@
-//! Reads of what this member has applied, without asking any other.
+//! Reads of the locally applied state, without contacting another member.
 
 use tokio::time::Instant;
 

@@ -1,4 +1,4 @@
-//! Where a read may read, and whether this member answers reads at all.
+//! `ReadPoint`, and the check whether this member serves reads at all.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,19 +7,18 @@ use crate::{
     state::View,
 };
 
-/// Where a read may read.
+/// The state and the time at which a read is served.
 #[derive(Clone)]
 pub struct ReadPoint {
     /// The state to read. Hold it for one request only.
     pub view: Arc<View>,
-    /// The moment as of which to read: what has expired by then is absent. Unix milliseconds.
+    /// The read time in Unix milliseconds. Records that have expired by then are absent.
     pub now_ms: u64,
-    /// For a local read: what was acknowledged longer ago than this is in the view.
+    /// For a local read: the view includes every write acknowledged longer ago than this.
     pub age: Option<Duration>,
 }
 
-/// # Errors
-/// [`ReadError::Draining`], [`ReadError::Failed`].
+/// Fails if this member is draining or has failed.
 pub(crate) fn check_reads(core: &Core) -> Result<(), ReadError> {
     if core.is_draining() {
         return Err(ReadError::Draining);

@@ -1,4 +1,4 @@
-//! Whether clients should be sent to this member.
+//! Readiness check: decides whether clients should be routed to this member.
 
 use kvfleet_api::admin::Role;
 
@@ -6,7 +6,7 @@ use super::{freshness::Freshness, local::local_read};
 use crate::raft::core::Core;
 use crate::raft::leadership::{disk_stall::SLOW_STALL, leader_health::LeaderHealth, status::GroupStatus};
 
-/// A member that is further behind than this many entries is not ready.
+/// A member with more committed but unapplied entries than this is not ready.
 const MAX_READY_LAG: u64 = 10_000;
 
 pub(crate) fn readiness(core: &Core, health: &LeaderHealth, freshness: &Freshness) -> Result<(), String> {
@@ -14,7 +14,7 @@ pub(crate) fn readiness(core: &Core, health: &LeaderHealth, freshness: &Freshnes
         return Err("the member is fenced; take it out of maintenance.fencedMembers".to_owned());
     }
     if let Some(stall) = health.disk.isolated(SLOW_STALL) {
-        return Err(format!("{stall}; look at the volume of this member"));
+        return Err(format!("{stall}; check the volume of this member"));
     }
     if is_participating(core, health, freshness) {
         Ok(())

@@ -1,4 +1,4 @@
-//! The receiving end of a transfer. One at a time: a new one, from the leader that is followed now, takes the place of the one before.
+//! Receives snapshots, one at a time. A new transfer from the current leader replaces the previous one.
 
 use std::{
     sync::{Arc, Weak, atomic::Ordering},
@@ -27,18 +27,18 @@ use crate::{
     storage::StoreError,
 };
 
-/// A sender that is silent for this long has gone, and what has come of it goes too.
+/// A transfer is discarded if its sender is idle for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Transfer {
     sender: u64,
     transfer_id: u64,
-    /// The next part.
+    /// The sequence number of the next step.
     sequence: u32,
     importer: SnapshotReceiver,
 }
 
-/// Takes the parts of snapshots, until the group has stopped.
+/// Handles snapshot requests until the group stops.
 pub(crate) async fn receive(
     core: Weak<Core>,
     transfers: Weak<SnapshotTransfers>,
@@ -50,7 +50,7 @@ pub(crate) async fn receive(
             match tokio::time::timeout(IDLE_TIMEOUT, requests.recv()).await {
                 Ok(next) => next,
                 Err(_) => {
-                    tracing::warn!("a snapshot was not sent to its end");
+                    tracing::warn!("a snapshot transfer timed out before it was complete");
                     current = None;
                     continue;
                 }
@@ -64,10 +64,10 @@ pub(crate) async fn receive(
         };
         let response = match SnapshotRequest::decode(request.body) {
             Ok(step_request) => handle_step(&core, &transfers, &mut current, request.sender, step_request).await,
-            Err(error) => SnapshotResponse::Refused(format!("a part of a snapshot cannot be read: {error}")),
+            Err(error) => SnapshotResponse::Refused(format!("cannot decode a snapshot request: {error}")),
         };
         if let Some(error) = core.faults.level_error() {
-            // Neither the log nor a snapshot can bring this program up to date.
+            // Neither the log nor a snapshot can bring this binary up to date.
             core.fail(error.to_string());
         }
         if let SnapshotResponse::Refused(reason) = &response {
@@ -106,7 +106,7 @@ async fn handle_step(
             let installed = install(core, transfers, vote, active.importer).await;
             return installed.map_or_else(SnapshotResponse::Refused, SnapshotResponse::Installed);
         }
-        _ => Err(format!("part {sequence} of a snapshot whose beginning is not here")),
+        _ => Err(format!("step {sequence} does not continue a snapshot transfer in progress")),
     };
     match result {
         Ok(importer) => {
@@ -129,7 +129,7 @@ async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Snapsh
     }
 }
 
-/// The error and its sources.
+/// Formats an error with its sources.
 fn describe(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
@@ -185,7 +185,7 @@ async fn install(core: &Core, transfers: &SnapshotTransfers, vote: Vote, importe
     }
 }
 
-/// openraft takes these for granted, and panics otherwise.
+/// Checks preconditions that openraft would panic on.
 fn check(core: &Core, vote: Vote, received: &ReceivedSnapshot) -> Result<(), String> {
     let applied = received.header.applied;
     if applied.term > vote.leader_id.term {
@@ -199,7 +199,7 @@ fn check(core: &Core, vote: Vote, received: &ReceivedSnapshot) -> Result<(), Str
     let committed = metrics.borrow_watched().local_committed;
     match committed {
         Some(committed) if last > committed && last.index <= committed.index => Err(format!(
-            "the snapshot ends with entry {last}, and this member has committed {committed}: they exclude each other"
+            "the snapshot ends with entry {last}, which conflicts with this member's committed entry {committed}"
         )),
         _ => Ok(()),
     }

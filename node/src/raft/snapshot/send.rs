@@ -1,4 +1,4 @@
-//! The sending end of a transfer.
+//! Sends a snapshot to a follower.
 
 use std::{collections::VecDeque, sync::atomic::Ordering, time::Duration};
 
@@ -16,38 +16,39 @@ use crate::{
     state::snapshot::{SnapshotError, SnapshotStream},
 };
 
-/// Frames that are on their way: what a transfer holds in memory here.
+/// Limit on frames in flight, which bounds the sender's memory.
 const MAX_IN_FLIGHT: usize = 4;
-/// A receiver that writes no frame for this long is given up.
+/// The transfer is aborted if the receiver acknowledges no frame for this long.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 /// The last step flushes and installs everything.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
-/// A transfer keeps replaced rows from being freed, so it has a limit.
+/// Bounded because a transfer's view keeps overwritten rows from being freed.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Why a snapshot did not arrive.
+/// Failure to deliver a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SendError {
     #[error("another snapshot is being sent")]
     Busy,
-    #[error("member {target:x} did not take the last snapshot, and is left alone for a while")]
+    #[error("the last snapshot to member {target:x} failed; backing off")]
     BackingOff { target: u64 },
     #[error(transparent)]
     Read(#[from] SnapshotError),
     #[error(transparent)]
     Call(#[from] CallError),
-    #[error("the answer cannot be read: {0}")]
+    #[error("cannot decode the response: {0}")]
     Decode(#[from] WireError),
     #[error("member {target:x} refused the snapshot: {reason}")]
     Refused { target: u64, reason: String },
     #[error("the member is shutting down")]
     ShuttingDown,
-    #[error("a snapshot that was received cannot be sent on")]
+    #[error("a received snapshot cannot be forwarded")]
     NotLocal,
 }
 
 impl SnapshotTransfers {
-    /// Sends a snapshot and has it installed; answers the receiver's vote, which may be higher than ours. Dropped, it stops.
+    /// Sends a snapshot and waits until it is installed. Returns the receiver's vote, which may be higher than `vote`. Dropping the future
+    /// aborts the transfer.
     pub(crate) async fn send(&self, transport: &Transport, peer: &PeerAddress, vote: Vote, snapshot: Snapshot) -> Result<Vote, SendError> {
         let Ok(_permit) = self.permit.try_acquire() else {
             return Err(SendError::Busy);
@@ -106,7 +107,7 @@ impl SnapshotTransfers {
     }
 }
 
-/// The log is kept for the member that is sent a snapshot. Dropped before all was sent, it is not.
+/// Retains the log for a snapshot's receiver. Dropping it before `complete` releases the log.
 struct LogHold<'s> {
     transfers: &'s SnapshotTransfers,
     receiver: SnapshotTarget,
@@ -188,7 +189,7 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    /// The next answer; a vote when it is the last one.
+    /// Waits for the next response. Returns a vote if it ends the transfer.
     async fn next_response(&mut self, timeout: Duration) -> Result<Option<Vote>, SendError> {
         let target = self.peer.id;
         let pending = self.in_flight.pop_front().ok_or_else(|| timeout_error(self.peer))?;

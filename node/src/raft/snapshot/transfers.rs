@@ -1,5 +1,4 @@
-//! What a member knows of the snapshots that it sends and receives: to which member one is on its way, which member is not sent another yet,
-//! and how many there were. Absent: the way of one (`send`, `receive`).
+//! State shared by a member's snapshot transfers: the current target, backoff per member, and counters.
 
 use std::{
     collections::HashMap,
@@ -18,24 +17,23 @@ use crate::{
     storage::{BulkLoader, Store, StoreError},
 };
 
-/// A member that did not take a snapshot is sent the next one after this long, doubled with each failure …
+/// Delay after a failed transfer to a member. Doubles with each failure.
 const MIN_BACKOFF: Duration = Duration::from_millis(500);
-/// … up to this.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
-/// A member that is not known to have its snapshot within this time after all of it was sent is not waited for.
+/// The log is retained for at most this long after a snapshot was sent, unless the receiver is known to have installed it.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// How far the log is cut, and what members were sent instead of it.
+/// The log's purge position and snapshot statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotCounters {
-    /// The last log index that was dropped.
+    /// The last purged log index.
     pub purged_index: Option<u64>,
     /// The last log index at which the state machine was flushed or received.
     pub durable_index: Option<u64>,
-    /// On the leader: entries that the furthest-behind member lacks.
+    /// On the leader: the number of entries that the slowest member lacks.
     pub replication_lag: Option<u64>,
-    /// Flushes of the state machine, since the start, that let the log drop entries.
+    /// State machine flushes since the start. Each allows the log to be purged.
     pub made: u64,
     /// Snapshots sent since the start.
     pub sent: u64,
@@ -46,14 +44,14 @@ pub struct SnapshotCounters {
 type Create = Arc<dyn Fn() -> Result<Box<dyn BulkLoader>, StoreError> + Send + Sync>;
 type Discard = Arc<dyn Fn(u64) + Send + Sync>;
 
-/// Where a received state is put.
+/// Creates and discards the store into which a snapshot is received.
 pub(crate) struct StagingArea {
     pub(super) create: Create,
     pub(super) discard: Discard,
 }
 
 impl StagingArea {
-    /// Beside the state of `machine`.
+    /// Places received snapshots next to the store of `machine`.
     pub(crate) fn of<S: Store>(machine: &Machine<S>) -> Self {
         let stores = machine.stores();
         let removing = stores.clone();
@@ -68,7 +66,7 @@ impl StagingArea {
     }
 }
 
-/// A member that is being sent a snapshot, or was a moment ago.
+/// A member that is receiving a snapshot or has just received one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SnapshotTarget {
     pub(crate) member: u64,
@@ -78,21 +76,20 @@ pub(crate) struct SnapshotTarget {
 
 pub(super) struct Sending {
     pub(super) to: SnapshotTarget,
-    /// When all of the snapshot had been sent.
+    /// The time at which the transfer completed.
     pub(super) sent: Option<Instant>,
 }
 
-/// The snapshots of one member.
 pub(crate) struct SnapshotTransfers {
-    /// Whose state is sent.
+    /// The cluster and shard that the snapshots belong to.
     pub(crate) origin: Origin,
     pub(super) staging: StagingArea,
     pub(super) faults: Arc<DataFaults>,
-    /// A transfer keeps old rows from being freed, so there is one at a time.
+    /// Only one transfer runs at a time, because each keeps old rows from being freed.
     pub(super) permit: Semaphore,
     pub(super) next_id: AtomicU64,
     sending: Mutex<Option<Sending>>,
-    /// Members that did not take one, and until when they are left alone: a whole state is not sent again at once.
+    /// End and length of the backoff per member, so that the whole state is not resent immediately after a failure.
     backing_off: Mutex<HashMap<u64, (Instant, Duration)>>,
     pub(super) sent: AtomicU64,
     pub(super) received: AtomicU64,
@@ -123,7 +120,7 @@ impl SnapshotTransfers {
         *self.sending() = sending;
     }
 
-    /// The member that is being sent a snapshot, or was a moment ago.
+    /// The member for which the log is retained because of a snapshot.
     pub(crate) fn target(&self) -> Option<SnapshotTarget> {
         let sending = self.sending();
         let Sending { to, sent } = sending.as_ref()?;
@@ -131,7 +128,7 @@ impl SnapshotTransfers {
         present.then_some(*to)
     }
 
-    /// A member that was sent one has it.
+    /// Records that `member` has installed its snapshot.
     pub(crate) fn mark_caught_up(&self, member: u64) {
         self.sending()
             .take_if(|sending| sending.to.member == member && sending.sent.is_some());
@@ -145,7 +142,7 @@ impl SnapshotTransfers {
         self.backing_off().get(&member).is_some_and(|(until, _)| Instant::now() < *until)
     }
 
-    /// The first time for a short while, then longer.
+    /// Starts or doubles the backoff for `member`.
     pub(super) fn back_off(&self, member: u64) {
         let mut backing_off = self.backing_off();
         let delay = backing_off
@@ -158,10 +155,10 @@ impl SnapshotTransfers {
         self.backing_off().remove(&member);
     }
 
-    /// As if a snapshot were under way for as long as the permit lives: meanwhile none is really sent, whose end would be taken for this one's.
+    /// Simulates a transfer in progress. The permit blocks real transfers, whose completion would clear the simulated one.
     #[cfg(test)]
     pub(crate) async fn pretend_to_send(&self, member: u64, needs_from: u64) -> tokio::sync::SemaphorePermit<'_> {
-        let permit = self.permit.acquire().await.expect("it is never closed");
+        let permit = self.permit.acquire().await.expect("the semaphore is never closed");
         let to = SnapshotTarget { member, needs_from };
         self.set_sending(Some(Sending { to, sent: None }));
         permit

@@ -1,8 +1,8 @@
-//! How entries travel: how many of them in one message.
+//! Tests the number of entries per append message.
 
 use super::test_cluster::TestCluster;
 
-/// A follower that was away flushes each message before it answers, and so short ones come one at a time. (covers row 65)
+/// A follower that catches up flushes each message before it responds, so its flushes count the messages. (covers row 65)
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn max_batch_limits_entries_per_message() {
     const ENTRIES: u64 = 200;
@@ -22,12 +22,12 @@ async fn max_batch_limits_entries_per_message() {
         let last = cluster.group(via).status().last_log_index;
         cluster.start_ready(lagging).await;
         cluster
-            .wait_for(lagging, "level", |group| group.status().last_log_index >= last)
+            .wait_for(lagging, "caught up", |group| group.status().last_log_index >= last)
             .await;
         let written = cluster.log_metrics(lagging);
         assert!(written.entries >= ENTRIES, "{written:?}");
         groups.push(written.groups);
     }
-    assert!(groups[0] >= ENTRIES / 4, "four entries in a message: {groups:?}");
-    assert!(groups[1] < ENTRIES / 8, "as many as there are: {groups:?}");
+    assert!(groups[0] >= ENTRIES / 4, "four entries per message: {groups:?}");
+    assert!(groups[1] < ENTRIES / 8, "all pending entries in one message: {groups:?}");
 }

@@ -1,4 +1,4 @@
-//! What is said when a change of members is refused.
+//! Asserts the reason and message of a refused membership change.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! Commands that the tests propose.
+//! Builders for the commands that tests propose.
 
 use bytes::Bytes;
 use kvfleet_api::tenant::{TenantConfig, TenantLimits};

@@ -1,4 +1,4 @@
-//! What the weaker reads promise, and what the stronger ones refuse, when members are cut off.
+//! Tests the guarantees of each read consistency level while members are isolated.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ async fn isolated_member_reports_staleness_and_fails_fresh_reads() {
         let since = written.elapsed();
         let point = group.local_read().unwrap();
         let age = point.age.unwrap();
-        assert!(age >= since, "it says {age:?}, and has missed a write for {since:?}");
+        assert!(age >= since, "it reports {age:?}, but has missed a write for {since:?}");
         assert_eq!(get(point, "k").await.as_deref(), Some("old"));
         if since > Duration::from_secs(1) {
             break;
@@ -66,7 +66,7 @@ fn is_fresh(group: &Group) -> bool {
     age.is_some_and(|age| age < Duration::from_secs(1))
 }
 
-/// The bound that a member states holds whatever happens to the leader: also on the leader that is cut off and does not know it yet.
+/// The reported staleness bound always holds, even on an isolated leader that has not noticed its isolation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn local_read_includes_all_writes_older_than_its_age() {
     let (cluster, leader, [other, _]) = TestCluster::with_leader().await;
@@ -79,7 +79,7 @@ async fn local_read_includes_all_writes_older_than_its_age() {
     let writer = cluster.spawn_writers(&[other], "w");
     writer.wait_for_more(100).await;
     cluster.isolate(leader);
-    // Long enough for the leader that is cut off to have missed much, and to be asked about it.
+    // Long enough for the isolated leader to miss many writes and to serve reads meanwhile.
     writer.wait_for_more(300).await;
     let writes = writer.finish().await.into_iter().flatten();
     let acknowledged: Vec<_> = writes.filter_map(|write| Some((write.finished, write.revision()?))).collect();
@@ -89,7 +89,7 @@ async fn local_read_includes_all_writes_older_than_its_age() {
         let mut last = 0;
         let mut reads_with_age = 0;
         for (started, revision, age) in reads.into_iter().flatten() {
-            assert!(revision >= last, "a member went back");
+            assert!(revision >= last, "a member's revision went backwards");
             last = revision;
             let age = age.unwrap();
             reads_with_age += 1;
@@ -97,17 +97,16 @@ async fn local_read_includes_all_writes_older_than_its_age() {
             let required = acknowledged.iter().take_while(|(time, _)| *time < cutoff).last();
             assert!(
                 required.is_none_or(|(_, required)| *required <= revision),
-                "member {idx} said {age:?} and was at {revision}, {required:?} was acknowledged before"
+                "member {idx} reported {age:?} at revision {revision}, but {required:?} was acknowledged earlier"
             );
             behind += usize::from(acknowledged.iter().any(|(time, newer)| *time < started && *newer > revision));
         }
-        assert!(reads_with_age > 50, "member {idx} knew its age {reads_with_age} times");
+        assert!(reads_with_age > 50, "member {idx} reported its age only {reads_with_age} times");
     }
     assert!(behind > 0, "no read was ever behind: any age would have passed");
 }
 
-/// A leader that has been replaced without knowing it serves nothing that must be fresh: by its lease not longer than the lease, by a
-/// quorum not at all.
+/// A leader that has been deposed without noticing serves lease reads only until its lease expires, and no quorum reads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deposed_leader_serves_no_fresh_reads() {
     let (cluster, leader, others) = TestCluster::with_leader().await;
@@ -125,14 +124,15 @@ async fn deposed_leader_serves_no_fresh_reads() {
     let next = cluster.leader_of(&others).await;
     cluster.put(next, "k", "new").await;
     let replaced = Instant::now();
-    // Each of them waits for 100 ms now.
+    // Each read now blocks for 100 ms.
     readers.wait_for_more(5).await;
-    // Half of the lease of 600 ms, from the last message that a quorum acknowledged; the rest is for a busy machine.
+    // Lease reads are served for half of the 600 ms lease after the last acknowledgement by a quorum. The rest is a margin for a busy
+    // machine.
     let max_delay = [600, 300].map(Duration::from_millis);
     for ((reads, barrier), max_delay) in readers.finish().await.into_iter().zip(barriers).zip(max_delay) {
         assert!(
             reads.iter().any(|(started, served)| *served && *started < isolated_at),
-            "it led before"
+            "no read was served before the isolation"
         );
         assert!(reads.iter().any(|(started, _)| *started > replaced));
         let last = reads
@@ -143,16 +143,13 @@ async fn deposed_leader_serves_no_fresh_reads() {
             .unwrap();
         let served = last.saturating_duration_since(isolated_at);
         let written = replaced - isolated_at;
-        println!("{barrier:?}: the last read {served:?} after the cut, the next leader's first write {written:?} after it");
+        println!("{barrier:?}: last read {served:?} after the isolation, first write of the new leader {written:?} after it");
         assert!(last < replaced, "{barrier:?}");
-        assert!(
-            last < isolated_at + max_delay,
-            "{barrier:?}: served {served:?} after it was cut off"
-        );
+        assert!(last < isolated_at + max_delay, "{barrier:?}: served {served:?} after the isolation");
     }
 }
 
-/// A member forgets with its process whom it has promised not to replace yet, so it waits for as long as a promise lasts.
+/// A restarted member has forgotten which leader holds a lease from it, so it waits one full lease before it votes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restarted_member_grants_no_vote_for_one_lease() {
     let mut cluster = TestCluster::formed(3).await;
@@ -162,7 +159,7 @@ async fn restarted_member_grants_no_vote_for_one_lease() {
     let before_start = Instant::now();
     cluster.start(0).await;
     let after_start = Instant::now();
-    // Another member's seat, whose group does not run: it asks in that member's name.
+    // Send the request with the identity of another, stopped member.
     let transport = cluster.standalone_transport(1).await;
     let (id, address) = (cluster.members[0].id, cluster.members[0].address.clone());
     let peer = PeerAddress { id, address };
@@ -237,12 +234,12 @@ async fn write_applied_by_all_voters_is_in_every_local_read() {
     assert!(started.elapsed() >= Duration::from_millis(300));
     assert_eq!(cluster.get(leader, "k").await.as_deref(), Some("without one"));
 
-    // A caller that waits longer is answered when the member is back.
+    // A caller with a longer deadline succeeds once the member is back.
     let group = cluster.group(leader).clone();
     let waiting = tokio::spawn(async move { group.wait_all_applied(revision, deadline()).await });
     cluster.start(offline).await;
     assert_eq!(waiting.await.unwrap(), Ok(()));
-    cluster.wait_for(offline, "answering", |group| group.local_read().is_ok()).await;
+    cluster.wait_for(offline, "serving reads", |group| group.local_read().is_ok()).await;
     let found = get(cluster.group(offline).local_read().unwrap(), "k").await;
     assert_eq!(found.as_deref(), Some("without one"));
 }

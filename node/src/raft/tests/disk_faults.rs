@@ -1,4 +1,4 @@
-//! Disks that are full, hang or fail, and clocks that are off.
+//! Tests disks that are full, hung or failing, and skewed clocks.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -20,7 +20,7 @@ impl TestCluster {
         self.transport(idx).disk_space().set_local_free(bytes);
     }
 
-    /// Proposes until the answer is as wanted; the members look at their disks ten times a second.
+    /// Proposes until `accept` holds for the result. Members check their disks only ten times a second.
     async fn propose_until(&self, idx: usize, command: Command, accept: impl Fn(&Result<Response, ProposeError>) -> bool) {
         let limit = deadline();
         loop {
@@ -71,11 +71,11 @@ async fn quorum_without_space_rejects_only_writes_that_add_data() {
     let changed = group.propose(put_tenant("t", 2), deadline()).await;
     assert!(
         matches!(changed, Ok(Response::Tenant(_))),
-        "a tenant that is there may be configured: {changed:?}"
+        "an existing tenant can be reconfigured: {changed:?}"
     );
     let settings = Command::PutSettings(Settings::default());
     assert!(cluster.group(leader).propose(settings, deadline()).await.is_ok());
-    assert_eq!(cluster.get(others[1], "k").await.as_deref(), Some("v"), "reads go on");
+    assert_eq!(cluster.get(others[1], "k").await.as_deref(), Some("v"), "reads still work");
     let deleted = group.propose(delete("k"), deadline()).await.unwrap();
     assert!(
         matches!(
@@ -84,7 +84,7 @@ async fn quorum_without_space_rejects_only_writes_that_add_data() {
         ),
         "{deleted:?}"
     );
-    assert_eq!(cluster.leader().await, leader, "no member could do better");
+    assert_eq!(cluster.leader().await, leader, "leadership does not move");
 
     cluster.set_free_space(others[0], 1 << 30);
     cluster.propose_until(others[1], put("k", "again"), Result::is_ok).await;
@@ -97,7 +97,7 @@ async fn only_member_without_space_transfers_leadership() {
     cluster.set_free_space(leader, 0);
     let next = cluster.wait_for_other_leader(leader).await;
     cluster.put(leader, "through the one without room", "v").await;
-    assert_eq!(cluster.leader().await, next, "it stays there");
+    assert_eq!(cluster.leader().await, next, "leadership does not move again");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -106,7 +106,7 @@ async fn full_log_acknowledges_nothing_and_recovers() {
     let mut written = BTreeMap::from([("before".to_owned(), "v".to_owned())]);
     cluster.put(leader, "before", "v").await;
     cluster.set_all_disks(DiskMode::Full);
-    // Whatever meets the full disk first waits; from then on nothing more is queued.
+    // The first write that hits the full disk blocks. Later writes are rejected instead of queued.
     let in_flight = cluster.group(leader).clone();
     let far_deadline = Instant::now() + Duration::from_secs(300);
     let in_flight = tokio::spawn(async move { in_flight.propose(put("under way", "v"), far_deadline).await });
@@ -119,7 +119,7 @@ async fn full_log_acknowledges_nothing_and_recovers() {
         assert!(early.is_err(), "nothing is acknowledged without the disk: {early:?}");
     }
     let local = cluster.group(leader).local_read().unwrap();
-    assert_eq!(get(local, "before").await.as_deref(), Some("v"), "reads go on");
+    assert_eq!(get(local, "before").await.as_deref(), Some("v"), "reads still work");
     cluster.set_all_disks(DiskMode::Healthy);
     for idx in 0..3 {
         let key = format!("after {idx}");
@@ -135,13 +135,13 @@ async fn leader_with_hung_disk_transfers_leadership_and_is_not_ready() {
     cluster.put(leader, "before", "v").await;
     cluster.faults(leader).set(DiskMode::Hung);
     let hung = Instant::now();
-    // Something must want the disk.
+    // A stall is detected only while a write is pending.
     let in_flight = cluster.group(leader).clone();
     let in_flight = tokio::spawn(async move { in_flight.propose(put("under way", "v"), deadline()).await });
     cluster.wait_for_other_leader(leader).await;
     let moved = hung.elapsed();
     cluster.put((leader + 1) % 3, "after", "v").await;
-    println!("led by another after {moved:?}, writes resumed after {:?}", hung.elapsed());
+    println!("leadership moved after {moved:?}, writes resumed after {:?}", hung.elapsed());
     cluster.wait_for(leader, "not ready", |group| !group.is_ready()).await;
     let reason = cluster.group(leader).readiness().unwrap_err();
     assert!(reason.contains("the log has waited") && reason.contains("for the disk"), "{reason}");
@@ -191,7 +191,7 @@ async fn failed_flush_stops_the_member() {
     let group = cluster.group(leader).clone();
     let in_flight = tokio::spawn(async move { group.propose(put("under way", "v"), deadline()).await });
     let reason = tokio::time::timeout(TIMEOUT, cluster.group(leader).failed()).await.unwrap();
-    // Whichever meets it first: the log itself, or the apply thread that waits for the log.
+    // The error comes from the log itself or from the apply thread that waits for it, whichever notices first.
     assert!(
         reason.contains("input/output error") || reason.contains("the log has failed"),
         "{reason}"
@@ -204,26 +204,29 @@ async fn failed_flush_stops_the_member() {
     assert_eq!(cluster.get(next, "before").await.as_deref(), Some("v"));
 }
 
-/// A member whose clock is off does not stamp what others' records live by; and leadership does not wander for it.
+/// A member with a skewed clock must not assign the timestamps that expiry depends on, and leadership must not keep moving because of it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn skewed_leader_transfers_once_to_member_with_correct_clock() {
     let (cluster, leader, others) = TestCluster::with_leader().await;
-    // One of the others is off as well: it is no successor.
+    // One follower is skewed too, so it is not eligible as successor.
     cluster.transport(leader).clock().set_offset(-5_000);
     cluster.transport(others[0]).clock().set_offset(4_000);
     let is_skewed = |group: &Group| group.status().clock_skew_ms < -1_000;
-    cluster.wait_for(leader, "off by seconds", is_skewed).await;
+    cluster.wait_for(leader, "skewed by seconds", is_skewed).await;
     let started = Instant::now();
     let next = cluster.wait_for_other_leader(leader).await;
     let elapsed = started.elapsed();
-    println!("led by another after {elapsed:?}");
+    println!("leadership moved after {elapsed:?}");
     assert_eq!(next, others[1]);
-    assert!(elapsed >= Duration::from_secs(2), "a moment's skew is no reason: {elapsed:?}");
+    assert!(
+        elapsed >= Duration::from_secs(2),
+        "brief skew must not cause a transfer: {elapsed:?}"
+    );
     let reports_both = |group: &Group| {
         let skews = group.member_statuses().into_iter().filter_map(|member| member.clock_skew_ms);
         skews.filter(|skew| skew.abs() > 3_000).count() == 2
     };
-    cluster.wait_for(next, "telling whose clocks are off", reports_both).await;
+    cluster.wait_for(next, "reporting both skewed clocks", reports_both).await;
     let term = cluster.group(next).status().term;
     cluster.put_many(50).await;
     assert_eq!((cluster.leader().await, cluster.group(next).status().term), (next, term));

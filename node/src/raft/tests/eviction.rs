@@ -1,4 +1,4 @@
-//! The leader chooses what goes from a full cache, and knows what was read on the other members.
+//! Tests that the leader picks eviction victims in LRU order, including reads served by other members.
 
 use kvfleet_api::tenant::Eviction;
 
@@ -13,13 +13,13 @@ use crate::{
 
 const TENANT: TenantId = TenantId(1);
 
-/// A group whose tenant `t` is a cache that is full with `a`, `b` and `c`; its leader, and another member.
+/// Forms a group whose tenant `t` is a cache filled by `a`, `b` and `c`. Also returns the leader and a follower.
 async fn full_cache() -> (TestCluster, usize, usize) {
     let (cluster, leader, [other, _]) = TestCluster::with_leader().await;
-    // Another leader would not know the reads that this one was told of.
+    // A new leader would not know the reads that were reported to this one.
     cluster.disable_election_timers(&[0, 1, 2]);
     let has_level = |group: &Group| group.parts.core.views.peek().level() >= Level::FULL_API;
-    cluster.wait_for(leader, "at the level of caches", has_level).await;
+    cluster.wait_for(leader, "at a level that supports eviction", has_level).await;
     set_quota(cluster.group(leader), 2, 3).await;
     for key in ["a", "b", "c"] {
         cluster.group(leader).propose(put(key, "v"), deadline()).await.unwrap();
@@ -37,13 +37,13 @@ async fn set_quota(group: &Group, generation: u64, quota_keys: u64) {
     assert!(matches!(result, Ok(Response::Tenant(_))), "{result:?}");
 }
 
-/// What the data port does for a read.
+/// Records a read as the data port does.
 async fn read(group: &Group, key: &str) {
     let view = group.read_barrier(deadline()).await.unwrap().view;
     group.record_read(TENANT, key, view.revision());
 }
 
-/// What would go for one more record.
+/// Returns the key that one more record would evict.
 async fn next_victim(group: &Group) -> String {
     let needed = Capacity { records: 1, bytes: 2 };
     let victims = group.victims(TENANT, needed, vec!["d".to_owned()], deadline()).await.unwrap();
@@ -55,12 +55,12 @@ async fn next_victim(group: &Group) -> String {
 async fn key_read_only_on_a_follower_is_not_evicted() {
     let (cluster, leader, other) = full_cache().await;
     assert_eq!(next_victim(cluster.group(leader)).await, "a");
-    assert_eq!(next_victim(cluster.group(other)).await, "a", "it asks the leader");
-    // The member that was read from asks: it tells at once.
+    assert_eq!(next_victim(cluster.group(other)).await, "a", "the follower queries the leader");
+    // A follower's query for victims reports its recent reads at once.
     read(cluster.group(other), "a").await;
     assert_eq!(next_victim(cluster.group(other)).await, "b");
     assert_eq!(next_victim(cluster.group(leader)).await, "b");
-    // No write asks there: it tells by itself.
+    // Without such a query, it reports them in the background.
     read(cluster.group(other), "b").await;
     let reported = async { while next_victim(cluster.group(leader)).await != "c" {} };
     tokio::time::timeout(TIMEOUT, reported).await.unwrap();
@@ -74,7 +74,7 @@ async fn key_read_only_on_a_follower_is_not_evicted() {
     assert_eq!(remaining, ["a", "b", "d"]);
 }
 
-/// No write asks for it: one that needs more room than it may evict would never come through.
+/// Eviction must not wait for a write: one that needs more space than it may evict would never succeed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cache_shrinks_when_quota_is_lowered() {
     let (cluster, leader, _) = full_cache().await;
@@ -86,5 +86,5 @@ async fn cache_shrinks_when_quota_is_lowered() {
     for key in ["a", "b", "c"] {
         remaining.extend(cluster.get(leader, key).await.map(|_| key));
     }
-    assert_eq!(remaining, ["a"], "the warmest stays");
+    assert_eq!(remaining, ["a"], "the most recently used key stays");
 }

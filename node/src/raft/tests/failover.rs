@@ -1,4 +1,4 @@
-//! Members are lost.
+//! Tests the loss of the leader or of the quorum.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{raft::Barrier, time_limit};
 
-/// The longest time without an acknowledged write.
+/// Returns the longest interval without an acknowledged write.
 fn longest_gap(writes: &[WriteAttempt]) -> Duration {
     let written = writes.iter().filter(|write| is_put(&write.result)).map(|write| write.finished);
     let previous = [writes[0].started].into_iter().chain(written.clone());
@@ -43,7 +43,7 @@ async fn leader_failure_loses_no_acknowledged_write() {
     );
 }
 
-/// A proposal is never left to its deadline: whatever had it is gone, and that is known long before.
+/// A proposal does not wait for its deadline, because the loss of the leader is detected much earlier.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn in_flight_proposals_complete_when_leader_stops() {
     let (mut cluster, leader, _) = TestCluster::with_leader().await;
@@ -62,7 +62,7 @@ async fn in_flight_proposals_complete_when_leader_stops() {
     let mut acknowledged = BTreeMap::new();
     for proposal in in_flight {
         let completed = tokio::time::timeout_at(started + Duration::from_secs(20), proposal).await;
-        let (number, result) = completed.expect("an answer long before the deadline").unwrap();
+        let (number, result) = completed.expect("a response long before the deadline").unwrap();
         match result {
             Ok(_) => drop(acknowledged.insert(format!("u{number}"), "v".to_owned())),
             Err(error) => assert!(is_unknown(&error) || number % 3 == leader, "{number}: {error:?}"),
@@ -72,7 +72,8 @@ async fn in_flight_proposals_complete_when_leader_stops() {
     cluster.assert_contains(&acknowledged).await;
 }
 
-/// A leader that has lost its quorum says within two leases and an election that it does not know; once the others are back, all goes on.
+/// A leader that has lost its quorum reports an unknown outcome within two leases and an election timeout. The group resumes when the
+/// others return.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_write_is_acknowledged_without_quorum() {
     let (mut cluster, leader, others) = TestCluster::with_leader().await;
@@ -85,7 +86,7 @@ async fn no_write_is_acknowledged_without_quorum() {
         .group(leader)
         .propose(put("cut off", "v"), started + Duration::from_secs(300));
     let result = tokio::time::timeout(Duration::from_secs(20), result).await;
-    // Proposed before its lease ran out: unknown, soon. After that it is not proposed at all, and waits for a quorum.
+    // A write proposed before the lease expired fails quickly with an unknown outcome. A later one is not proposed, and waits for a quorum.
     if let Ok(result) = result {
         assert!(is_unknown(&result.clone().unwrap_err()), "{result:?}");
     }
@@ -100,7 +101,7 @@ async fn no_write_is_acknowledged_without_quorum() {
     assert_eq!(cluster.get(others[1], "after").await.as_deref(), Some("v"));
 }
 
-/// A log that takes nothing more ends the member: it says why, answers every caller that waits, and the others go on without it.
+/// A failed log stops the member. It reports the reason and fails all pending requests, and the others continue without it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_with_failed_log_reports_it_and_is_replaced() {
     let (mut cluster, leader, _) = TestCluster::with_leader().await;
@@ -121,8 +122,7 @@ async fn leader_with_failed_log_reports_it_and_is_replaced() {
     assert_eq!(cluster.get(next, "before").await.as_deref(), Some("v"));
 }
 
-/// Nor is a read: it is asked of the next leader as soon as there is one, whether the connection to the last one broke or has only fallen
-/// silent.
+/// A read is retried on the next leader as soon as there is one, whether the connection to the old one broke or went silent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn in_flight_reads_complete_when_leader_is_lost() {
     for barrier in [Barrier::Quorum, Barrier::Lease] {

@@ -1,4 +1,4 @@
-//! A disk under a member's log that hangs, is full or fails when it is told to. Underneath is the real file system.
+//! Fault injection for a member's log: wraps the real file system, and can hang, fill up, slow down or fail.
 
 use std::{
     io,
@@ -8,14 +8,14 @@ use std::{
 
 use crate::log::{Disk, File, RealDisk};
 
-/// How long a flush of a slow disk takes: less than a leader waits for an append.
+/// Duration of a flush on a slow disk. Shorter than the leader's append timeout.
 const SLOW_FLUSH: Duration = Duration::from_millis(1_500);
 
-/// What writes and flushes do.
+/// Behavior of writes and flushes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DiskMode {
     Healthy,
-    /// They return when the mood has changed.
+    /// Writes and flushes block until the mode changes.
     Hung,
     Full,
     /// Flushes take [`SLOW_FLUSH`].
@@ -37,7 +37,7 @@ impl DiskFaults {
         self.0.1.notify_all();
     }
 
-    /// The mood, once it is not to hang.
+    /// Blocks while the disk is hung, then returns the mode.
     fn wait_while_hung(&self) -> DiskMode {
         let mode = self.0.0.lock().unwrap();
         *self.0.1.wait_while(mode, |mode| *mode == DiskMode::Hung).unwrap()
@@ -62,7 +62,6 @@ impl DiskFaults {
     }
 }
 
-/// A directory behind a gate.
 pub(super) struct FaultyDisk {
     pub(super) faults: DiskFaults,
     pub(super) directory: RealDisk,

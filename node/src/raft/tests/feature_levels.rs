@@ -1,4 +1,4 @@
-//! The feature level of a group of real members.
+//! Tests raising a group's feature level.
 
 use kvfleet_api::admin::Settings;
 
@@ -42,7 +42,7 @@ async fn wait_for_level(cluster: &TestCluster, expected: Level) {
     }
 }
 
-/// Waits until a leader has looked and found this, and nothing else, in its way.
+/// Waits until the leader reports `reason` as the only thing that holds the level.
 async fn wait_until_held(cluster: &TestCluster, reason: &str) {
     let limit = deadline();
     loop {
@@ -66,7 +66,7 @@ async fn set_hold(cluster: &TestCluster, hold_level: bool) {
     assert!(matches!(result, Ok(Response::Settings(_))), "{result:?}");
 }
 
-/// Writes the entry as a leader that asked no member would.
+/// Raises the level without checking that the members support it.
 async fn force_raise(cluster: &TestCluster, leader: usize) {
     let command = Command::RaiseLevel { level: Level(2) };
     let proposal = Proposal { time_ms: 1, command };
@@ -80,14 +80,14 @@ async fn force_raise(cluster: &TestCluster, leader: usize) {
     assert_eq!(written.unwrap().data.0, [Response::Level(Level(2))]);
 }
 
-/// A leader that is not `other`.
+/// Returns the leader, after transferring leadership away from `other` if necessary.
 async fn leader_other_than(cluster: &TestCluster, other: usize) -> usize {
     loop {
         let leader = cluster.leader().await;
         if leader != other {
             return leader;
         }
-        // It may fail when the others are not caught up yet.
+        // The transfer may fail while the others are still catching up.
         let _ = cluster.group(other).transfer_leadership(deadline()).await;
     }
 }
@@ -96,7 +96,7 @@ async fn leader_other_than(cluster: &TestCluster, other: usize) -> usize {
 async fn level_rises_when_all_members_support_it() {
     let mut cluster = TestCluster::formed_with([LevelSupport::ALL, LevelSupport::ALL, OLD_BINARY]).await;
     leader_other_than(&cluster, 2).await;
-    wait_until_held(&cluster, "m3 knows up to level 1").await;
+    wait_until_held(&cluster, "m3 supports up to level 1").await;
     wait_for_level(&cluster, Level(1)).await;
     restart(&mut cluster, 2, LevelSupport::ALL).await;
     wait_for_level(&cluster, Level::NEWEST).await;
@@ -114,18 +114,18 @@ async fn voter_or_settings_hold_the_level() {
     wait_for_level(&cluster, Level::NEWEST).await;
 }
 
-/// What a member said before it was rolled back is worth nothing.
+/// The levels that a member reported before a rollback must not be reused.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn rolled_back_member_is_queried_again() {
     let mut cluster = TestCluster::formed_with([LevelSupport::ALL, HOLDING, LevelSupport::ALL]).await;
-    // A look has been made, at which all knew the next level.
+    // After this, the leader has seen every member support the next level.
     wait_until_held(&cluster, "m2 was started with --hold-level").await;
     leader_other_than(&cluster, 2).await;
     restart(&mut cluster, 2, OLD_BINARY).await;
     leader_other_than(&cluster, 2).await;
     restart(&mut cluster, 1, LevelSupport::ALL).await;
     leader_other_than(&cluster, 2).await;
-    wait_until_held(&cluster, "m3 knows up to level 1").await;
+    wait_until_held(&cluster, "m3 supports up to level 1").await;
     wait_for_level(&cluster, Level(1)).await;
     cluster.put(2, "k", "v").await;
 }
@@ -139,7 +139,10 @@ async fn learner_that_lacks_the_level_is_refused() {
         .group(0)
         .change_members(MemberChange::AddLearner(cluster.learner(idx)), deadline())
         .await;
-    let message = format!("knows the levels 1 to 1: start it with a kvnode that knows level {}", Level::NEWEST);
+    let message = format!(
+        "supports levels 1 to 1: start it with a kvnode that supports level {}",
+        Level::NEWEST
+    );
     assert_refused(result, Refusal::LevelUnknown, &[&message]);
     assert_eq!(cluster.group(0).status().members.len(), 1);
     cluster.stop(idx).await;
@@ -148,7 +151,7 @@ async fn learner_that_lacks_the_level_is_refused() {
     cluster.change(0, MemberChange::AddLearner(cluster.learner(idx))).await;
 }
 
-/// It stops before it has touched a row, says so again when it is started again, and goes on with the newer program.
+/// The member stops before it modifies a row, fails the same way after a restart, and recovers with a newer binary.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn member_stops_when_group_exceeds_its_level() {
     let mut cluster = TestCluster::formed_with([HOLDING, HOLDING, OLD_BINARY]).await;
@@ -177,7 +180,6 @@ async fn member_stops_when_group_exceeds_its_level() {
     }
 }
 
-/// The rows of a higher level do not come in by a snapshot either.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn member_rejects_snapshot_of_unsupported_level() {
     let mut cluster = TestCluster::formed_with([HOLDING, HOLDING, OLD_BINARY]).await;

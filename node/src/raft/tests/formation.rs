@@ -1,4 +1,4 @@
-//! Groups come into being, and come back.
+//! Tests forming a group and restarting it.
 
 use kvfleet_api::admin::{MemberAddress, MemberState, Role};
 
@@ -71,7 +71,7 @@ async fn every_member_serves_writes_and_reads() {
     }
 }
 
-/// A cluster in memory is formed again when every member says that it is blank.
+/// An in-memory cluster is formed again if every member reports that it is blank.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_with_data_never_reports_blank() {
     let mut cluster = TestCluster::formed(3).await;
@@ -98,12 +98,12 @@ async fn group_recovers_after_restart_of_all_members() {
         cluster.start(idx).await;
     }
     cluster.assert_contains(&written).await;
-    assert!(cluster.group(0).status().term > before, "no member leads on because it led before");
+    assert!(cluster.group(0).status().term > before, "a restart requires a new election");
     cluster.put(1, "after", "restart").await;
     assert_eq!(cluster.get(2, "after").await.as_deref(), Some("restart"));
 }
 
-/// A member without any peer port, as `kvnode --dev` runs it.
+/// Starts a member without a peer port, as `kvnode --dev` does.
 async fn start_single(directory: &std::path::Path, configure: impl Fn(&mut GroupSettings)) -> Result<(Group, Views), StartError> {
     let wal = Wal::open(&directory.join("raft"), WalOptions::default()).unwrap();
     let (machine, views) = Machine::open(FjallStoreManager::open(&directory.join("sm")).unwrap()).unwrap();
@@ -114,7 +114,7 @@ async fn start_single(directory: &std::path::Path, configure: impl Fn(&mut Group
     Ok((group, views))
 }
 
-/// Its own sweep removes what has expired.
+/// The member's background sweep removes expired records.
 /// covers rows 13, 36
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn single_member_serves_and_sweeps() {
@@ -134,7 +134,7 @@ async fn single_member_serves_and_sweeps() {
     };
     let mut applied = views.subscribe();
     let swept = async {
-        // A swept record takes a revision of its own.
+        // Sweeping a record creates a new revision.
         while views.latest().revision() <= revision {
             applied.changed().await.unwrap();
         }
@@ -156,7 +156,7 @@ async fn invalid_timing_settings_are_rejected() {
     assert!(error.to_string().contains("electionTimeout"), "{error}");
 }
 
-/// Many writers at once share their flushes: one `fdatasync` each would be the limit of the whole service.
+/// One `fdatasync` per write would limit the throughput of the whole service.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_writes_share_flushes() {
     let (cluster, leader, _) = TestCluster::with_leader().await;

@@ -1,4 +1,4 @@
-//! What waits at the leader for one tenant is bounded, whichever members hand it over.
+//! Tests the leader's per-tenant limit on forwarded writes in flight, which all followers share.
 
 use super::{
     commands::{delete_op, put},
@@ -20,7 +20,7 @@ async fn only_the_tenant_over_its_forward_budget_is_rejected() {
         let group = cluster.group(idx).clone();
         tokio::spawn(async move { group.propose_with_cost(command, ForwardCost::part(WRITE_BYTES), deadline()).await })
     };
-    // No quorum has anything on disk, so nothing is answered; heartbeats go on.
+    // No write can commit while the followers' disks hang, but heartbeats continue.
     for idx in followers {
         cluster.faults(idx).set(DiskMode::Hung);
     }
@@ -36,7 +36,7 @@ async fn only_the_tenant_over_its_forward_budget_is_rejected() {
     }
     let other = forward(followers[0], Command::single(TenantId(2), delete_op("a")));
     cluster
-        .wait_for(leader, "holding another tenant's", holds_over(3 * WRITE_BYTES))
+        .wait_for(leader, "holding another tenant's write", holds_over(3 * WRITE_BYTES))
         .await;
 
     for idx in followers {
@@ -46,7 +46,7 @@ async fn only_the_tenant_over_its_forward_budget_is_rejected() {
         let result = pending.await.unwrap();
         assert!(matches!(result, Ok(Response::Written { .. })), "{result:?}");
     }
-    // It came to the state machine, which knows no such tenant.
+    // The write reached the state machine, which has no such tenant.
     assert_eq!(other.await.unwrap(), Ok(Response::Refused(Refusal::TenantUnknown)));
     let is_empty = |group: &Group| group.parts.writes.forwarded_bytes() == 0;
     cluster.wait_for(leader, "holding nothing", is_empty).await;

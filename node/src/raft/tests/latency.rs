@@ -1,4 +1,4 @@
-//! Leadership in a group whose members are far apart, or whose leader has lost its quorum.
+//! Tests leadership under high network latency, and when the leader has lost its quorum.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -80,7 +80,7 @@ async fn group_is_stable_and_serves_with_200_ms_round_trip() {
     assert_ne!(cluster.leader().await, leader);
 }
 
-/// Otherwise the one follower that it reaches would never vote for a member that can reach a quorum.
+/// Otherwise the one follower that the leader still reaches would never vote for a member that can reach a quorum.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_without_quorum_lets_follower_leases_expire() {
     let mut cluster = TestCluster::formed(4).await;

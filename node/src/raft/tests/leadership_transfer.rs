@@ -1,4 +1,4 @@
-//! Leadership moves on purpose.
+//! Tests leadership transfer.
 
 use std::time::Duration;
 
@@ -54,9 +54,9 @@ async fn transfer_times_out_without_a_reachable_voter() {
     }
     let min_silence = Duration::from_millis(600);
     let started = Instant::now();
-    // Once both have been silent for two heartbeats there is no member to ask, and the deadline passes.
+    // Once both followers have missed two heartbeats there is no transfer target, so the deadline passes.
     let is_isolated = |group: &Group| group.status().last_heartbeat_age.is_none_or(|age| age > min_silence);
-    cluster.wait_for(leader, "alone", is_isolated).await;
+    cluster.wait_for(leader, "isolated", is_isolated).await;
     let short_deadline = Instant::now() + Duration::from_millis(200);
     let result = cluster.group(leader).transfer_leadership(short_deadline).await;
     assert_eq!(result, Err(TransferError::Deadline));

@@ -1,4 +1,4 @@
-//! Reads see what was acknowledged before them.
+//! Tests that linearizable reads see all previously acknowledged writes.
 
 use super::{
     commands::{put, put_with_ttl},
@@ -16,7 +16,7 @@ async fn linearizable_read_on_follower_is_never_stale() {
     for number in 0..300_u32 {
         let value = number.to_string();
         let revision = cluster.put(leader, "k", &value).await;
-        // What the follower holds before it asks the leader: if it were never behind, the barrier would not be tested.
+        // Count how often the follower lags before the barrier. If it never did, the barrier would be untested.
         let follower = cluster.group(followers[number as usize % 2]);
         behind += u32::from(follower.local_read().unwrap().view.revision() < revision);
         let point = follower.read_barrier(deadline()).await.unwrap();
@@ -43,7 +43,7 @@ async fn concurrent_readers_see_their_own_writes() {
     cluster.run_clients(60, read).await;
 }
 
-/// What is absent for one reader because its time is over is absent for every later reader, whichever member answers.
+/// A record that one reader saw as expired is absent for every later reader, on any member.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expired_record_does_not_reappear() {
     let cluster = TestCluster::formed(3).await;
@@ -64,8 +64,8 @@ async fn expired_record_does_not_reappear() {
         let point = cluster.group(idx).read_barrier(deadline()).await.unwrap();
         let now_ms = point.now_ms;
         let found = get(point, "brief").await;
-        assert!(!(expired && found.is_some()), "it came back on member {idx}");
-        assert!(found.is_some() || now_ms >= expires, "it went before its time");
+        assert!(!(expired && found.is_some()), "the record reappeared on member {idx}");
+        assert!(found.is_some() || now_ms >= expires, "the record expired early");
         if found.is_none() && expired {
             break;
         }

@@ -1,4 +1,4 @@
-//! How much of the log the members keep, while others are there, away or slow.
+//! Tests how much log the members retain while others are healthy, offline or slow.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -26,7 +26,7 @@ fn value(bytes: u64, tag: u64) -> String {
     text
 }
 
-/// Has every running member look at its log all the time.
+/// Sets the purge policy on every running member.
 fn set_purge_policy(cluster: &TestCluster, policy: PurgePolicy) {
     for idx in cluster.running() {
         cluster.group(idx).parts.retention.set_policy(policy);
@@ -39,10 +39,10 @@ fn log_size(cluster: &TestCluster, idx: usize) -> LogSize {
 
 async fn wait_log_below(cluster: &TestCluster, idx: usize, bytes: u64) {
     let is_short = |group: &Group| group.parts.core.wal.metrics().size.bytes < bytes;
-    cluster.wait_for(idx, "short of log", is_short).await;
+    cluster.wait_for(idx, "below the log size limit", is_short).await;
 }
 
-/// Waits until these members could drop all that the leader has now.
+/// Waits until these members have flushed their state up to the leader's last entry.
 async fn wait_flushed(cluster: &TestCluster, leader: usize, members: &[usize]) {
     let last = cluster.group(leader).status().last_log_index;
     for idx in members {
@@ -52,13 +52,13 @@ async fn wait_flushed(cluster: &TestCluster, leader: usize, members: &[usize]) {
     }
 }
 
-/// Up to so many bytes of log are held for members that lack them.
+/// Returns a policy that retains up to `bytes` of log for lagging members.
 fn retain_up_to(bytes: u64) -> PurgePolicy {
     let entries = u64::MAX;
     PurgePolicy::with_max_held(LogSize { entries, bytes })
 }
 
-/// Puts one key again and again.
+/// Overwrites one key, once per tag.
 async fn overwrite(cluster: &TestCluster, via: usize, tags: std::ops::Range<u64>) {
     for tag in tags {
         cluster.put(via, "k", &value(VALUE_BYTES, tag)).await;
@@ -71,24 +71,24 @@ async fn log_stays_small_when_one_key_is_overwritten() {
     let mut cluster = TestCluster::formed(3).await;
     set_purge_policy(&cluster, PurgePolicy::FAST);
     overwrite(&cluster, 0, 0..200).await;
-    // No client writes any more, and it goes down all the same. The last entry stays.
+    // The log shrinks even without further writes. The last entry is kept.
     for idx in 0..3 {
         wait_log_below(&cluster, idx, 2 * VALUE_BYTES).await;
         let entries = log_size(&cluster, idx).entries;
         assert!(entries >= 1, "a log without entries would need a snapshot for every member");
         assert!(cluster.group(idx).snapshot_counters().made >= 1);
     }
-    // What is left is enough for a restart of each, and for another leader.
+    // The remaining log is enough to restart each member and to change the leader.
     for idx in 0..3 {
         cluster.stop(idx).await;
         cluster.start_ready(idx).await;
         assert_eq!(cluster.get(idx, "k").await, Some(value(VALUE_BYTES, 199)));
     }
     let received: u64 = (0..3).map(|idx| cluster.group(idx).snapshot_counters().received).sum();
-    assert_eq!(received, 0, "no member needed the whole state");
+    assert_eq!(received, 0, "no member needed a snapshot");
 }
 
-/// Ten thousand entries used to be kept, whatever they weighed; a follower that lacked one more needed the whole state.
+/// Every member retains the entries that an offline follower is missing, with no fixed limit on their number.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn offline_follower_needs_no_snapshot_after_leader_change() {
     const WRITES: u64 = 12_000;
@@ -126,11 +126,11 @@ async fn offline_follower_needs_no_snapshot_after_leader_change() {
         let snapshots = cluster.group(idx).snapshot_counters();
         assert_eq!((snapshots.sent, snapshots.received), (0, 0), "member {idx}");
     }
-    // Once it is there, no member needs the entries.
+    // Once the follower has caught up, the entries can be purged.
     set_purge_policy(&cluster, PurgePolicy::FAST);
     for idx in cluster.running() {
         let is_short = |group: &Group| group.parts.core.wal.metrics().size.entries < entries / 2;
-        cluster.wait_for(idx, "short of log", is_short).await;
+        cluster.wait_for(idx, "below the log size limit", is_short).await;
     }
 }
 
@@ -155,7 +155,7 @@ async fn log_retained_for_offline_member_is_bounded() {
     assert_eq!(cluster.get(offline, "k").await, Some(value(VALUE_BYTES, 19)));
 }
 
-/// openraft cuts a leader's log at no entry that a stream of appends has not passed.
+/// openraft does not purge entries that one of the leader's append streams has not passed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn slow_follower_does_not_block_leader_purge() {
     let (cluster, leader, [slow, _]) = TestCluster::with_leader().await;
@@ -168,7 +168,7 @@ async fn slow_follower_does_not_block_leader_purge() {
         assert!(is_put(&result), "{result:?}");
     });
     writers.wait_for_more(32).await;
-    // The disk is as slow as before, and the writers go on.
+    // The disk is still slow, and the writers are still running.
     wait_log_below(&cluster, leader, 24 * VALUE_BYTES).await;
     writers.finish().await;
     cluster.faults(slow).set(DiskMode::Healthy);
@@ -178,7 +178,7 @@ async fn slow_follower_does_not_block_leader_purge() {
         .await;
     assert!(
         cluster.group(slow).snapshot_counters().received >= 1,
-        "it was sent the state instead"
+        "it received a snapshot instead"
     );
     for writer in 0..4 {
         let key = format!("k{writer}");
@@ -186,7 +186,7 @@ async fn slow_follower_does_not_block_leader_purge() {
     }
 }
 
-/// Under a steady load a member that is sent a snapshot would otherwise find the entries after it gone, again and again.
+/// Otherwise, under steady load, the entries after each snapshot would be purged before the receiver could get them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn log_after_in_flight_snapshot_is_retained() {
     let (mut cluster, leader, [offline, _]) = TestCluster::with_leader().await;
@@ -200,22 +200,22 @@ async fn log_after_in_flight_snapshot_is_retained() {
     overwrite(&cluster, leader, 0..5).await;
     wait_flushed(&cluster, leader, &[leader]).await;
     let wal = &cluster.group(leader).parts.core.wal;
-    assert!(wal.purged().unwrap().index < from, "the first entry after the snapshot is there");
-    // The leader may add an entry of its own, and its status may have been one behind.
+    assert!(wal.purged().unwrap().index < from, "the first entry after the snapshot is retained");
+    // The leader may add an entry of its own, and its status may have lagged by one.
     assert!(wal.size_from(from).entries >= 5);
     drop(sending);
     cluster.start_ready(offline).await;
     wait_log_below(&cluster, leader, 2 * VALUE_BYTES).await;
 }
 
-/// As the leader sees the member.
+/// Returns the leader's view of a member.
 fn member_info(cluster: &TestCluster, leader: usize, idx: usize) -> MemberInfo {
     let id = cluster.members[idx].id;
     let found = cluster.group(leader).member_statuses().into_iter().find(|member| member.id == id);
     found.unwrap()
 }
 
-/// Its vote would be counted on at once, and every write that needs it would wait for those bytes.
+/// A promoted learner counts towards the quorum at once, so writes that need it would wait for those bytes.
 /// covers row 63
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn learner_lagging_by_few_large_entries_is_not_promoted() {
@@ -223,7 +223,9 @@ async fn learner_lagging_by_few_large_entries_is_not_promoted() {
     let joiner = cluster.add_blank().await;
     cluster.change(0, MemberChange::AddLearner(cluster.learner(joiner))).await;
     cluster
-        .wait_for(0, "sure of it", |_| member_info(&cluster, 0, joiner).caught_up)
+        .wait_for(0, "reporting the learner as caught up", |_| {
+            member_info(&cluster, 0, joiner).caught_up
+        })
         .await;
 
     cluster.faults(joiner).set(DiskMode::Hung);
@@ -234,20 +236,22 @@ async fn learner_lagging_by_few_large_entries_is_not_promoted() {
     assert!(!info.caught_up, "{info:?}");
     assert!((6..1_000).contains(&info.lag.unwrap()), "{info:?}");
     assert!(info.lag_bytes >= Some(6_000_000), "{info:?}");
-    assert!(member_info(&cluster, 0, 0).caught_up, "the leader lacks nothing");
+    assert!(member_info(&cluster, 0, 0).caught_up, "the leader is caught up");
     let id = cluster.members[joiner].id;
     let result = cluster.group(0).change_members(MemberChange::Promote { id }, deadline()).await;
     assert_refused(result, Refusal::NotCaughtUp, &["KiB"]);
     cluster.faults(joiner).set(DiskMode::Healthy);
     cluster
-        .wait_for(0, "sure of it", |_| member_info(&cluster, 0, joiner).caught_up)
+        .wait_for(0, "reporting the learner as caught up", |_| {
+            member_info(&cluster, 0, joiner).caught_up
+        })
         .await;
     cluster.change(0, MemberChange::Promote { id }).await;
     let statuses = cluster.group(joiner).member_statuses();
-    assert!(statuses.iter().all(|member| !member.caught_up), "only the leader tells");
+    assert!(statuses.iter().all(|member| !member.caught_up), "only the leader reports this");
 }
 
-/// What an earlier process applied may not be on disk yet, however long ago that was.
+/// State applied by an earlier process may not be durable yet, however old it is.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_is_flushed_and_purged_after_restart_without_new_entry() {
     let mut cluster = TestCluster::formed(1).await;

@@ -1,4 +1,4 @@
-//! Members come and go.
+//! Tests adding, promoting, replacing and removing members.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,7 +18,7 @@ use crate::{
     time_limit,
 };
 
-/// Adds a learner and lets it vote as soon as that is not refused.
+/// Adds a learner, and retries its promotion until it has caught up.
 async fn add_voter(cluster: &TestCluster, via: usize, idx: usize) {
     cluster.change(via, MemberChange::AddLearner(cluster.learner(idx))).await;
     let promote = MemberChange::Promote {
@@ -43,7 +43,7 @@ fn ids(cluster: &TestCluster, indexes: &[usize]) -> BTreeSet<u64> {
 async fn wait_for_voters(cluster: &TestCluster, idx: usize, indexes: &[usize]) {
     let expected = ids(cluster, indexes);
     cluster
-        .wait_for(idx, "of the right voters", |group| voters(group) == expected)
+        .wait_for(idx, "configured with the expected voters", |group| voters(group) == expected)
         .await;
 }
 
@@ -63,7 +63,7 @@ async fn group_grows_and_shrinks_under_load_without_losing_writes() {
     let mut written = acknowledged(followers.finish().await);
     written.insert("k".to_owned(), "v".to_owned());
     for size in (1..=4_usize).rev() {
-        // Whichever leads: the one with the highest number goes, so a leader goes too sooner or later.
+        // Remove the member with the highest index, whether or not it leads.
         let leaving = cluster.members[size].id;
         cluster.change(size - 1, MemberChange::Remove { id: leaving }).await;
         wait_for_voters(&cluster, 0, &(0..size).collect::<Vec<_>>()).await;
@@ -85,7 +85,7 @@ async fn lost_voter_is_replaced_at_the_same_address() {
         old: cluster.members[lost].id,
         new: cluster.learner(new),
     };
-    // Two that ask at once, on two members, wait for one change.
+    // Identical concurrent requests on two members wait for the same change.
     let (one, other) = tokio::join!(
         cluster.group(follower).change_members(replace.clone(), deadline()),
         cluster.group(third).change_members(replace.clone(), deadline()),
@@ -94,13 +94,13 @@ async fn lost_voter_is_replaced_at_the_same_address() {
     assert_eq!(
         cluster.group(follower).change_members(replace, deadline()).await,
         Ok(()),
-        "asked again"
+        "a repeated request succeeds"
     );
     wait_for_voters(&cluster, follower, &[follower, third, new]).await;
     cluster.wait_ready(new).await;
     cluster.assert_contains(&acknowledged(writers.finish().await)).await;
 
-    // The new one counts: with another voter gone, writes still find a majority.
+    // The new member counts towards the quorum: writes succeed with another voter down.
     cluster.stop(third).await;
     // A write that is sent to the stopped leader has an unknown outcome.
     cluster.leader().await;
@@ -125,7 +125,7 @@ async fn leader_transfers_leadership_before_its_removal() {
     acknowledged(writers.finish().await);
     cluster.put(others[1], "k", "v").await;
     let after = cluster.group(others[0]).status().term;
-    assert_eq!(after, term, "no member is disturbed by the one that left");
+    assert_eq!(after, term, "the removed member caused an election");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -146,7 +146,7 @@ async fn offline_member_learns_of_its_removal() {
     limit.await.unwrap();
     assert_eq!(cluster.group(offline).status().state, MemberState::Removed);
 
-    // Its id is used up, though no member of the group remembers it.
+    // The removed id cannot be reused, although no member of the group remembers it.
     let change = MemberChange::AddLearner(cluster.learner(offline));
     let result = cluster.group(leader).change_members(change, deadline()).await;
     assert_refused(result, Refusal::NotBlank, &["never used again", "empty data directory"]);
@@ -181,7 +181,7 @@ async fn unsafe_changes_are_refused() {
     expect_refusal(&cluster, MemberChange::AddLearner(taken), Refusal::IdTaken, &[]).await;
     expect_refusal(&cluster, MemberChange::Promote { id }, Refusal::NoSuchMember, &[]).await;
 
-    // A learner that is not there any more does not get a vote.
+    // A stopped learner is not promoted.
     cluster.change(follower, MemberChange::AddLearner(learner.clone())).await;
     cluster.change(follower, MemberChange::AddLearner(learner)).await;
     cluster.stop(new).await;
@@ -189,14 +189,14 @@ async fn unsafe_changes_are_refused() {
     cluster.change(follower, MemberChange::Remove { id }).await;
     assert_eq!(voters(cluster.group(leader)), ids(&cluster, &[0, 1, 2]));
 
-    // With one voter gone, no other may go.
+    // While one voter is down, no other can be removed.
     cluster.stop(third).await;
     let id = cluster.members[follower].id;
     expect_refusal(
         &cluster,
         MemberChange::Remove { id },
         Refusal::QuorumAtRisk,
-        &["1 are heard", "2 are needed"],
+        &["1 are responding", "2 are needed"],
     )
     .await;
     assert_eq!(voters(cluster.group(leader)), ids(&cluster, &[0, 1, 2]));
@@ -215,7 +215,7 @@ async fn last_voter_cannot_be_removed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_change_is_refused_and_names_the_running_one() {
     let (mut cluster, leader, [old, third]) = TestCluster::with_leader().await;
-    // A learner that is known and gone: the replacement by it waits.
+    // The learner is added and then stopped, so the replacement blocks.
     let new = cluster.add_blank().await;
     cluster.change(third, MemberChange::AddLearner(cluster.learner(new))).await;
     cluster.stop(new).await;
@@ -242,7 +242,7 @@ async fn concurrent_change_is_refused_and_names_the_running_one() {
     assert_refused(result, Refusal::OtherChange, &["replacing", "m4"]);
     assert_eq!(voters(cluster.group(leader)), ids(&cluster, &[0, 1, 2]), "never a fourth voter");
 
-    // A caller that waits is told when its new member is removed instead.
+    // A waiting caller gets an error if its new member is removed.
     let waiting = cluster.group(third).clone();
     let waiter = tokio::spawn(async move { waiting.change_members(replace, deadline()).await });
     cluster
@@ -264,7 +264,7 @@ async fn concurrent_change_is_refused_and_names_the_running_one() {
     assert_eq!(cluster.group(leader).status().members.len(), 3);
 }
 
-/// What a leader leaves behind that is lost between the two steps of a change.
+/// Simulates a leader that fails between the two steps of a membership change.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_completes_an_abandoned_joint_configuration() {
     use crate::raft::engine::types::{Member, Membership};
@@ -277,7 +277,7 @@ async fn leader_completes_an_abandoned_joint_configuration() {
     for idx in remaining {
         wait_for_voters(&cluster, idx, &remaining).await;
         let members = cluster.group(idx).status().members;
-        assert_eq!(members.len(), 2, "who is in neither configuration is forgotten");
+        assert_eq!(members.len(), 2, "a member in neither configuration is removed");
     }
     cluster.put(leader, "k", "v").await;
 }

@@ -1,4 +1,4 @@
-//! Who is not heard.
+//! Tests that the peer port rejects foreign certificates, misaddressed frames, malformed bodies and members of other shards.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -39,7 +39,7 @@ async fn external_transport(directory: &Path, cluster: ClusterId, shard: u32) ->
     Transport::start(settings, "127.0.0.1:0", tls).await.unwrap()
 }
 
-/// Connects as a TLS client that believes the members and has no certificate; sends a frame's worth of bytes and counts what comes back.
+/// Connects with a TLS client that trusts the members but has no certificate, and sends some bytes. Returns the number of bytes received.
 async fn probe_without_certificate(cluster: &TestCluster) -> usize {
     let member = TlsDirectory::open(&cluster.certificates("nobody", MEMBER), CLUSTER)
         .unwrap()
@@ -53,7 +53,7 @@ async fn probe_without_certificate(cluster: &TestCluster) -> usize {
     config.client_auth_cert_resolver = anonymous.client_auth_cert_resolver;
     let tcp = tokio::net::TcpStream::connect(&cluster.members[0].address).await.unwrap();
     let name = rustls::pki_types::ServerName::try_from("anybody.invalid").unwrap();
-    // In TLS 1.3 the client's side of the handshake is over before the server looks for a certificate.
+    // In TLS 1.3 the client completes its handshake before the server checks for a certificate.
     let connecting = tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name, tcp);
     let mut stream = connecting.await.unwrap();
     let _ = stream.write_all(&[0; 64]).await;
@@ -64,7 +64,7 @@ async fn probe_without_certificate(cluster: &TestCluster) -> usize {
     received.len()
 }
 
-/// A candidate's question for a vote in term 7.
+/// Encodes a vote request for term 7.
 fn vote_request(id: u64) -> Bytes {
     VoteRequest::<Types>::new(vote(7, id, false), None).encode()
 }
@@ -85,11 +85,11 @@ async fn foreign_certificates_are_rejected() {
     };
     let (address, id) = (&cluster.members[0].address, cluster.members[0].id);
 
-    // No certificate at all: the handshake ends before anything is asked.
+    // Without a certificate, the handshake fails before any request.
     let received = probe_without_certificate(&cluster).await;
-    assert_eq!(received, 0, "bytes answered to a caller without a certificate");
+    assert_eq!(received, 0, "bytes sent to a client without a certificate");
 
-    // Another cluster's CA: neither side believes the other.
+    // With another cluster's CA, neither side trusts the other.
     let authority = Authority::create(foreign, None).unwrap();
     let path = write_certificates(&directory.path().join("foreign"), &authority, foreigner);
     let outsider = external_transport(&path, foreign, 0).await;
@@ -101,7 +101,7 @@ async fn foreign_certificates_are_rejected() {
         assert!(matches!(result, Err(CallError::Unreachable { .. })), "{result:?}");
     }
 
-    // The same CA, a certificate of another cluster, or of the operator: the chain is good, the name is not.
+    // The right CA, but the identity of another cluster or of the operator: the chain is valid, the name is not.
     for (name, identity) in [("other", foreigner), ("operator", operator)] {
         let outsider = external_transport(&cluster.certificates(name, identity), CLUSTER, 0).await;
         let result = outsider.identify(address, deadline()).await;
@@ -114,15 +114,18 @@ async fn foreign_certificates_are_rejected() {
         let Err(CallError::Unreachable { reason, .. }) = result else {
             panic!("{name}: {result:?}")
         };
-        assert!(reason.contains(&identity.to_string()), "the reason says who was refused: {reason}");
+        assert!(
+            reason.contains(&identity.to_string()),
+            "the reason names the rejected identity: {reason}"
+        );
     }
 
-    // A member's certificate is heard: the refusals above are about the certificates.
+    // Control: a member's certificate is accepted.
     let insider = external_transport(&cluster.certificates("member", MEMBER), CLUSTER, 0).await;
     assert_eq!(insider.identify(address, deadline()).await.unwrap().id, id);
 }
 
-/// The check whose absence lost acknowledged writes in a prototype: a blank member at a lost member's address must not vote for it.
+/// A blank member at a lost member's address must not vote in its place, or acknowledged writes could be lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn frame_for_another_member_has_no_effect() {
     let cluster = TestCluster::blank(2).await;
@@ -145,7 +148,7 @@ async fn frame_for_another_member_has_no_effect() {
     assert_eq!(cluster.group(1).status().term, 0);
     assert!(cluster.transport(0).identify(&lost.address, deadline()).await.unwrap().blank);
 
-    // The same vote for the right member is granted: the refusal is about the id.
+    // Control: the same vote request is granted when it names the right member.
     let right = PeerAddress {
         id: cluster.members[1].id,
         ..lost
@@ -183,7 +186,7 @@ async fn new_connections_use_new_certificates() {
     let cluster = TestCluster::blank(1).await;
     let directory = tempfile::tempdir().unwrap();
     let address = &cluster.members[0].address;
-    // A CA of the same cluster's name, but another one: a rotation that has not reached the fleet.
+    // A different CA for the same cluster id, as in a rotation that has not reached the members.
     let path = write_certificates(directory.path(), &Authority::create(CLUSTER, None).unwrap(), MEMBER);
     let transport = external_transport(&path, CLUSTER, 0).await;
     assert!(transport.identify(address, deadline()).await.is_err());
@@ -194,7 +197,7 @@ async fn new_connections_use_new_certificates() {
     assert_eq!(transport.identify(address, deadline()).await.unwrap().id, cluster.members[0].id);
 }
 
-/// A member that has never been in a group, and may be of any shard.
+/// Peer service of a blank member, which can belong to any shard.
 struct BlankService;
 
 impl PeerService for BlankService {
@@ -209,7 +212,7 @@ impl PeerService for BlankService {
     }
 }
 
-/// Its certificate is good, its cluster is right and it is blank: only the shard tells that its data belongs elsewhere.
+/// The member is blank, with a valid certificate of the right cluster. Only its shard differs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_of_another_shard_is_never_admitted() {
     let cluster = TestCluster::formed(3).await;
@@ -225,7 +228,7 @@ async fn member_of_another_shard_is_never_admitted() {
         };
         if !is_admitted {
             let addresses = [cluster.members[0].address.clone()];
-            let message = "of shard 0, and this member is of shard 5";
+            let message = "shard 0, but this member belongs to shard 5";
             let request = JoinRequest {
                 credential: JoinCredential::Replaces(cluster.members[1].id),
                 member: address.clone(),
@@ -248,10 +251,10 @@ async fn member_of_another_shard_is_never_admitted() {
         }
         let result = cluster.group(0).change_members(MemberChange::AddLearner(address), deadline()).await;
         if is_admitted {
-            assert_eq!(result, Ok(()), "the refusals above are about the shard");
+            assert_eq!(result, Ok(()), "a member of the same shard is admitted");
             continue;
         }
-        let message = "of shard 5, and this member is of shard 0";
+        let message = "shard 5, but this member belongs to shard 0";
         assert_refused(result, MembershipRefusal::Unreachable, &[message]);
         assert_eq!(cluster.group(0).status().members.len(), 3);
     }

@@ -1,4 +1,4 @@
-//! Range deletes in a group: what is absent everywhere after the answer, and what the leaders remove later.
+//! Tests that a range delete takes effect on all members at once, and that leaders reap the records later.
 
 use super::{
     commands::put,
@@ -18,7 +18,7 @@ async fn wait_for_all(cluster: &TestCluster, what: &str, condition: impl Fn(&Vie
     }
 }
 
-/// What a linearizable read finds on each member that runs.
+/// Performs a linearizable read on each running member.
 async fn get_on_all(cluster: &TestCluster, key: &str) -> Vec<Option<String>> {
     let mut found = Vec::new();
     for idx in cluster.running() {
@@ -27,7 +27,7 @@ async fn get_on_all(cluster: &TestCluster, key: &str) -> Vec<Option<String>> {
     found
 }
 
-/// The one thing that a range delete promises, also when the leader goes while records are removed.
+/// The guarantee also holds if the leader fails while the records are being reaped.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn deleted_range_is_absent_everywhere_and_later_writes_survive() {
     let (mut cluster, leader, [follower, other]) = TestCluster::with_leader().await;
@@ -56,7 +56,7 @@ async fn deleted_range_is_absent_everywhere_and_later_writes_survive() {
     }
     cluster.put(other, "a/2999", "new").await;
 
-    // The next leader goes on with the removal, and the old one follows when it is back.
+    // The next leader continues reaping, and the old one catches up after its restart.
     cluster.stop(leader).await;
     cluster.put(other, "a/1500", "new").await;
     wait_for_all(&cluster, "rid of deleted records", |view| !view.hides_records(TENANT)).await;

@@ -1,4 +1,4 @@
-//! A tenant has its rate once, however many members it asks.
+//! Tests that a tenant's rate limit applies to the whole group, however many members it uses.
 
 use std::time::Duration;
 
@@ -22,12 +22,12 @@ const LOW_RATE: RateLimit = RateLimit {
     bytes_per_second: None,
 };
 
-/// A group whose tenant `t` has this rate, and its leader.
+/// Forms a group whose tenant `t` has this rate limit. Also returns the leader.
 async fn cluster_with_limit(rate: RateLimit) -> (TestCluster, usize) {
     let (cluster, leader, _) = TestCluster::with_leader().await;
     for idx in 0..3 {
         let has_level = |group: &Group| group.parts.core.views.peek().level() >= Level::FULL_API;
-        cluster.wait_for(idx, "at the level that counts", has_level).await;
+        cluster.wait_for(idx, "at a level that enforces rate limits", has_level).await;
     }
     let Command::PutTenant { name, mut config } = put_tenant("t", 2) else {
         unreachable!()
@@ -43,7 +43,7 @@ async fn cluster_with_limit(rate: RateLimit) -> (TestCluster, usize) {
     (cluster, leader)
 }
 
-/// What the data port does for a read, on any member: whether it is served.
+/// Admits a read as the data port does. Returns whether it was served.
 async fn read(group: &Group) -> bool {
     if group.rates().try_acquire(TENANT, &LOW_RATE, RateScope::Leader).is_err() {
         return false;
@@ -55,7 +55,7 @@ async fn read(group: &Group) -> bool {
     }
 }
 
-/// The same for a write.
+/// Admits a write as the data port does. Returns whether it was served.
 async fn write(group: &Group) -> bool {
     if group.rates().try_acquire(TENANT, &LOW_RATE, RateScope::Leader).is_err() {
         return false;
@@ -73,7 +73,7 @@ async fn rate_limit_is_shared_by_all_members() {
     let (cluster, _) = cluster_with_limit(LOW_RATE).await;
     let started = tokio::time::Instant::now();
     let mut served = 0;
-    // Ten times the burst through every member, reads at once and writes one by one.
+    // Send ten times the burst through every member: reads concurrently, writes sequentially.
     for round in 0..10 {
         for idx in 0..3 {
             let group = cluster.group(idx);
@@ -91,7 +91,7 @@ async fn rate_limit_is_shared_by_all_members() {
     }
 }
 
-/// What a member has not refused, the leader refuses, and from then on the member does it by itself.
+/// The leader rejects a request that a follower admitted, and the follower then throttles locally.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_learns_of_exhausted_limit_from_leader() {
     let slowest = RateLimit {
@@ -121,7 +121,7 @@ async fn follower_learns_of_exhausted_limit_from_leader() {
     };
     tokio::time::timeout(Duration::from_secs(30), refused).await.unwrap();
     assert!(remaining(one) < 30 && remaining(other) < 30);
-    // A part of a request that was counted is never refused for the rate, and neither is another tenant.
+    // Neither a part of an already admitted request nor another tenant is throttled.
     one.read_barrier(deadline()).await.unwrap();
     one.propose_with_cost(put("k", "v"), ForwardCost::part(2), deadline())
         .await
@@ -129,7 +129,7 @@ async fn follower_learns_of_exhausted_limit_from_leader() {
     one.read_barrier_for(Some(TenantId(2)), Barrier::Quorum, deadline()).await.unwrap();
 }
 
-/// The leader hears with the next read what the ones before have brought.
+/// A follower reports the bytes of earlier reads to the leader with its next read.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bytes_read_on_followers_count_at_the_leader() {
     let bytes = RateLimit {

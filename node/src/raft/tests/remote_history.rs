@@ -1,4 +1,4 @@
-//! Changes that one member no longer has come from another that does.
+//! Tests that a member fetches changes that are missing from its history from a peer.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ const LIMITS: ReadLimits = ReadLimits {
     bytes: 1 << 20,
 };
 
-/// What a member has on its disk: changes from the first revision on, or from this one.
+/// Creates a history with one change for each revision after `begin`, up to and including `end`.
 fn write_history(group: &Group, home: &std::path::Path, begin: u64, end: u64) -> (changefeed::HistoryWriter, changefeed::Feeds) {
     let limits = HistoryLimits {
         bytes: 1 << 20,
@@ -68,7 +68,7 @@ async fn missing_history_is_fetched_from_a_peer() {
         None,
         "no member has any"
     );
-    // The second begins later, as the first does; the third has all.
+    // The second member's history starts too late. The third member's is complete.
     let (_second, feeds) = write_history(cluster.group(1), &cluster.home(1), 6, 9);
     cluster.group(1).serve_history(feeds);
     assert_eq!(requester.fetch_history(&query(HistoryStart::After(3)), deadline()).await, None);
@@ -88,7 +88,7 @@ async fn missing_history_is_fetched_from_a_peer() {
     );
 }
 
-/// A feed is answered by the member that was asked, whichever has the changes.
+/// The member that received the request serves the feed, whichever member has the changes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn feed_on_replaced_member_has_no_gaps() {
     let cluster = TestCluster::formed(3).await;
@@ -104,7 +104,7 @@ async fn feed_on_replaced_member_has_no_gaps() {
         exp: None,
         shard: 0,
     }));
-    // Its own history begins at 6, as after a copy of the state.
+    // This member's history starts at revision 6, as after installing a snapshot.
     let (_own, feeds) = write_history(cluster.group(0), &cluster.home(0), 6, 9);
     let app = App::new(cluster.group(0).clone(), views, feeds);
     let follow = async |since| {

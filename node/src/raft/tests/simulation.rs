@@ -1,12 +1,12 @@
-//! The real consensus, log, state and transport code on a simulated machine: disks that lose what was not flushed, a network that delays,
-//! loses and cuts, processes that are killed and paused, clocks that are wrong. One thread runs a whole cluster, in simulated time, and a
-//! seed decides everything that happens, so a seed that fails fails again.
+//! Deterministic simulation of whole clusters on one thread, in simulated time. It injects lost unflushed writes, delayed and dropped
+//! messages, partitions, killed and paused processes, and clock steps. The seed determines every event, so a failure can be replayed.
 //!
-//! Real: [`Group`](crate::raft::Group), openraft, the log down to [`Disk`](crate::log::Disk), the transport above its sockets, the state
-//! machine down to [`Store`](crate::storage::Store). Simulated: what is below (`log::disk::fake`, `store`, turmoil's sockets), threads (they
-//! are tasks), the time of day. Absent: HTTP, TLS, fjall and the file system; `make test-faults` has the real ones.
+//! [`Group`](crate::raft::Group), openraft, the log down to [`Disk`](crate::log::Disk), the transport above its sockets, and the state
+//! machine down to [`Store`](crate::storage::Store) are the real code. The layers below them (`log::disk::fake`, `store`, turmoil's
+//! sockets), threads (run as tasks) and the wall clock are simulated. HTTP, TLS, fjall and the file system are covered by `make
+//! test-faults` instead.
 //!
-//! `SEED=7 make test-simulation` runs one seed and prints what happened; `SEEDS=2000` many.
+//! `SEED=7 make test-simulation` runs one seed and prints its trace. `SEEDS=2000` runs that many seeds.
 
 mod client;
 mod cluster;
@@ -25,7 +25,6 @@ use self::{
     history::Totals,
 };
 
-/// How many seeds a run of all tests tries.
 const DEFAULT_SEEDS: u64 = 60;
 
 fn env_number(name: &str) -> Option<u64> {
@@ -33,8 +32,8 @@ fn env_number(name: &str) -> Option<u64> {
     Some(value.parse().unwrap_or_else(|_| panic!("{name}={value} is not a number")))
 }
 
-/// Runs a seed in a process of its own, and returns what it printed: tokio numbers all tasks of a process, and the order in which the
-/// tasks of a killed member are dropped depends on the numbers.
+/// Runs a seed in its own process, and returns its output. Tokio numbers tasks per process, and the order in which a killed member's tasks
+/// are dropped depends on those numbers.
 fn run_in_subprocess(seed: u64, lines: usize, environment: &[(&str, &str)]) -> Result<String, String> {
     let output = std::process::Command::new(std::env::current_exe().unwrap())
         .args([
@@ -49,7 +48,7 @@ fn run_in_subprocess(seed: u64, lines: usize, environment: &[(&str, &str)]) -> R
         .output()
         .unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
-    // The rest is the test harness's, and says how long it took.
+    // Strip the output of the test harness, which includes timings.
     let printed = printed.split_once(BEGIN).map_or(printed.as_str(), |(_, printed)| printed);
     let printed = printed.split_once(END).map_or(printed, |(printed, _)| printed).to_owned();
     if output.status.success() {
@@ -59,11 +58,11 @@ fn run_in_subprocess(seed: u64, lines: usize, environment: &[(&str, &str)]) -> R
     }
 }
 
-/// A task that never waits stops simulated time permanently.
+/// Starts a watchdog that exits the process, because a task that never yields stops simulated time.
 fn exit_after(limit: Duration) {
     std::thread::spawn(move || {
         std::thread::sleep(limit);
-        eprintln!("the seed has not ended after {limit:?}: a task that never waits stops simulated time; a debugger shows which");
+        eprintln!("the seed did not finish within {limit:?}: a task that never yields stops simulated time; use a debugger to find it");
         std::process::exit(1);
     });
 }
@@ -137,12 +136,12 @@ fn seed_replays_identically() {
         let (first, second) = (run(), run());
         assert!(first.lines().count() > 1_000, "the trace of seed {seed} is empty: {first}");
         let difference = first.lines().zip(second.lines()).find(|(first, second)| first != second);
-        assert_eq!(difference, None, "seed {seed} differs from itself");
+        assert_eq!(difference, None, "seed {seed} is not deterministic");
         assert_eq!(first, second);
     }
 }
 
-/// Members that never restart are looked at from their first entry on, too.
+/// Checks that members that never restart are observed from their first entry on.
 #[test]
 fn cluster_without_faults_breaks_no_invariant() {
     let printed = run_in_subprocess(1, 40, &[(FAULTS, NONE)]).unwrap();
@@ -151,10 +150,10 @@ fn cluster_without_faults_breaks_no_invariant() {
     assert!(totals.written > 100, "hardly anything was written: {totals}");
 }
 
-/// The twin of the whole: on disks that report flushes and do none, acknowledged writes and votes are lost, and that is seen.
+/// Negative control: disks that ignore flushes lose acknowledged writes and votes, which the invariants must detect.
 #[test]
 fn ignored_flushes_are_detected() {
     let failure = (1..=DEFAULT_SEEDS).find_map(|seed| run_in_subprocess(seed, 0, &[(FLUSHES, IGNORED)]).err());
-    let failure = failure.expect("no seed has noticed that nothing was flushed");
+    let failure = failure.expect("no seed detected the ignored flushes");
     assert!(failure.contains("breaks an invariant"), "{failure}");
 }

@@ -1,4 +1,4 @@
-//! Members that the log can no longer bring up to date.
+//! Tests snapshot transfer to members that cannot catch up from the log, and the detection of damaged state.
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 
@@ -13,7 +13,7 @@ use crate::{
     storage::{Keyspace, RowWrite, Store as _},
 };
 
-/// Makes the state durable and drops the whole log behind it, as time and load do.
+/// Flushes the state and purges the log up to it. Returns the last purged index.
 pub(super) async fn purge(group: &Group) -> u64 {
     group.parts.log_purger.flush().await.unwrap();
     let raft = &group.parts.core.raft;
@@ -25,7 +25,6 @@ pub(super) async fn purge(group: &Group) -> u64 {
     index
 }
 
-/// Waits until a member has applied this entry.
 async fn wait_applied(cluster: &TestCluster, idx: usize, index: Option<u64>) {
     cluster
         .wait_for(idx, "caught up", |group| group.status().applied_index >= index)
@@ -46,11 +45,11 @@ async fn follower_behind_purged_log_gets_snapshot_while_writes_continue() {
     }
     let purged = purge(cluster.group(leader)).await;
 
-    // Writers go on while the snapshot is sent.
+    // Writes continue while the snapshot is sent.
     let writer = cluster.spawn_writers(&[leader], "meanwhile");
     cluster.start(offline).await;
     let behind = cluster.group(offline).status().applied_index.unwrap_or(0);
-    assert!(behind < purged, "it has to need a snapshot");
+    assert!(behind < purged, "the follower must need a snapshot");
     wait_applied(&cluster, offline, Some(purged)).await;
     let writes = writer.finish().await;
     let slowest = writes[0].iter().map(|write| write.finished - write.started).max();
@@ -60,7 +59,7 @@ async fn follower_behind_purged_log_gets_snapshot_while_writes_continue() {
     written.extend(all_acknowledged(writes));
     cluster.assert_contains(&written).await;
 
-    // It is whole after a restart, too, and leads if need be.
+    // The installed state survives a restart, and the member can form a quorum without the old leader.
     cluster.stop(offline).await;
     cluster.start_ready(offline).await;
     cluster.stop(leader).await;
@@ -83,7 +82,7 @@ async fn purge_and_restart_lose_no_data() {
     cluster.start_ready(0).await;
     cluster.assert_contains(&written).await;
     let metrics = cluster.group(0).parts.core.raft.metrics();
-    assert!(metrics.borrow_watched().purged.is_some(), "the log starts behind the cut");
+    assert!(metrics.borrow_watched().purged.is_some(), "the log is still purged");
     cluster.put(0, "and", "on").await;
 }
 
@@ -135,7 +134,7 @@ async fn new_member_gets_a_snapshot() {
     cluster.assert_contains(&written).await;
 }
 
-/// Changes the last byte of a row behind the back of a member, which is stopped for it.
+/// Stops a member, flips a bit in the last byte of a row, and restarts it.
 async fn damage(cluster: &mut TestCluster, idx: usize, keyspace: Keyspace, key: Vec<u8>) {
     assert_eq!(cluster.get(idx, "k").await.as_deref(), Some("value"), "it has the row");
     cluster.stop(idx).await;
@@ -162,10 +161,10 @@ async fn scrub_detects_corrupt_row_and_stops_member() {
     let group = cluster.group(damaged).clone();
     group.scrub().await;
     let reason = group.damage().unwrap();
-    assert!(reason.contains("the disk has changed them"), "{reason}");
+    assert!(reason.contains("the data on disk is corrupt"), "{reason}");
     assert!(group.failed().await.contains(&reason));
-    assert!(!group.is_ready(), "no client is sent to it");
-    assert!(group.local_read().is_err(), "and it answers no client");
+    assert!(!group.is_ready(), "a damaged member is not ready");
+    assert!(group.local_read().is_err(), "a damaged member serves no reads");
     for healthy in (0..3).filter(|idx| *idx != damaged) {
         cluster.group(healthy).scrub().await;
         assert_eq!(cluster.group(healthy).damage(), None);
@@ -177,7 +176,7 @@ async fn scrub_detects_corrupt_row_and_stops_member() {
 async fn member_with_minority_digest_stops() {
     let (mut cluster, _, [damaged, _]) = TestCluster::with_leader().await;
     cluster.put(0, "k", "value").await;
-    // The record and what is kept of it agree, so only others can tell.
+    // The rows themselves stay consistent, so only a comparison with peers detects this.
     damage(&mut cluster, damaged, Keyspace::Meta, keys::DIGEST.to_vec()).await;
     let last = cluster.group(damaged).parts.core.raft.metrics().borrow_watched().last_log_index;
     for idx in 0..3 {
@@ -187,13 +186,12 @@ async fn member_with_minority_digest_stops() {
         cluster.group(idx).parts.digests.compare_once().await;
     }
     let reason = cluster.group(damaged).damage().unwrap();
-    assert!(reason.contains("another digest than that of most voters"), "{reason}");
+    assert!(reason.contains("a different digest than most voters"), "{reason}");
     for healthy in (0..3).filter(|idx| *idx != damaged) {
-        assert_eq!(cluster.group(healthy).damage(), None, "two of three are not outvoted by one");
+        assert_eq!(cluster.group(healthy).damage(), None, "the majority is not marked as damaged");
     }
 }
 
-/// A member whose rows are damaged sends them to no other.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn damaged_state_is_not_sent_in_a_snapshot() {
     let mut cluster = TestCluster::formed(1).await;
@@ -210,7 +208,7 @@ async fn damaged_state_is_not_sent_in_a_snapshot() {
     assert_eq!(cluster.group(joiner).parts.core.views.latest().applied(), None);
 }
 
-/// The purge point is where the state machine is durable: a state machine that lacks what was dropped is refused.
+/// The log is purged only up to durable state, so a state machine without the purged entries is rejected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_state_machine_fails_startup() {
     let mut cluster = TestCluster::formed(1).await;

@@ -1,4 +1,4 @@
-//! openraft's own suite for storage, on the write-ahead log and the state machine: all of it.
+//! Runs openraft's complete storage test suite against the write-ahead log and the state machine.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -32,7 +32,7 @@ impl openraft::testing::log::StoreBuilder<Types, LogStore, StateMachine, TempDir
     }
 }
 
-/// An entry that is committed elsewhere and not yet on this member's disk must wait: after a power cut the log would lack it.
+/// A committed entry must wait until it is on this member's disk, or the log would lack it after a power loss.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn entry_is_not_applied_before_it_is_locally_durable() {
     let directory = tempfile::tempdir().unwrap();
@@ -52,7 +52,7 @@ async fn entry_is_not_applied_before_it_is_locally_durable() {
     assert_eq!(views.latest().applied().map(|applied| applied.index), Some(0));
 
     let mut second = Box::pin(machine.apply(stream::iter([blank(1)])));
-    // Applying has a thread of its own, so one poll would prove nothing; this long an entry never takes.
+    // Entries are applied on another thread, so a single poll would prove nothing. Applying never takes this long.
     assert!(tokio::time::timeout(Duration::from_millis(300), &mut second).await.is_err());
     assert_eq!(views.latest().applied().map(|applied| applied.index), Some(0));
     durable.send_replace(DurableEnd::Below(2));

@@ -1,4 +1,4 @@
-//! The fleet that the tests run.
+//! Test harness: a Raft group whose members run in this process, and can be stopped, restarted and isolated.
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
@@ -26,7 +26,7 @@ pub(super) const MEMBER: Identity = Identity {
     cluster: CLUSTER,
     role: Role::Member,
 };
-/// A limit for what takes milliseconds on a quiet machine.
+/// Generous timeout for operations that take milliseconds on an idle machine.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) fn deadline() -> Instant {
@@ -39,26 +39,26 @@ pub(super) struct TestCluster {
     pub(super) members: Vec<TestMember>,
 }
 
-/// A member that can be stopped and started again.
+/// A member that can be stopped and restarted.
 pub(super) struct TestMember {
     pub(super) id: u64,
     name: String,
     pub(super) address: String,
     faults: DiskFaults,
-    /// What its program knows when it is started the next time.
+    /// Feature levels that the member supports from its next start.
     pub(super) levels: LevelSupport,
-    /// With which setting it is started the next time.
+    /// Takes effect at the member's next start.
     pub(super) max_batch: u64,
     running: Option<Group>,
 }
 
 impl TestCluster {
-    /// Members that listen and are blank.
+    /// Starts `count` blank members.
     pub(super) async fn blank(count: usize) -> Self {
         TestCluster::blank_with(vec![LevelSupport::ALL; count]).await
     }
 
-    /// The same with programs that know these levels.
+    /// Starts one blank member for each item of `levels`.
     async fn blank_with(levels: impl IntoIterator<Item = LevelSupport>) -> Self {
         let mut cluster = TestCluster {
             directory: tempfile::tempdir().unwrap(),
@@ -71,12 +71,12 @@ impl TestCluster {
         cluster
     }
 
-    /// A formed group with a tenant.
+    /// Forms a group and creates the tenant `t`.
     pub(super) async fn formed(count: usize) -> Self {
         TestCluster::formed_with(vec![LevelSupport::ALL; count]).await
     }
 
-    /// The same with programs that know these levels.
+    /// Like `formed`, with the given level support per member.
     pub(super) async fn formed_with(levels: impl IntoIterator<Item = LevelSupport>) -> Self {
         let cluster = TestCluster::blank_with(levels).await;
         cluster.group(0).initialize(cluster.addresses()).await.unwrap();
@@ -88,14 +88,14 @@ impl TestCluster {
         cluster
     }
 
-    /// A formed group of three, who leads it, and the others.
+    /// Forms a group of three. Also returns the indexes of the leader and the followers.
     pub(super) async fn with_leader() -> (Self, usize, [usize; 2]) {
         let cluster = TestCluster::formed(3).await;
         let leader = cluster.leader().await;
         (cluster, leader, [1, 2].map(|next| (leader + next) % 3))
     }
 
-    /// One more blank member.
+    /// Starts another blank member, and returns its index.
     pub(super) async fn add_blank(&mut self) -> usize {
         self.add_blank_with(LevelSupport::ALL).await
     }
@@ -105,7 +105,7 @@ impl TestCluster {
         self.add_member(name, "127.0.0.1:0".to_owned(), levels).await
     }
 
-    /// As [`TestCluster::join`], under the name and at the address of a member that is stopped.
+    /// Like [`TestCluster::add_blank`], with the name and address of a stopped member.
     pub(super) async fn add_replacement(&mut self, lost: usize) -> usize {
         let TestMember { name, address, .. } = &self.members[lost];
         self.add_member(name.clone(), address.clone(), LevelSupport::ALL).await
@@ -142,12 +142,12 @@ impl TestCluster {
         members
     }
 
-    /// A directory of certificates of this fleet's CA.
+    /// Writes certificates issued by this cluster's CA, and returns their directory.
     pub(super) fn certificates(&self, name: &str, identity: Identity) -> PathBuf {
         write_certificates(&self.directory.path().join(name), &self.authority, identity)
     }
 
-    /// Where a member's files are.
+    /// Returns a member's data directory.
     pub(super) fn home(&self, idx: usize) -> PathBuf {
         self.directory.path().join(format!("member-{idx}"))
     }
@@ -189,35 +189,35 @@ impl TestCluster {
         Ok(())
     }
 
-    /// Starts a member and waits until clients can be sent there.
+    /// Starts a member and waits until it is ready.
     pub(super) async fn start_ready(&mut self, idx: usize) {
         self.start(idx).await;
         self.wait_ready(idx).await;
     }
 
-    /// Cuts a member off and stops it, as a crash looks to the others.
+    /// Isolates and stops a member. To its peers this looks like a crash.
     pub(super) async fn stop(&mut self, idx: usize) {
         self.try_stop(idx).await.unwrap();
     }
 
-    /// The same; answers how its log was closed.
+    /// Like `stop`, but returns the result of closing the log.
     pub(super) async fn try_stop(&mut self, idx: usize) -> std::io::Result<()> {
         self.isolate(idx);
         let group = self.members[idx].running.take().unwrap();
         group.shutdown().await;
-        // A group that has failed is down at once, sooner than its port is free for the next start.
+        // A failed group shuts down at once, before its port is free for the next start.
         group.parts.core.transport.close_and_wait().await;
         let wal = group.parts.core.wal.clone();
         drop(group);
         close(wal).await
     }
 
-    /// What a member's log meets.
+    /// Returns the fault injector of a member's log.
     pub(super) fn faults(&self, idx: usize) -> &DiskFaults {
         &self.members[idx].faults
     }
 
-    /// A transport in the name of a member whose group does not run.
+    /// Starts a bare transport with the identity of a stopped member.
     pub(super) async fn standalone_transport(&self, idx: usize) -> Transport {
         let certificates = self.certificates(&format!("tls-caller-{idx}"), MEMBER);
         let settings = transport_settings(self.members[idx].id, &self.members[idx].name, LevelSupport::ALL);
@@ -225,12 +225,12 @@ impl TestCluster {
         Transport::start(settings, "127.0.0.1:0", tls).await.unwrap()
     }
 
-    /// Cuts a member off permanently; it goes on as if the others were gone.
+    /// Permanently disconnects a member from its peers, and leaves it running.
     pub(super) fn isolate(&self, idx: usize) {
         self.transport(idx).close();
     }
 
-    /// Takes the log away under a running member.
+    /// Closes the log of a running member.
     pub(super) async fn close_log(&self, idx: usize) {
         close(self.group(idx).parts.core.wal.clone()).await.unwrap();
     }
@@ -258,12 +258,12 @@ impl TestCluster {
         }
     }
 
-    /// Where the leader sits that all running members agree on.
+    /// Waits until all running members agree on a leader, and returns its index.
     pub(super) async fn leader(&self) -> usize {
         self.leader_of(&self.running()).await
     }
 
-    /// Where the leader sits that these members agree on.
+    /// Waits until the given members agree on a leader, and returns its index.
     pub(super) async fn leader_of(&self, running: &[usize]) -> usize {
         let limit = deadline();
         loop {
@@ -294,7 +294,7 @@ impl TestCluster {
         self.wait_for(idx, "ready", Group::is_ready).await;
     }
 
-    /// Has so many clients do something at once, spread over all members, and waits for them.
+    /// Runs `clients` concurrent clients, spread over all members, to completion.
     pub(super) async fn run_clients<F>(&self, clients: usize, client: impl Fn(Group, usize) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
@@ -316,7 +316,7 @@ impl TestCluster {
         }
     }
 
-    /// Puts so many records, through one member after the other.
+    /// Puts `count` records, round-robin over the members.
     pub(super) async fn put_many(&self, count: usize) -> BTreeMap<String, String> {
         let mut written = BTreeMap::new();
         for number in 0..count {
@@ -327,13 +327,13 @@ impl TestCluster {
         written
     }
 
-    /// What a linearizable read through a member finds.
+    /// Performs a linearizable read through a member.
     pub(super) async fn get(&self, idx: usize, key: &str) -> Option<String> {
         let point = self.group(idx).read_barrier(deadline()).await.unwrap();
         get(point, key).await
     }
 
-    /// Every acknowledged write must be there, through every running member.
+    /// Asserts that every write in `written` is readable through every running member.
     pub(super) async fn assert_contains(&self, written: &BTreeMap<String, String>) {
         for idx in self.running() {
             let point = self.group(idx).read_barrier(deadline()).await.unwrap();
@@ -346,12 +346,12 @@ impl TestCluster {
                     .collect::<Vec<_>>()
             });
             let missing = missing.await.unwrap();
-            assert!(missing.is_empty(), "acknowledged and not on member {idx}: {missing:?}");
+            assert!(missing.is_empty(), "acknowledged writes are missing on member {idx}: {missing:?}");
         }
     }
 }
 
-/// Opens the rows of a member that is stopped. A reader of that moment has the files for a moment longer.
+/// Opens the store of a stopped member. Retries while it is locked, because a reader may briefly outlive the member.
 pub(super) fn open_store(path: &std::path::Path) -> FjallStore {
     let limit = std::time::Instant::now() + TIMEOUT;
     loop {
@@ -401,7 +401,7 @@ pub(super) fn write_certificates(directory: &std::path::Path, authority: &Author
     directory.to_owned()
 }
 
-/// Whether a put was done.
+/// Whether the result is a successful put.
 pub(super) fn is_put(result: &Result<Response, ProposeError>) -> bool {
     matches!(result.as_ref().map(Response::single_result), Ok(Some(OpResponse::Put(_))))
 }
@@ -423,7 +423,7 @@ pub(super) async fn get(point: ReadPoint, key: &str) -> Option<String> {
         .unwrap()
 }
 
-/// A read that must see everything acknowledged.
+/// Obtains a read point that includes all acknowledged writes.
 pub(super) async fn read(group: &Group, barrier: Barrier, deadline: Instant) -> Result<ReadPoint, ReadError> {
     match barrier {
         Barrier::Lease => group.read_barrier_for(None, Barrier::Lease, deadline).await,
@@ -431,7 +431,7 @@ pub(super) async fn read(group: &Group, barrier: Barrier, deadline: Instant) -> 
     }
 }
 
-/// Whether an error leaves open that the write took effect.
+/// Whether the write may have taken effect despite the error.
 pub(super) fn is_unknown(error: &ProposeError) -> bool {
     use kvfleet_api::error::Outcome;
     matches!(

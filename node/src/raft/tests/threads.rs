@@ -1,4 +1,4 @@
-//! Tenants may fill their threads; the group goes on.
+//! Tests that Raft keeps running while all tenant threads are blocked.
 
 use std::{
     sync::mpsc,
@@ -8,23 +8,23 @@ use std::{
 
 use super::{
     commands::put,
-    fleet::{Fleet, deadline},
+    test_cluster::{TestCluster, deadline},
 };
 use crate::{raft::Barrier, runtime::Runtimes, time_limit};
 
-/// Longer than three elections take.
+/// Longer than three election timeouts.
 const BLOCKED: Duration = Duration::from_secs(3);
 
-/// Everything is started by tasks of the tenants' runtime, as if a member did not know its threads, and then none of these is free. With
-/// Raft's tasks among them no member would hear a heartbeat.
+/// Starts the group from the tenant runtime, then blocks all of that runtime's threads. If Raft's tasks had been spawned there, no member
+/// would receive a heartbeat.
 #[test]
-fn a_leader_stays_while_no_thread_of_tenants_is_free() {
+fn leader_is_stable_while_tenant_threads_are_blocked() {
     let runtimes = Runtimes::start().unwrap();
     let tenants = runtimes.tenants();
-    let fleet = runtimes.block_on(tenants.spawn(Fleet::formed(3))).unwrap();
+    let cluster = runtimes.block_on(tenants.spawn(TestCluster::formed(3))).unwrap();
     runtimes.block_on(async {
-        let leader = fleet.leader().await;
-        let terms = || (0..3).map(|at| fleet.group(at).status().term).collect::<Vec<_>>();
+        let leader = cluster.leader().await;
+        let terms = || (0..3).map(|idx| cluster.group(idx).status().term).collect::<Vec<_>>();
         let before = terms();
 
         let (blocked, blocking) = mpsc::channel();
@@ -42,20 +42,20 @@ fn a_leader_stays_while_no_thread_of_tenants_is_free() {
         }
         let mut rounds = 0;
         while Instant::now() < until {
-            fleet.group(leader).propose(put("k", "v"), deadline()).await.unwrap();
-            fleet
+            cluster.group(leader).propose(put("k", "v"), deadline()).await.unwrap();
+            cluster
                 .group(leader)
                 .read_barrier_for(None, Barrier::Lease, deadline())
                 .await
                 .unwrap();
-            fleet.group((leader + 1) % 3).read_barrier(deadline()).await.unwrap();
+            cluster.group((leader + 1) % 3).read_barrier(deadline()).await.unwrap();
             rounds += u32::from(Instant::now() < until);
         }
         assert!(rounds > 0, "no write and read completed while the tenants' threads were blocked");
         time_limit::check("mean time of a write and two reads", BLOCKED / rounds, BLOCKED / 10);
-        assert_eq!(terms(), before, "no member has stood for election");
-        assert_eq!(fleet.leader().await, leader);
+        assert_eq!(terms(), before, "no election was held");
+        assert_eq!(cluster.leader().await, leader);
     });
-    drop(runtimes.block_on(tenants.spawn(async move { drop(fleet) })));
-    runtimes.end();
+    drop(runtimes.block_on(tenants.spawn(async move { drop(cluster) })));
+    runtimes.shutdown();
 }

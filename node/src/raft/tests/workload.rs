@@ -1,4 +1,4 @@
-//! Clients that do one thing again and again until they are told to stop.
+//! Background clients that repeat an operation until they are stopped.
 
 use std::{
     collections::BTreeMap,
@@ -21,12 +21,12 @@ use crate::{raft::ProposeError, state::Response};
 pub(super) struct Workload<T> {
     stop: watch::Sender<bool>,
     clients: Vec<JoinHandle<Vec<T>>>,
-    /// How often each has done it.
+    /// Completed iterations per client.
     counts: Vec<Arc<AtomicUsize>>,
 }
 
 impl<T: Send + 'static> Workload<T> {
-    /// A client for each of `on`: it does `act` with that, and with the number of the turn.
+    /// Starts one client per target. Each calls `operation` with its target and the iteration number.
     pub(super) fn start<C, F>(targets: impl IntoIterator<Item = C>, operation: impl Fn(C, usize) -> F + Clone + Send + 'static) -> Self
     where
         C: Clone + Send + 'static,
@@ -50,25 +50,24 @@ impl<T: Send + 'static> Workload<T> {
         Workload { stop, clients, counts }
     }
 
-    /// Waits until each client has done it so many times more.
+    /// Waits until each client has completed `times` more iterations.
     pub(super) async fn wait_for_more(&self, times: usize) {
         for count in &self.counts {
             let (target, limit) = (count.load(Ordering::Relaxed) + times, deadline());
             while count.load(Ordering::Relaxed) < target {
-                assert!(Instant::now() < limit, "a client waits without an end");
+                assert!(Instant::now() < limit, "a client is stuck");
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         }
     }
 
-    /// What each client has had, in order.
+    /// Stops the clients, and returns the results of each in order.
     pub(super) async fn finish(self) -> Vec<Vec<T>> {
         self.stop.send_replace(true);
         join_all(self.clients).await.into_iter().map(Result::unwrap).collect()
     }
 }
 
-/// A write that was tried.
 pub(super) struct WriteAttempt {
     key: String,
     value: String,
@@ -78,14 +77,14 @@ pub(super) struct WriteAttempt {
 }
 
 impl WriteAttempt {
-    /// The revision that it took, if it was acknowledged.
+    /// The write's revision, if it was acknowledged.
     pub(super) fn revision(&self) -> Option<u64> {
         self.result.as_ref().ok()?.single_result()?.revision()
     }
 }
 
 impl TestCluster {
-    /// Writes through these members, one write after the other through each, and every one to a key of its own.
+    /// Starts one sequential writer per entry of `members`. Every write uses a new key.
     pub(super) fn spawn_writers(&self, members: &[usize], name: &str) -> Workload<WriteAttempt> {
         let writers = members.iter().enumerate();
         let writers = writers.map(|(number, idx)| (format!("{name}{number}"), self.group(*idx).clone()));
@@ -103,7 +102,7 @@ impl TestCluster {
     }
 }
 
-/// What was acknowledged. Of every other write it is not known whether it took effect.
+/// Returns the acknowledged writes. Asserts that every other write has an unknown outcome, and that each writer made progress.
 pub(super) fn acknowledged(writers: Vec<Vec<WriteAttempt>>) -> BTreeMap<String, String> {
     let mut written = BTreeMap::new();
     for writes in writers {
@@ -120,7 +119,7 @@ pub(super) fn acknowledged(writers: Vec<Vec<WriteAttempt>>) -> BTreeMap<String, 
     written
 }
 
-/// The same where no write may fail.
+/// Like `acknowledged`, but asserts that no write failed.
 pub(super) fn all_acknowledged(writers: Vec<Vec<WriteAttempt>>) -> BTreeMap<String, String> {
     for WriteAttempt { key, result, .. } in writers.iter().flatten() {
         assert!(is_put(result), "{key}: {result:?}");

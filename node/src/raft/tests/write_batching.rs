@@ -1,4 +1,4 @@
-//! Writes that share an entry.
+//! Tests batching several writes into one log entry.
 
 use futures::future::join_all;
 
@@ -11,12 +11,12 @@ use crate::{
     state::{Condition, Level, OpResponse, PutResult, Response, Ttl},
 };
 
-/// Each write has its own answer, whichever entry it came with and whichever member it was sent to.
+/// Each write gets its own response, whichever entry holds it and whichever member received it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batched_writes_each_get_their_own_response() {
     let (cluster, leader, _) = TestCluster::with_leader().await;
     let has_level = |group: &Group| group.parts.core.views.peek().level() >= Level::MULTI_WRITE;
-    cluster.wait_for(leader, "at a level of many writes", has_level).await;
+    cluster.wait_for(leader, "at a level that batches writes", has_level).await;
     let entries = || cluster.group(leader).status().last_log_index.unwrap();
     let before = entries();
     let writes = (0..400).map(|n| {
@@ -25,7 +25,7 @@ async fn batched_writes_each_get_their_own_response() {
     });
     let responses = join_all(writes).await;
     let used = entries() - before;
-    assert!(used < 200, "400 writes at once took {used} entries");
+    assert!(used < 200, "400 concurrent writes used {used} entries");
     let view = cluster.group(leader).read_barrier(deadline()).await.unwrap().view;
     let tenant = view.tenant("t").unwrap().id;
     for (n, response) in responses {
@@ -37,7 +37,7 @@ async fn batched_writes_each_get_their_own_response() {
     }
 }
 
-/// The writes of an entry are applied one after the other, and see each other.
+/// The writes in an entry are applied in order, and each sees the effects of the earlier ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exactly_one_concurrent_create_succeeds() {
     let cluster = TestCluster::formed(1).await;

@@ -1,9 +1,9 @@
-//! What other members hand to the leader, and how much of it waits for one tenant. In: forwarded commands and what they cost. Out: a share of the
-//! leader's memory for each, or a refusal. Absent: the bound on a connection's bytes (`peer`), which knows no tenants.
+//! Per-tenant memory budget for commands that followers forward to the leader.
 //!
-//! A command that a client brings to the leader itself is accounted there, at the data port (`app`). One that comes by another member was accounted
-//! at that member, which knows nothing of the others: six of them could each hand over what they allow one tenant. And a tenant that fills
-//! a connection between two members keeps all others of it waiting. So the leader counts what waits, for each tenant, and refuses more at once.
+//! A command that a client sends directly to the leader is accounted at the data port (`app`). A forwarded one was accounted only on its
+//! follower, so six followers could each forward a tenant's full allowance. A tenant that fills a peer connection also blocks all others on
+//! it, because the connection's limit is not per tenant. So the leader counts the waiting bytes per tenant and rejects any excess
+//! immediately.
 
 use std::sync::Arc;
 
@@ -12,35 +12,34 @@ use crate::{
     state::{Command, TenantId},
 };
 
-/// Bytes of forwarded commands that wait at the leader. Of these a tenant alone may have half, three quarters of what one connection
-/// holds: some is left for others on the busiest.
+/// Budget for all forwarded commands. One tenant may use half, which is three quarters of a connection's limit, so even the busiest
+/// connection has capacity left for others.
 const BUDGET_BYTES: u64 = 96 << 20;
 
-/// What a command holds beside the bytes of its caller: its frame, its task, its places in queues.
+/// Memory per command in addition to the caller's bytes: its frame, its task and its queue slots.
 const COMMAND_OVERHEAD: u64 = 1 << 10;
 
-/// What a call costs a member that it is handed to.
+/// The cost of a forwarded command to the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ForwardCost {
-    /// The bytes that it holds there until it is answered.
+    /// Bytes held until the command completes.
     pub bytes: u64,
-    /// The requests that it counts for in its tenant's rate: none when it is a part of one that was counted before.
+    /// Requests charged to the tenant's rate limit. 0 if the command belongs to a request that was already charged.
     pub requests: u64,
 }
 
 impl ForwardCost {
-    /// Of a request that brings so many bytes.
+    /// The cost of a client request of `bytes`.
     pub fn request(bytes: u64) -> Self {
         ForwardCost { bytes, requests: 1 }
     }
 
-    /// Of what a member does for a request beside its first command, or by itself.
+    /// The cost of a request's follow-up command, or of an internal one. Not charged as a request.
     pub fn part(bytes: u64) -> Self {
         ForwardCost { bytes, requests: 0 }
     }
 }
 
-/// The forwarded commands that wait.
 pub(crate) struct ForwardBudget(Arc<SharePool>);
 
 impl Default for ForwardBudget {
@@ -49,11 +48,11 @@ impl Default for ForwardBudget {
     }
 }
 
-/// What one of them holds: none when it is no tenant's.
-pub(crate) struct BudgetPermit(#[expect(dead_code, reason = "it is given back when it is dropped")] Option<Share>);
+/// One command's share of the budget. Empty if the command belongs to no tenant.
+pub(crate) struct BudgetPermit(#[expect(dead_code, reason = "the share is released on drop")] Option<Share>);
 
 impl ForwardBudget {
-    /// Room for a command; none when its tenant has too much waiting already.
+    /// Returns `None` if the command's tenant has exhausted its share.
     pub(crate) fn try_acquire(&self, command: &Command, cost: ForwardCost) -> Option<BudgetPermit> {
         let Some(tenant) = payer(command) else {
             return Some(BudgetPermit(None));
@@ -63,14 +62,13 @@ impl ForwardBudget {
             .map(|share| BudgetPermit(Some(share)))
     }
 
-    /// Bytes that wait.
     #[cfg(test)]
     pub(crate) fn used_bytes(&self) -> u64 {
         self.0.held()
     }
 }
 
-/// Whose command it is.
+/// The tenant to charge for a command.
 pub(super) fn payer(command: &Command) -> Option<TenantId> {
     match command {
         Command::Write(write) => Some(write.tenant),

@@ -1,9 +1,8 @@
-//! Entries that openraft has and has not answered. In: groups of writes with the term that they were proposed in, openraft's answers, news
-//! of the leadership, the time. Out: each write's own answer, or the word that it is unknown. Absent: what waits (`queue`).
+//! Tracks entries that are proposed to openraft but not yet resolved, and delivers each write's response.
 //!
-//! openraft answers when an entry is applied or overwritten, which may be never. So an answer is awaited beside the write's deadline and
-//! beside the loss of the leadership that it was proposed under; after such a loss it has the time of an election to come all the same (a
-//! new leader commits what the old one had replicated), and is unknown then.
+//! openraft responds when an entry is applied or overwritten, which may never happen. So each write also ends at its deadline, or one
+//! election timeout after the loss of the leadership under which it was proposed. That delay lets a new leader commit what the old one had
+//! replicated. In both cases the outcome is unknown.
 
 use std::{
     collections::BTreeMap,
@@ -22,16 +21,16 @@ use crate::raft::core::leader::Leadership;
 use crate::raft::engine::{encoding::ProposeAttempt, types::Types};
 use crate::raft::error::ProposeError;
 
-/// What openraft says of an entry; an error when it says nothing and never will.
+/// openraft's result for an entry. An error means that no result will ever arrive.
 pub(super) type WriteResult = Result<ClientWriteResult<Types>, oneshot::error::RecvError>;
 
-/// The entries under way.
 #[derive(Default)]
 pub(super) struct InFlight {
     batches: BTreeMap<u64, Batch>,
     pending: FuturesUnordered<Pending>,
     next_id: u64,
-    /// How many entries keep the next ones back, and their bytes: not those whose leadership is lost, which may never be answered.
+    /// Number and size of the entries that count against the in-flight limit. Entries whose leadership is lost do not count, because they
+    /// may never be resolved.
     pub(super) active: usize,
     pub(super) active_bytes: usize,
 }
@@ -39,14 +38,14 @@ pub(super) struct InFlight {
 struct Batch {
     term: u64,
     bytes: usize,
-    /// Until when an answer is waited for, once the leadership is lost.
+    /// Set once leadership is lost: the end of the wait for a result.
     grace_until: Option<Instant>,
     writes: Vec<Write>,
 }
 
 struct Write {
     deadline: Instant,
-    /// None when it has been answered.
+    /// `None` once the response has been sent.
     responder: Option<Responder>,
 }
 
@@ -88,7 +87,8 @@ impl InFlight {
         self.active_bytes += bytes;
     }
 
-    /// Waits for openraft's next word, and gives each write its part of it. Returns at once when nothing is under way: ask `is_empty`.
+    /// Waits for openraft's next result and sends each write its response. Returns immediately if nothing is in flight, so check
+    /// `is_empty`.
     pub(super) async fn complete_next(&mut self) {
         if let Some((id, result)) = self.pending.next().await {
             self.complete(id, result);
@@ -121,7 +121,7 @@ impl InFlight {
                 return;
             }
             Ok(Err(ClientWriteError::ForwardToLeader(_))) => None,
-            // Its entry was overwritten here; a member may hold a copy that another leader commits.
+            // The entry was overwritten here, but another leader may still commit a copy of it.
             Ok(Err(ClientWriteError::LogEntryDiscarded(_))) | Err(_) => Some(ProposeError::NoLeader { outcome: Outcome::Unknown }),
             Ok(Err(error @ (ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_)))) => {
                 Some(ProposeError::Failed(error.to_string()))
@@ -136,7 +136,7 @@ impl InFlight {
         }
     }
 
-    /// Groups of another leadership than `now`, or of one without a quorum, have until the end of `grace`: which is told, if that is news.
+    /// Starts the grace period of batches whose leadership or quorum is lost. Returns its end if any batch was newly affected.
     pub(super) fn update_leadership(&mut self, leadership: Leadership, grace: Duration) -> Option<Instant> {
         let end = Instant::now() + grace;
         let mut new_deadline = None;
@@ -152,12 +152,12 @@ impl InFlight {
         new_deadline
     }
 
-    /// Answers what has waited long enough, and tells when to look again.
+    /// Fails the writes whose deadline or grace period has passed. Returns the time of the next check.
     pub(super) fn expire(&mut self, now: Instant) -> Option<Instant> {
         for batch in self.batches.values_mut() {
             batch.expire(now);
         }
-        // Of a lost group without a waiter nothing is left to be told.
+        // A lost batch without waiters needs no result.
         self.batches
             .retain(|_, batch| batch.grace_until.is_none() || batch.writes.iter().any(|write| write.responder.is_some()));
         self.batches.values().filter_map(Batch::next_deadline).min()

@@ -1,31 +1,29 @@
-//! A command as it goes to the leader and into the log. In: a command, or the bytes that a follower has sent. Out: bytes that are made once,
-//! however often the command is tried. Absent: the stamp, which the leader adds when it proposes (`state::codec::entry`).
+//! Commands in encoded form. A command is encoded once, however often it is retried; the leader adds the timestamp when it proposes it.
 
 use bytes::Bytes;
 
 use crate::state::{Command, DecodeError, Operation, Proposal, codec::entry};
 
-/// An encoded command, without a stamp. A cheap handle.
+/// An encoded command without a timestamp. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct PreparedCommand {
-    /// A proposal whose stamp says nothing.
+    /// A proposal with a placeholder timestamp.
     bytes: Bytes,
     kind: Kind,
 }
 
-/// What the queue needs to know of a command.
+/// The batching class of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// A write that reads or changes this many records at most: others may share its entry, whose work is bounded by their sum.
+    /// A write that reads or changes at most this many records. It may share an entry, whose work is bounded by the sum.
     Bounded { records: usize },
-    /// A write that reads much, or a range delete: only its own bound bounds its work, so it has an entry of its own.
+    /// A write that reads a lot, or a range delete. Its work is bounded only by its own limit, so it gets its own entry.
     Exclusive,
-    /// Background work, bounded by the rows that it touches; and what configures the shard, which is rare.
+    /// Background work, which is bounded by rows, and configuration commands, which are rare.
     Other,
 }
 
 impl PreparedCommand {
-    /// Encodes it.
     pub(crate) fn new(command: Command) -> (Self, Command) {
         let kind = kind(&command);
         let proposal = Proposal { time_ms: 0, command };
@@ -33,10 +31,7 @@ impl PreparedCommand {
         (PreparedCommand { bytes, kind }, proposal.command)
     }
 
-    /// What a follower has encoded, and what it says: read here, because nothing unreadable may come into the log.
-    ///
-    /// # Errors
-    /// Those of the proposal.
+    /// Decodes a command forwarded by a follower, because nothing undecodable may enter the log.
     pub(crate) fn decode(bytes: Bytes) -> Result<(Self, Command), DecodeError> {
         let Proposal { command, .. } = Proposal::decode(&bytes)?;
         let kind = kind(&command);
@@ -47,12 +42,12 @@ impl PreparedCommand {
         &self.bytes
     }
 
-    /// Whether it is a tenant's.
+    /// Whether this is a tenant's write.
     pub(crate) fn is_write(&self) -> bool {
         self.kind != Kind::Other
     }
 
-    /// How many records it reads or changes at most, if others may be in its entry.
+    /// The maximum number of records that the command reads or changes, or `None` if it cannot share an entry.
     pub(crate) fn shared_records(&self) -> Option<usize> {
         match self.kind {
             Kind::Bounded { records } => Some(records),
@@ -60,17 +55,14 @@ impl PreparedCommand {
         }
     }
 
-    /// As an entry of its own.
-    ///
-    /// # Errors
-    /// None: the bytes were made or read here.
+    /// Encodes an entry with only this command. Never fails in practice: the bytes were encoded or validated on this member.
     pub(super) fn encode_single(&self, time_ms: u64) -> Result<Bytes, DecodeError> {
         let Proposal { command, .. } = Proposal::decode(&self.bytes)?;
         Ok(Proposal { time_ms, command }.encode())
     }
 }
 
-/// An entry of these writes.
+/// Encodes one entry with all of `writes`.
 pub(super) fn encode_batch<'p>(stamp_ms: u64, writes: impl ExactSizeIterator<Item = &'p PreparedCommand> + Clone) -> Bytes {
     entry::encode(writes.map(|write| (stamp_ms, &write.bytes)))
 }

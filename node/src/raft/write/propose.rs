@@ -1,5 +1,4 @@
-//! A command's way to the leader, and into its queue. In: a command and a deadline, on any member, or from another one. Out: its answer.
-//! Absent: entries (`proposer`).
+//! Routes a command to the leader's proposal queue, either locally or by forwarding it, with retries until the deadline.
 
 use std::sync::Arc;
 
@@ -27,7 +26,6 @@ use crate::{
     state::{Command, Level, Response},
 };
 
-/// Commands on their way to the leader, and into its log.
 pub(crate) struct WriteRouter {
     core: Arc<Core>,
     health: Arc<LeaderHealth>,
@@ -45,12 +43,11 @@ impl WriteRouter {
         }
     }
 
-    /// Makes entries of what waits here, until the group closes.
+    /// Returns the task that turns queued commands into entries until the group shuts down.
     pub(crate) fn proposer(&self) -> impl Future<Output = ()> + use<> {
         Proposer::new(Arc::clone(&self.core), Arc::clone(&self.queue)).run()
     }
 
-    /// Bytes of forwarded commands that wait.
     #[cfg(test)]
     pub(crate) fn forwarded_bytes(&self) -> u64 {
         self.budget.used_bytes()
@@ -79,7 +76,7 @@ impl WriteRouter {
                 }
                 return result;
             }
-            // The same request, asked again.
+            // A retry is not charged as another request.
             cost.requests = 0;
             if !wait_for_change(&mut leadership, deadline).await {
                 let outcome = Outcome::NotApplied;
@@ -92,7 +89,7 @@ impl WriteRouter {
         }
     }
 
-    /// For another member: proposes if this one leads, if the tenant's rate allows it, and if it may have more waiting here.
+    /// Proposes a forwarded command if this member is the leader and the tenant is within its rate limit and forward budget.
     pub(crate) async fn propose_forwarded(
         &self,
         (prepared, command): (PreparedCommand, Command),
@@ -102,7 +99,7 @@ impl WriteRouter {
         if self.core.is_draining() || !self.core.leadership.borrow().is_leader {
             return ProposeAttempt::NotProposed;
         }
-        // Only the leader raises it, after it has asked every member.
+        // Only the leader raises the level, after it has queried every member.
         if matches!(command, Command::RaiseLevel { .. }) {
             return ProposeAttempt::Done(Err(ProposeError::Failed("only the leader raises the level".to_owned())));
         }
@@ -129,7 +126,7 @@ impl WriteRouter {
             return ProposeAttempt::Done(Err(ProposeError::TooLarge));
         }
         match self.queue.push(prepared.clone(), deadline).await {
-            // The proposer answers everything that it has taken, in time.
+            // The proposer responds to every queued command by its deadline.
             Ok(receiver) => receiver
                 .await
                 .unwrap_or(ProposeAttempt::Done(Err(ProposeError::NoLeader { outcome: Outcome::Unknown }))),
@@ -153,8 +150,8 @@ impl WriteRouter {
             return ProposeAttempt::Done(Err(ProposeError::TooLarge));
         }
         let mut leadership = self.core.leadership.subscribe();
-        // Until the request is handed to a connection, in one step, nothing is sent: whether for want of a connection or of time, or
-        // because the leader was replaced while its host was dialed.
+        // The request is handed to a connection atomically. Until then nothing is sent, so a missing connection, a timeout or a leader
+        // change while dialing all leave the command unproposed.
         let sent = tokio::select! {
             biased;
             sent = self.core.transport.send(&peer, Lane::Calls, RpcMethod::Forward, body) => sent.ok(),
@@ -170,13 +167,13 @@ impl WriteRouter {
             biased;
             response = &mut pending => Some(response),
             () = tokio::time::sleep_until(deadline) => None,
-            // The old leader may have committed it before it was replaced, and its answer may still come.
+            // The old leader may have committed the command before it was replaced, and its response may still arrive.
             () = replaced => tokio::time::timeout_at(deadline.min(Instant::now() + grace), &mut pending).await.ok(),
         };
         let outcome = Outcome::Unknown;
         match response {
             Some(Ok(body)) => ProposeAttempt::decode(body).unwrap_or_else(|error| {
-                ProposeAttempt::Done(Err(ProposeError::Failed(format!("the leader's answer cannot be read: {error}"))))
+                ProposeAttempt::Done(Err(ProposeError::Failed(format!("cannot decode the leader's response: {error}"))))
             }),
             Some(Err(CallError::Refused { .. } | CallError::OtherShard { .. } | CallError::Unreachable { .. })) => {
                 ProposeAttempt::NotProposed
@@ -189,7 +186,7 @@ impl WriteRouter {
     }
 }
 
-/// Whether a command that needs a level may be proposed at the level of the group.
+/// Checks that the group's feature level is high enough for a command.
 pub(super) fn require_level(needs: Level, level: Level) -> Result<(), ProposeError> {
     if needs > level {
         return Err(ProposeError::NotYetSupported { needs, level });

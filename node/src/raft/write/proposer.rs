@@ -1,6 +1,7 @@
-//! The proposer: what waits becomes entries. In: the queue. Out: entries for openraft, and the answers of those that are under way. Absent:
-//! any delay: while no entry is under way a command goes at once, and alone; while one is, commands gather by themselves, so the busier the
-//! shard is the more writes share an entry, a flush, an append and an answer.
+//! The task that batches queued commands into log entries and proposes them to openraft.
+//!
+//! It adds no delay. With nothing in flight, a command is proposed immediately. Otherwise commands accumulate, so the busier the shard, the
+//! more writes share an entry, a flush, an append and a response.
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,14 +26,14 @@ use crate::{
     state::{DecodeError, Level},
 };
 
-/// So many entries may be under way, of many writes each …
+/// Limit on batched entries in flight.
 const MAX_IN_FLIGHT: usize = 4;
-/// … beside ones that have this many bytes, on average. A smaller one is alone under way: what comes meanwhile shares the next one, and the
-/// cost of an entry is paid once for all of it.
+/// Another entry is proposed only if those in flight average at least this size. Otherwise new commands accumulate for the next entry and
+/// share its cost.
 const MIN_PIPELINE_BYTES: usize = 256 << 10;
-/// So many entries of one write may be under way, while entries may not hold more.
+/// Limit on entries in flight below the feature level that allows batching.
 const MAX_IN_FLIGHT_UNBATCHED: usize = 1024;
-/// Far enough: there is no deadline to look at.
+/// Timer duration while there is no deadline to check.
 const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
 pub(super) struct Proposer {
@@ -45,7 +46,7 @@ impl Proposer {
         Proposer { core, queue }
     }
 
-    /// Proposes until the group closes.
+    /// Runs until the group shuts down.
     pub(super) async fn run(self) {
         let _guard = CloseOnDrop(&self.queue);
         let mut leadership = self.core.leadership.subscribe();
@@ -64,7 +65,7 @@ impl Proposer {
                 self.propose(batch, &mut in_flight).await;
             }
             let next = self.queue.next_check().unwrap_or_else(|| Instant::now() + IDLE_SLEEP);
-            // Never put off: that would cost a registration per entry.
+            // Never postpone the timer: that would cost a registration per entry.
             if next < timer.deadline() || timer.is_elapsed() {
                 timer.as_mut().reset(next);
             }
@@ -95,12 +96,12 @@ impl Proposer {
         }
     }
 
-    /// Whether every member understands an entry of many writes.
+    /// Whether every member supports entries with several writes.
     fn supports_batching(&self) -> bool {
         self.core.views.latest().level() >= Level::MULTI_WRITE
     }
 
-    /// Gives openraft an entry of these commands.
+    /// Proposes one entry with the commands of `batch`.
     async fn propose(&self, mut batch: Vec<QueuedCommand>, in_flight: &mut InFlight) {
         loop {
             let leadership = *self.core.leadership.borrow();
@@ -119,12 +120,12 @@ impl Proposer {
             match timeout_at(earliest, self.core.raft.client_write_ff(data, Some(responder))).await {
                 Ok(Ok(())) => {
                     in_flight.add(batch, bytes, leadership.term, result);
-                    // A leadership that was lost before is not told again.
+                    // If leadership was lost before the batch was added, no further notification would arrive.
                     return self.update_leadership(leadership, in_flight);
                 }
-                // openraft is closing down; it took nothing, but why it stops is told by `failed`, and other members may lead.
+                // openraft is shutting down and accepted nothing. `failed` reports the reason, and another member may lead.
                 Ok(Err(_)) => return respond_all(batch, || ProposeAttempt::NotProposed),
-                // Still in front of openraft's queue, so it is in no log.
+                // The entry never entered openraft's queue, so it is in no log.
                 Err(_) => {
                     let now = Instant::now();
                     let (expired, remaining) = batch.into_iter().partition(|queued| queued.deadline <= now);
@@ -147,7 +148,7 @@ impl Proposer {
 }
 
 impl InFlight {
-    /// Whether another entry may go.
+    /// Whether another entry may be proposed.
     pub(super) fn has_capacity(&self, batching: bool) -> bool {
         match self.active {
             0 => true,
@@ -157,7 +158,7 @@ impl InFlight {
     }
 }
 
-/// When the proposer is gone, its queue takes nothing.
+/// Closes the queue when the proposer exits.
 struct CloseOnDrop<'q>(&'q ProposalQueue);
 
 impl Drop for CloseOnDrop<'_> {

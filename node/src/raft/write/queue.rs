@@ -1,9 +1,8 @@
-//! Commands that wait to be proposed. In: commands, from many tasks. Out: groups of them that make one entry each, to the proposer; of
-//! those whose deadline has passed, the word that they were not applied. Absent: openraft.
+//! The leader's bounded queue of commands that wait to be proposed. It hands them to the proposer in batches of one log entry each.
 //!
-//! Bounded: a command that finds its line full waits until there is room, or until its deadline. Small writes, large ones, and what is no
-//! write wait in lines of their own, each with its own room, and take turns: no small write waits for more than one entry of large ones at a
-//! time, and what sweeps, suspends or deletes a tenant never waits behind that tenant's writes.
+//! A push waits until there is capacity or its deadline passes. Small writes, large writes and other commands have separate queues with
+//! separate capacity, which are served round-robin. So a small write waits for at most one entry of large writes at a time, and commands
+//! that sweep, suspend or delete a tenant never wait behind that tenant's writes.
 
 use std::{
     collections::VecDeque,
@@ -20,27 +19,26 @@ use super::prepared::PreparedCommand;
 use crate::raft::engine::encoding::ProposeAttempt;
 use crate::raft::error::ProposeError;
 
-/// The writes of an entry read and change this many records together …
+/// Limit on the records that the writes of one entry read and change.
 pub(super) const MAX_ENTRY_RECORDS: usize = 2_048;
-/// … and have this many bytes: one that is larger in either is alone.
+/// Limit on the size of one entry. A write that exceeds either limit gets its own entry.
 pub(super) const MAX_ENTRY_BYTES: usize = 1 << 20;
-/// A write of more bytes than this is a large one.
+/// A write above this size counts as large.
 const LARGE_BYTES: usize = 64 << 10;
-/// A command takes one share of the queue, and one more for each of these bytes.
+/// A command takes one permit, plus one for each multiple of this size.
 const PERMIT_BYTES: usize = 1 << 10;
-/// The shares of each line: 16 MiB of small writes or as many commands, 32 MiB of large ones, and 4 MiB of what is no write.
+/// Capacity per class: 16 MiB or 16,384 small writes, 32 MiB of large writes, and 4 MiB of other commands.
 const CLASS_PERMITS: [usize; CLASSES] = [16 << 10, 32 << 10, 4 << 10];
-/// Small writes, large ones, and what is no write.
+/// Small writes, large writes and other commands.
 const CLASSES: usize = 3;
 
-/// A command that waits.
 pub(super) struct QueuedCommand {
     pub(super) prepared: PreparedCommand,
     pub(super) deadline: Instant,
     pub(super) responder: Responder,
 }
 
-/// Where a command's answer goes. Its caller always has one: dropped without, it says what is known.
+/// Delivers a command's result. If dropped unused, it reports either that the command was not proposed or that the outcome is unknown.
 pub(super) struct Responder {
     sender: Option<oneshot::Sender<ProposeAttempt>>,
     proposed: bool,
@@ -56,12 +54,12 @@ impl Responder {
 
     pub(super) fn send(mut self, attempt: ProposeAttempt) {
         if let Some(sender) = self.sender.take() {
-            // A caller that has gone away needs none.
+            // The caller may have stopped waiting.
             let _ = sender.send(attempt);
         }
     }
 
-    /// From here on it may be applied without an answer.
+    /// From here on the command may be applied even if no response is sent.
     pub(super) fn mark_proposed(&mut self) {
         self.proposed = true;
     }
@@ -83,22 +81,21 @@ impl Drop for Responder {
     }
 }
 
-/// The queue of one member.
 pub(crate) struct ProposalQueue {
     state: Mutex<State>,
     capacity: [Semaphore; CLASSES],
-    /// For the proposer: something that it waits for has come.
+    /// Wakes the proposer.
     wakeup: Notify,
 }
 
 #[derive(Default)]
 struct State {
     queues: [VecDeque<QueuedCommand>; CLASSES],
-    /// The line that the next group is taken from, if something waits in it.
+    /// The class from which the next batch is taken, unless it is empty.
     next_class: usize,
-    /// The proposer has nothing to do until a command comes.
+    /// The proposer is waiting for a command.
     is_idle: bool,
-    /// When the proposer looks at the deadlines next; none while there is none to look at.
+    /// The time of the proposer's next deadline check. `None` if there is no deadline.
     next_check: Option<Instant>,
     is_closed: bool,
 }
@@ -112,10 +109,10 @@ impl ProposalQueue {
         }
     }
 
-    /// Lets a command wait, and answers where to wait for what becomes of it.
+    /// Enqueues a command and returns the receiver of its result.
     ///
     /// # Errors
-    /// What becomes of it, when the queue stays full or nothing is proposed here any more.
+    /// Returns the result directly if the queue is closed or stays full until the deadline.
     pub(super) async fn push(
         &self,
         prepared: PreparedCommand,
@@ -142,7 +139,7 @@ impl ProposalQueue {
         Ok(receiver)
     }
 
-    /// The next group, if one waits: one command, or, if an entry `may_hold_many`, as many writes as fit.
+    /// Takes the next batch, which may be empty: one command or, with `batching`, as many writes as fit into an entry.
     pub(super) fn take(&self, now: Instant, batching: bool) -> Vec<QueuedCommand> {
         let (batch, expired) = self.lock().take(now, batching);
         self.release(&batch);
@@ -151,37 +148,36 @@ impl ProposalQueue {
         batch
     }
 
-    /// Everything that waits is not proposed here.
+    /// Fails all queued commands as not proposed, so that their callers can retry on the leader.
     pub(super) fn reject_all(&self) {
         let drained = self.lock().drain();
         self.release(&drained);
     }
 
-    /// Answers those whose deadline has passed. The next look is `then`, or at the earliest deadline of the rest; a command that comes with
-    /// an earlier one makes it earlier.
+    /// Fails the commands whose deadline has passed. The next check is at `next_deadline` or at the earliest remaining deadline, whichever
+    /// is first. A later push may move it earlier.
     pub(super) fn expire(&self, now: Instant, next_deadline: Option<Instant>) {
         let expired = self.lock().expire(now, next_deadline);
         self.release(&expired);
         respond_all(expired, timed_out);
     }
 
-    /// Waits until a command has come that the proposer wants to know of.
+    /// Waits for a push that needs the proposer's attention.
     pub(super) async fn notified(&self) {
         self.wakeup.notified().await;
     }
 
-    /// When the deadlines are to be looked at.
     pub(super) fn next_check(&self) -> Option<Instant> {
         self.lock().next_check
     }
 
-    /// Has the deadlines looked at by then.
+    /// Schedules a deadline check no later than `at`.
     pub(super) fn check_by(&self, at: Instant) {
         let mut state = self.lock();
         state.next_check = Some(state.next_check.map_or(at, |current| current.min(at)));
     }
 
-    /// Nothing is proposed here any more.
+    /// Fails all queued and future commands as not proposed.
     pub(super) fn close(&self) {
         self.lock().is_closed = true;
         self.reject_all();
@@ -206,7 +202,7 @@ impl ProposalQueue {
 }
 
 impl State {
-    /// Answers whether the proposer must be told.
+    /// Returns whether the proposer must be woken.
     fn enqueue(&mut self, queued: QueuedCommand) -> bool {
         if self.is_closed {
             return false;
@@ -219,7 +215,7 @@ impl State {
         std::mem::take(&mut self.is_idle) || sooner
     }
 
-    /// Takes a group, and what is over on the way to it: late, or without a caller. The lines take turns.
+    /// Takes a batch from the next non-empty class. Also returns the expired and abandoned commands that it skipped.
     fn take(&mut self, now: Instant, batching: bool) -> (Vec<QueuedCommand>, Vec<QueuedCommand>) {
         let (mut batch, mut expired) = (Vec::new(), Vec::new());
         let max_records = if batching { MAX_ENTRY_RECORDS } else { 0 };
@@ -283,7 +279,7 @@ fn take_from(
     }
 }
 
-/// Of what each line has, that of the line that a command waits in.
+/// Selects the element for the command's class.
 fn by_class<T>(prepared: &PreparedCommand, [small, large, others]: [T; CLASSES]) -> T {
     match prepared.is_write() {
         true if prepared.bytes().len() <= LARGE_BYTES => small,
@@ -292,7 +288,7 @@ fn by_class<T>(prepared: &PreparedCommand, [small, large, others]: [T; CLASSES])
     }
 }
 
-/// One that is larger than its line takes all of it.
+/// A command larger than its class's capacity takes all of it.
 fn permits_for(prepared: &PreparedCommand) -> u32 {
     let needed = 1 + prepared.bytes().len() / PERMIT_BYTES;
     u32::try_from(needed.min(by_class(prepared, CLASS_PERMITS))).unwrap_or(u32::MAX)

@@ -1,4 +1,4 @@
-//! What waits, what goes together, and who is told what.
+//! Tests of the proposal queue, batching and the in-flight limits.
 
 use std::time::Duration;
 
@@ -37,12 +37,12 @@ async fn push(queue: &ProposalQueue, prepared: PreparedCommand) -> oneshot::Rece
     queue.push(prepared, deadline()).await.unwrap()
 }
 
-/// The next group of an entry that may hold many writes.
+/// Takes the next batch, with batching enabled.
 fn take(queue: &ProposalQueue) -> Vec<QueuedCommand> {
     queue.take(Instant::now(), true)
 }
 
-/// Pushes these, until there is no room for the next.
+/// Pushes commands until the queue is full.
 async fn push_all(queue: &ProposalQueue, all: impl IntoIterator<Item = PreparedCommand>) -> Vec<oneshot::Receiver<ProposeAttempt>> {
     let mut receivers = Vec::new();
     for prepared in all {
@@ -54,7 +54,7 @@ async fn push_all(queue: &ProposalQueue, all: impl IntoIterator<Item = PreparedC
     receivers
 }
 
-/// The lengths of the proposals of a group.
+/// The encoded lengths of a batch's commands.
 fn lengths(batch: &[QueuedCommand]) -> Vec<usize> {
     batch.iter().map(|queued| queued.prepared.bytes().len()).collect()
 }
@@ -116,7 +116,7 @@ fn deletions(count: usize) -> PreparedCommand {
     .0
 }
 
-/// A batch counts as what it may touch, not as one write.
+/// A multi-operation write counts with all the records that it may touch.
 #[tokio::test(start_paused = true)]
 async fn multi_operation_writes_share_an_entry_up_to_the_record_limit() {
     let queue = ProposalQueue::new();
@@ -131,7 +131,6 @@ async fn multi_operation_writes_share_an_entry_up_to_the_record_limit() {
     assert_eq!([(); 3].map(|()| take(&queue).len()), [3, 1, 1]);
 }
 
-/// However many large writes wait, of the queue or for room in it.
 #[tokio::test(start_paused = true)]
 async fn full_queue_of_large_writes_does_not_block_other_classes() {
     let queue = ProposalQueue::new();
@@ -139,12 +138,11 @@ async fn full_queue_of_large_writes_does_not_block_other_classes() {
     let mut more = Box::pin(queue.push(put("k", 8 << 20), deadline()));
     assert!(futures::poll!(&mut more).is_pending());
     let others = push_all(&queue, [put("small", 1), sweep()]).await;
-    assert_eq!(others.len(), 2, "there is room for others");
+    assert_eq!(others.len(), 2, "the other classes have capacity");
     let taken: Vec<_> = (0..3).flat_map(|_| lengths(&take(&queue))).collect();
     assert_eq!(taken.iter().filter(|length| **length < 100).count(), 2, "{taken:?}");
 }
 
-/// However many large ones wait.
 #[tokio::test(start_paused = true)]
 async fn a_small_write_waits_for_one_large_entry_at_most() {
     let queue = ProposalQueue::new();
@@ -153,7 +151,7 @@ async fn a_small_write_waits_for_one_large_entry_at_most() {
     let _small = push(&queue, put("small", 1)).await;
     let taken = [(); 2].map(|()| lengths(&take(&queue)));
     assert!(taken.iter().any(|batch| batch.iter().all(|length| *length < 100)), "{taken:?}");
-    // And no large one starves.
+    // Large writes do not starve either.
     for _ in 0..4 {
         let _small = push_all(&queue, [put("small", 1), put("small", 1)]).await;
         let both = [take(&queue), take(&queue)];
@@ -232,7 +230,7 @@ async fn dropped_responder_reports_an_unknown_outcome_once_proposed() {
     );
 }
 
-/// Small entries go one at a time, so that groups form; large ones overlap; below the level every write is an entry, and many overlap.
+/// Small entries go one at a time, so that batches form, and large ones are pipelined. Without batching, many entries may be in flight.
 #[tokio::test(start_paused = true)]
 async fn only_large_or_unbatched_entries_are_pipelined() {
     let mut in_flight = InFlight::default();
@@ -249,13 +247,13 @@ async fn only_large_or_unbatched_entries_are_pipelined() {
     assert!(in_flight.has_capacity(true));
     add(&mut in_flight, 1 << 20);
     add(&mut in_flight, 1 << 20);
-    assert!(!in_flight.has_capacity(true), "four are under way");
+    assert!(!in_flight.has_capacity(true), "four entries are in flight");
     for _ in 4..1024 {
         assert!(in_flight.has_capacity(false));
         add(&mut in_flight, 100);
     }
     assert!(!in_flight.has_capacity(false));
-    // What may never be answered holds nothing back.
+    // Entries that may never be resolved do not count against the limit.
     let grace = Duration::from_secs(1);
     assert_eq!(in_flight.update_leadership(Leadership::NONE, grace), Some(Instant::now() + grace));
     assert!(in_flight.has_capacity(true));

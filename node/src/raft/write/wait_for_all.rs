@@ -1,8 +1,7 @@
-//! Waiting for all voters. In: a revision that a majority has, and a deadline. Out: every voter has applied it, or how many have not.
-//! Absent: what was written, and the majority's word on it (`propose`).
+//! Waits until every voter has applied a committed revision.
 //!
-//! The member that the writer asked asks the others itself, leader or not: a revision means the same everywhere, and each voter knows best
-//! what it has applied. What it cannot be asked it is asked again, until the deadline: it may be restarting.
+//! The member that received the write queries the others directly, even as a follower: a revision means the same everywhere, and each voter
+//! knows best what it has applied. An unreachable voter may be restarting, so it is retried until the deadline.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -18,14 +17,13 @@ use crate::{
     },
 };
 
-/// How long a voter is left alone that could not be asked, or has just said no.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) async fn wait_for_all(core: &Core, revision: u64, deadline: Instant) -> Result<(), NotFullyApplied> {
     let mut reached = BTreeSet::new();
     loop {
-        // This member, too, whether it votes or not: once it has applied the write, its log has every change of the membership that
-        // came before, and no voter of that time is overlooked.
+        // Include this member even if it is not a voter. Once it has applied the write, its log has every earlier membership change, so no
+        // voter of that time is missed.
         let mut voters = core.voters();
         let count = voters.len();
         voters.insert(core.settings.id);
@@ -47,7 +45,7 @@ pub(crate) async fn wait_for_all(core: &Core, revision: u64, deadline: Instant) 
     }
 }
 
-/// Whether the member has got there before the deadline, or is no voter any more.
+/// Returns true once the member has applied the revision or has stopped being a voter, and false at the deadline.
 async fn wait_on(core: &Core, member: u64, revision: u64, deadline: Instant) -> bool {
     if member == core.settings.id {
         return has_applied(core, revision, deadline).await;

@@ -1,5 +1,7 @@
-//! Elements of lists in a draft. In: a list's header, and what differs. Out: rows. The elements of a list that goes are removed later, in
-//! bounded steps: there may be a hundred thousand. Nothing can read them by then, and its tenant has their bytes back.
+//! Reads and writes the element rows of lists.
+//!
+//! A list may have 100,000 elements, so the rows of a deleted list are removed later, in bounded steps. By then they are unreachable and no
+//! longer count against the tenant's quota.
 
 use super::Batch;
 use crate::{
@@ -14,7 +16,7 @@ use crate::{
 };
 
 impl Batch {
-    /// Changes a list. What differs is written by [`Batch::put_elements`], when it is certain that it will be.
+    /// Edits a list in memory. Call [`Batch::put_elements`] to write the result once all checks have passed.
     pub(crate) fn edit_list<T>(
         &mut self,
         tenant: TenantId,
@@ -35,7 +37,7 @@ impl Batch {
         Ok((edit.finish(), result))
     }
 
-    /// Writes what differs; the header is written beside it.
+    /// Writes the modified element rows. The caller writes the header.
     pub(crate) fn put_elements(&mut self, tenant: TenantId, ListEdit { list, id, rows }: ListEdit) -> List {
         for (index, row) in rows {
             self.touch(1, row.as_ref().map_or(0, |row| row.len() as u64));
@@ -44,7 +46,7 @@ impl Batch {
         list
     }
 
-    /// The elements of a list go with its record, but later.
+    /// Queues the element rows of a removed record for reaping.
     pub(super) fn remove_elements(&mut self, tenant: TenantId, old: Option<&StoredHeader>) {
         let Some(rows) = old.and_then(|old| old.long_list()).and_then(List::rows) else {
             return;
@@ -56,7 +58,7 @@ impl Batch {
         self.tables.deleted_lists_ms.get_or_insert(clock_ms);
     }
 
-    /// Removes elements of lists that are gone, those first that went first, and answers how many rows that were. None is read.
+    /// Removes element rows of deleted lists, oldest deletion first, without reading them. Returns the number of rows removed.
     pub(crate) fn reap_elements(&mut self, limit: u32) -> Result<u32, StoreError> {
         let Some(from_ms) = self.tables.deleted_lists_ms else {
             return Ok(0);
@@ -71,7 +73,7 @@ impl Batch {
                 next_ms = Some(clock_ms);
                 break;
             }
-            let decoded = fields::decode("places of a list", &range);
+            let decoded = fields::decode("the row range of a list", &range);
             let (first, end): (u64, u64) = decoded.map_err(|error| StoreError::damaged(Keyspace::Elements, error))?;
             let stop = end.min(first.saturating_add(budget));
             budget -= stop.saturating_sub(first).max(1);

@@ -1,6 +1,6 @@
-//! Room in a full cache. In: the records that a write may remove, coldest first. Out: one of them less, again and again, until the write fits.
-//! Absent: which they are (the leader has chosen them: it knows what is read), and the taking back of what a refused write has removed
-//! (`savepoint`).
+//! Evicts records from a full cache, coldest first, until a write fits.
+//!
+//! The leader chooses the candidates, because it tracks reads. `savepoint` restores the records evicted for a refused write.
 
 use super::{Batch, write_state::Victims};
 use crate::state::change::ChangeKind;
@@ -10,18 +10,18 @@ use crate::state::tenants::Tenant;
 use crate::state::tenants::TenantId;
 
 impl Batch {
-    /// From here on, until the next write begins, these records may go. None of them may be one that the write names.
+    /// Sets the eviction candidates for the current write. They must not include a key that the write refers to.
     pub(crate) fn set_victims(&mut self, keys: Vec<String>) {
         self.victims = Victims { keys, next: 0 };
     }
 
-    /// Whether a record may be removed for the write under way.
+    /// Whether the current write has eviction candidates left.
     pub(crate) fn may_evict(&self) -> bool {
         self.victims.next < self.victims.keys.len()
     }
 
-    /// Removes the next record that the write may remove; false when there is none. One that no
-    /// reader sees any more goes as it would have later.
+    /// Evicts the next candidate, or returns `false` if none remain. An expired or hidden record is removed as a sweep or reap would remove
+    /// it.
     pub(crate) fn evict_next(&mut self, tenant: TenantId, now_ms: u64) -> Result<bool, ApplyError> {
         while let Some(key) = self.victims.keys.get(self.victims.next).cloned() {
             self.charge_eviction()?;
@@ -37,7 +37,7 @@ impl Batch {
         Ok(false)
     }
 
-    /// Removes such records until the tenant is within its quotas: one whose quota was lowered shrinks in steps.
+    /// Evicts candidates until the tenant is within its quotas. A tenant whose quota was lowered shrinks in steps.
     pub(crate) fn shrink(&mut self, tenant: &Tenant, now_ms: u64) -> Result<(), ApplyError> {
         while self.tables.quota_usage(tenant.id).exceeds(&tenant.config.limits) && self.evict_next(tenant.id, now_ms)? {}
         Ok(())

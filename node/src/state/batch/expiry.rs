@@ -1,4 +1,4 @@
-//! The clock of a draft, what has expired by it, and how far the sweep has come.
+//! Advances the clock, counts expired records and tracks the sweep cursor.
 
 use bytes::Bytes;
 
@@ -8,14 +8,14 @@ use crate::{
     storage::{Keyspace, StoreError},
 };
 
-/// How many expired rows one entry counts. The rest is left to the next entries: when a million records expire at once, no entry may
-/// keep every member, and every write behind it, for the second that counting them takes.
+/// Later entries count the remaining expired rows. Counting a million records at once takes about a second, which would stall every member
+/// and every queued write.
 const MAX_COUNTED_PER_ENTRY: usize = 64;
-/// How far ahead of the clock the next expiry is looked for, milliseconds: so often is looked, at most, and so wide is what is looked at.
+/// Distance ahead of the clock within which the next expiry is searched. It bounds both the frequency and the width of the search.
 const LOOKAHEAD_MS: u64 = 1_000;
 
 impl Batch {
-    /// Moves the clock to the stamp, never back, and counts what has expired, up to a bound. Answers the moment that is in force.
+    /// Advances the clock to `time_ms`, never backwards, and counts a bounded number of expired records. Returns the new clock value.
     pub(crate) fn advance(&mut self, time_ms: u64) -> Result<u64, StoreError> {
         self.advance_clock(time_ms);
         if self.tables.has_uncounted() {
@@ -24,13 +24,13 @@ impl Batch {
         Ok(self.tables.clock_ms)
     }
 
-    /// Moves the clock to the stamp, never back, and counts nothing: what is expired by then is counted by the next entry.
+    /// Advances the clock to `time_ms`, never backwards, and leaves counting expired records to the next entry.
     pub(crate) fn advance_clock(&mut self, time_ms: u64) -> u64 {
         self.tables.clock_ms = self.tables.clock_ms.max(time_ms);
         self.tables.clock_ms
     }
 
-    /// Counts every record that is expired at the clock, as release 0.1.0 did for each entry. Key quotas depend on the count.
+    /// Counts all records that have expired, as release 0.1.0 did for each entry. Key quotas depend on the count.
     pub(crate) fn count_all_expired(&mut self) -> Result<(), StoreError> {
         while self.tables.has_uncounted() {
             self.count_expired()?;
@@ -64,14 +64,14 @@ impl Batch {
         Ok(())
     }
 
-    /// The sweep goes on here.
+    /// Sets the key at which the next sweep resumes.
     pub(crate) fn set_ttl_cursor(&mut self, key: Vec<u8>) {
         self.put_meta(keys::TTL_CURSOR, Bytes::copy_from_slice(&key));
         self.tables.ttl_cursor = key;
     }
 
-    /// Nothing is left that is expired at the clock. The next sweep begins behind it, and so walks no tombstone of what was deleted or
-    /// refreshed before it expired.
+    /// Records that no expired record remains. The next sweep starts after the current clock value, and so skips the LSM tombstones of
+    /// records that were deleted or refreshed before they expired.
     pub(crate) fn mark_all_swept(&mut self) {
         self.set_ttl_cursor(keys::ttl_end(self.tables.clock_ms));
         self.tables.mark_all_counted();

@@ -1,5 +1,4 @@
-//! Range deletes in a draft: their rows, and their place in the tables. In: a range delete. Out: its row, in the digest too. Absent: removing
-//! what one hides (`records`).
+//! Stores pending range deletes in their rows, the digest and the tables. `records` removes the records that they hide.
 
 use std::sync::Arc;
 
@@ -7,13 +6,13 @@ use super::Batch;
 use crate::state::{keys, ranges::RangeDelete, tenants::TenantId};
 
 impl Batch {
-    /// Adds a range delete, or puts it in the place of itself.
+    /// Inserts or updates a range delete.
     pub(crate) fn put_range(&mut self, tenant: TenantId, range: RangeDelete) {
         self.replace_range_row(tenant, range.revision, Some(&range));
         Arc::make_mut(&mut self.tables.ranges).insert(tenant, range);
     }
 
-    /// Forgets a range delete that hides nothing any more.
+    /// Removes a range delete that hides no more records.
     pub(crate) fn remove_range(&mut self, tenant: TenantId, revision: u64) {
         self.replace_range_row(tenant, revision, None);
         Arc::make_mut(&mut self.tables.ranges).remove(tenant, revision);

@@ -1,5 +1,5 @@
-//! Records in a draft: the one door through which every change of a record goes. A header, its value, its row in `ttl`, the counters, the
-//! digest and the event change together here, so that no operation can forget one of them. No value is read.
+//! The single path for all record changes. Header, value, `ttl` row, usage counters, digest and change event are updated together here, so
+//! that no operation can miss one. Separately stored values are never read.
 
 use bytes::Bytes;
 
@@ -18,20 +18,20 @@ use crate::{
     storage::{Keyspace, StoreError},
 };
 
-/// What [`Batch::reap_records`] has done.
+/// The result of [`Batch::reap_records`].
 pub(crate) struct ReapedRecords {
     pub(crate) rows: u32,
     pub(crate) bytes: u64,
-    /// Where the next row may be; none when there is none.
+    /// The key to resume from, or `None` if no rows remain.
     pub(crate) next: Option<Vec<u8>>,
 }
 
 impl Batch {
-    /// The header of a key's record as an operation finds it, expired or not.
+    /// Returns the header that an operation sees for `key`, whether expired or not.
     ///
-    /// One that a range delete hides is removed here, as it would be later: with its bytes, its place among the keys, its event and its
-    /// revision. So no condition, quota, operation or kind of record needs to know of range deletes: what they hide is not there. It stays
-    /// removed when the operation is refused, unless the whole write is taken back.
+    /// A record hidden by a range delete is removed here exactly as a later reap would remove it: its usage is released, and it gets an
+    /// event and a revision. Conditions, quotas and operations therefore need no knowledge of range deletes. The removal persists if the
+    /// operation is refused, unless the whole write is rolled back.
     pub(crate) fn record(&mut self, tenant: TenantId, key: &str) -> Result<Option<StoredHeader>, StoreError> {
         let Some(stored) = self.raw_record(tenant, key)? else {
             return Ok(None);
@@ -43,14 +43,14 @@ impl Batch {
         Ok(Some(stored))
     }
 
-    /// The header that lies at a key, also if it is hidden: for what removes records.
+    /// Returns the header at `key` even if a range delete hides it. For code that removes records.
     pub(crate) fn raw_record(&mut self, tenant: TenantId, key: &str) -> Result<Option<StoredHeader>, StoreError> {
         let row = self.rows.get(Keyspace::Records, &keys::record(tenant, key))?;
         self.touch(1, row.as_ref().map_or(0, |row| row.len() as u64));
         row.map(StoredHeader::decode).transpose()
     }
 
-    /// Writes a record in the place of `old`, which is what [`Batch::record`] answered. It must not be expired already.
+    /// Writes a record that replaces `old`, the result of [`Batch::record`]. The new record must not be expired.
     pub(crate) fn put_record(&mut self, tenant: TenantId, key: &str, old: Option<&StoredHeader>, new: &Record) {
         let row = keys::record(tenant, key);
         self.remove_elements(tenant, old);
@@ -64,12 +64,12 @@ impl Batch {
         self.write_header(tenant, key, old, &new.header, separate);
     }
 
-    /// Writes a record's header alone: the value that it names is there.
+    /// Writes only the header. The value that it refers to must already be stored.
     pub(crate) fn put_header(&mut self, tenant: TenantId, key: &str, old: Option<&StoredHeader>, new: &Header) {
         self.write_header(tenant, key, old, new, None);
     }
 
-    /// `value` is told with the change.
+    /// `value` is only included in the change event.
     fn write_header(&mut self, tenant: TenantId, key: &str, old: Option<&StoredHeader>, new: &Header, value: Option<Bytes>) {
         if let Some(old) = old {
             self.unaccount(tenant, key, old);
@@ -99,16 +99,16 @@ impl Batch {
         });
     }
 
-    /// Removes a record that a tenant deletes. The change has the last revision taken. `timestamp_ms` is that of the deletion.
+    /// Removes a record that a client deletes. The event uses the latest allocated revision. `timestamp_ms` is the deletion's timestamp.
     pub(crate) fn remove_record(&mut self, tenant: TenantId, key: &str, old: &StoredHeader, timestamp_ms: Option<u64>) {
         self.remove(tenant, key, old, timestamp_ms);
         self.emit_removal(tenant, key, ChangeKind::Delete);
     }
 
-    /// Removes a record that no reader sees any more: it has expired, or a range delete hides it. What came first is told. That of a deleted
-    /// tenant goes unseen: it takes no revision and is no change.
+    /// Removes a record that has expired or is hidden by a range delete. The event reports whichever happened first. A record of a deleted
+    /// tenant gets neither a revision nor an event.
     ///
-    /// The timestamp of an expired record outlives it as it is: the last writer is still the last. A range delete is a deletion.
+    /// An expired record leaves its timestamp unchanged, because its last writer is still the last. A range delete counts as a deletion.
     pub(crate) fn expire_record(&mut self, tenant: TenantId, key: &str, old: &StoredHeader) {
         let mut timestamp_ms = None;
         if self.tables.tenants.by_id(tenant).is_some() {
@@ -132,7 +132,7 @@ impl Batch {
         self.remove(tenant, key, old, timestamp_ms);
     }
 
-    /// With a timestamp it leaves a tombstone.
+    /// Removes a record and, if `timestamp_ms` is set, leaves a tombstone.
     pub(super) fn remove(&mut self, tenant: TenantId, key: &str, old: &StoredHeader, timestamp_ms: Option<u64>) {
         self.unaccount(tenant, key, old);
         let row = keys::record(tenant, key);
@@ -141,24 +141,24 @@ impl Batch {
         self.remove_elements(tenant, Some(old));
         self.rows.delete(Keyspace::Records, row);
         if let Some(timestamp_ms) = timestamp_ms {
-            // Where a record is, there is no tombstone.
+            // A key with a record has no tombstone to replace.
             self.put_tombstone(tenant, key, None, timestamp_ms);
         }
     }
 
-    /// The value goes with its header. The header says whether there is one: nothing is read.
+    /// Deletes the separately stored value, if the header has one. Needs no read.
     fn remove_value(&mut self, row: &[u8], old: Option<&StoredHeader>) {
         if old.is_some_and(|old| old.is_separate()) {
             self.rows.delete(Keyspace::Values, row.to_vec());
         }
     }
 
-    /// It has the last revision taken.
+    /// Emits a removal event at the latest allocated revision.
     pub(super) fn emit_removal(&mut self, tenant: TenantId, key: &str, kind: ChangeKind) {
         self.changes.push(self.new_change(tenant, key, kind));
     }
 
-    /// A change without a record, at the last revision taken.
+    /// Builds an event without record data at the latest allocated revision.
     fn new_change(&self, tenant: TenantId, key: &str, kind: ChangeKind) -> Change {
         Change {
             tenant,
@@ -172,7 +172,7 @@ impl Batch {
         }
     }
 
-    /// Takes a record's row in `ttl` away and its bytes off the counters; from those of the expired ones too, if it was counted there.
+    /// Deletes a record's `ttl` row and subtracts the record from the usage counters, including the expired count if it was counted there.
     fn unaccount(&mut self, tenant: TenantId, key: &str, old: &Header) {
         let mut expired = 0;
         if let Some(expires) = old.expires_at_ms {
@@ -180,7 +180,7 @@ impl Batch {
             expired = u64::from(row < self.tables.ttl_counted);
             self.rows.delete(Keyspace::Ttl, row);
         }
-        // A deleted tenant has no counters any more.
+        // A deleted tenant has no usage counters.
         if self.tables.tenants.by_id(tenant).is_none() {
             return;
         }
@@ -192,14 +192,14 @@ impl Batch {
         });
     }
 
-    /// Removes rows of a deleted tenant, from this one on. Their headers are read, one at a time, and none beyond the bound.
+    /// Removes records of a deleted tenant, starting at `from`. Reads their headers one at a time, and none beyond `limit`.
     pub(crate) fn reap_records(&mut self, tenant: TenantId, from: Vec<u8>, limit: WorkLimit) -> Result<ReapedRecords, StoreError> {
         let (mut removed, mut lists) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         let mut rows = self.rows.range(Keyspace::Records, keys::records_of(tenant, from));
         let next = loop {
             if removed.len() >= limit.rows as usize || bytes >= limit.bytes {
-                // Just behind the last one. Whether a row is there is for the next command to find: looking means reading it.
+                // Resume right after the last key. Checking for another row would read it, so that is left to the next command.
                 break removed.last().map(|(row, ..): &(Vec<u8>, _, _)| [row.as_slice(), &[0]].concat());
             }
             let Some(row) = rows.next() else { break None };

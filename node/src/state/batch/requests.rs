@@ -1,6 +1,5 @@
-//! Requests in a draft that are remembered: for each a row that has its answer, and one that says until when, so that they go in the order of
-//! their time. In: the id of a request, and bytes. Out: rows, in the digest and the tenant's counters too. Absent: what the bytes say
-//! (`request_id`).
+//! Stores idempotency records. Each has one row with the payload (see `request_id`) and one index row ordered by expiry. Both count towards
+//! the digest and the tenant's usage counters.
 
 use bytes::Bytes;
 
@@ -11,16 +10,14 @@ use crate::state::maintenance::WorkLimit;
 use crate::state::tenants::TenantId;
 use crate::storage::{Keyspace, StoreError};
 
-/// What was removed.
 #[derive(Default)]
 pub(crate) struct ReapedRequests {
     pub(crate) rows: u32,
     pub(crate) bytes: u64,
-    /// The next one of the tenant; none when there is none.
+    /// The tenant's next request, or `None` if none remain.
     pub(crate) next: Option<u128>,
 }
 
-/// A request that is to be forgotten.
 struct RequestRow {
     tenant: TenantId,
     id: u128,
@@ -28,14 +25,14 @@ struct RequestRow {
 }
 
 impl Batch {
-    /// The row of a request.
+    /// Returns the row of an idempotency record, whether expired or not.
     pub(crate) fn request(&mut self, tenant: TenantId, id: u128) -> Result<Option<Bytes>, StoreError> {
         let row = self.rows.get(Keyspace::Requests, &keys::request(tenant, id))?;
         self.touch(1, row.as_ref().map_or(0, |row| row.len() as u64));
         Ok(row)
     }
 
-    /// Remembers a request until this moment. One of the same id whose time is over goes.
+    /// Stores an idempotency record until `expires_ms`, replacing an expired one with the same id.
     pub(crate) fn put_request(&mut self, tenant: TenantId, id: u128, expires_ms: u64, payload: Bytes) -> Result<(), StoreError> {
         if let Some(row) = self.rows.get(Keyspace::Requests, &keys::request(tenant, id))? {
             self.remove_request(&RequestRow { tenant, id, row })?;
@@ -50,7 +47,7 @@ impl Batch {
         Ok(())
     }
 
-    /// Removes requests whose time is over, the oldest first.
+    /// Removes expired idempotency records, oldest first.
     pub(crate) fn reap_requests(&mut self, now_ms: u64, limit: WorkLimit) -> Result<ReapedRequests, StoreError> {
         let mut reaped = ReapedRequests::default();
         let Some(first_ms) = self.tables.request_expiry_ms else {
@@ -64,7 +61,7 @@ impl Batch {
                 break;
             }
             let row = self.rows.get(Keyspace::Requests, &keys::request(tenant, id))?;
-            let row = row.ok_or_else(|| StoreError::damaged(Keyspace::Requests, "a request is missing whose end is there"))?;
+            let row = row.ok_or_else(|| StoreError::damaged(Keyspace::Requests, "the expiry index refers to a missing request"))?;
             reaped.bytes += row.len() as u64;
             requests.push(RequestRow { tenant, id, row });
         }
@@ -73,7 +70,7 @@ impl Batch {
         Ok(reaped)
     }
 
-    /// Removes requests of a deleted tenant, from this one on.
+    /// Removes idempotency records of a deleted tenant, starting at `from`.
     pub(crate) fn reap_tenant_requests(&mut self, tenant: TenantId, from: u128, limit: WorkLimit) -> Result<ReapedRequests, StoreError> {
         let mut reaped = ReapedRequests::default();
         let mut requests = Vec::new();
@@ -103,7 +100,7 @@ impl Batch {
         let (expires_ms, _) = decode(row)?;
         self.replace_request_row(keys::request(*tenant, *id), Some(row), None);
         self.replace_request_row(keys::request_expiry(expires_ms, *tenant, *id), Some(&Bytes::new()), None);
-        // A deleted tenant has no counters any more.
+        // A deleted tenant has no usage counters.
         if self.tables.tenants.by_id(*tenant).is_some() {
             self.change_usage(*tenant, |usage| {
                 usage.request_bytes = usage.request_bytes.saturating_sub(charge(row))
@@ -118,18 +115,18 @@ impl Batch {
     }
 }
 
-/// What is remembered of a request, if its time is not over.
+/// Returns the payload of an idempotency record, or `None` if it has expired.
 pub(crate) fn unexpired_payload(row: &Bytes, now_ms: u64) -> Result<Option<Bytes>, StoreError> {
     let (expires_ms, payload) = decode(row)?;
     Ok(Some(payload).filter(|_| expires_ms > now_ms))
 }
 
-/// Until when a request is remembered, and what.
+/// Returns the expiry and the payload.
 fn decode(row: &Bytes) -> Result<(u64, Bytes), StoreError> {
-    fields::decode("a remembered request", row).map_err(|error| StoreError::damaged(Keyspace::Requests, error))
+    fields::decode("an idempotency record", row).map_err(|error| StoreError::damaged(Keyspace::Requests, error))
 }
 
-/// What both rows take on disk.
+/// Returns the size of both rows on disk.
 fn charge(row: &Bytes) -> u64 {
     row.len() as u64 + keys::REQUEST_KEY_BYTES
 }

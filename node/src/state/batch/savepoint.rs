@@ -1,29 +1,28 @@
-//! Savepoints: a draft as it was, to go back to when an operation of a list is refused half way.
+//! Savepoints, which roll a batch back when a write is refused partway through.
 //!
-//! While a mark is open the draft notes what each change replaces; without one it notes nothing. In: the changes of a draft. Out: the draft
-//! as it was at the mark: rows, counters, tables and events. Absent: what the work cost ([`Batch::is_full`] counts
-//! rows that were read for an operation that was refused, because they were read).
+//! The batch keeps an undo log only while a savepoint is open. A rollback restores rows, counters, tables and events. It does not restore
+//! the work counters: [`Batch::is_full`] still counts the rows that a refused operation read.
 
 use super::{Batch, UndoEntry};
 use crate::state::tables::Tables;
 use crate::state::tenants::TenantId;
 use crate::state::usage::Usage;
 
-/// A moment of a draft. Marks may lie inside each other; going back to one takes back those that were set after it.
-#[must_use = "a mark that is not given back keeps the draft noting every change"]
+/// A state of a batch to roll back to. Savepoints nest; rolling back to one discards those created after it.
+#[must_use = "an unreleased savepoint keeps the batch logging every change"]
 pub(crate) struct Savepoint {
     rows: usize,
     undo: usize,
     changes: usize,
-    /// How many of the records that may go were looked at.
+    /// Number of eviction candidates consumed.
     victims: usize,
     open: usize,
-    /// Without what the tenants used: that is noted where it changes.
+    /// Excludes tenant usage, which the undo log covers.
     tables: Tables,
 }
 
 impl Batch {
-    /// Remembers this moment. It ends with [`Batch::roll_back`] or [`Batch::release`]; one that is dropped costs memory until the batch ends.
+    /// Opens a savepoint. End it with [`Batch::roll_back`] or [`Batch::release`]; a dropped one costs memory until the batch ends.
     pub(crate) fn savepoint(&mut self) -> Savepoint {
         let open = self.savepoints.open;
         self.savepoints.open += 1;
@@ -37,7 +36,7 @@ impl Batch {
         }
     }
 
-    /// Goes back to the mark: nothing is left of what was done since.
+    /// Undoes all changes since the savepoint.
     pub(crate) fn roll_back(&mut self, savepoint: Savepoint) {
         self.rows.roll_back(savepoint.rows);
         self.changes.truncate(savepoint.changes);
@@ -55,7 +54,7 @@ impl Batch {
         self.close(savepoint.open);
     }
 
-    /// What was done since the mark stays.
+    /// Closes the savepoint and keeps the changes made since.
     pub(crate) fn release(&mut self, savepoint: Savepoint) {
         self.close(savepoint.open);
     }
@@ -68,13 +67,13 @@ impl Batch {
         }
     }
 
-    /// How much is noted beside rows.
+    /// Number of undo records for state other than rows.
     #[cfg(test)]
     pub(crate) fn undo_len(&self) -> usize {
         self.savepoints.undo.len()
     }
 
-    /// Every change of a tenant's counters goes through here: their row is written with the batch.
+    /// Updates a tenant's usage counters and marks their row to be written with the batch. All changes to stored counters go through here.
     pub(super) fn change_usage(&mut self, tenant: TenantId, change: impl FnOnce(&mut Usage)) {
         if self.dirty_usage.insert(tenant) && self.savepoints.open > 0 {
             self.savepoints.undo.push(UndoEntry::Dirty(tenant));
@@ -83,7 +82,7 @@ impl Batch {
         self.tables.usage.change(tenant, change);
     }
 
-    /// What a tenant uses is about to change.
+    /// Adds a tenant's usage to the undo log. Call before changing it.
     pub(super) fn save_usage(&mut self, tenant: TenantId) {
         if self.savepoints.open > 0 {
             let old = self.tables.usage.get(tenant);

@@ -1,4 +1,4 @@
-//! Tenants in a draft: their rows, their place in the tables, and what is left of deleted ones.
+//! Stores tenants, and the tombstones of deleted tenants, in their rows and in the tables.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::{
 };
 
 impl Batch {
-    /// Allocates an id; four billion of them last longer than the shard.
+    /// Allocates a tenant id. Four billion ids outlast any shard.
     pub(crate) fn next_tenant_id(&mut self) -> TenantId {
         let id = self.tables.next_tenant;
         self.tables.next_tenant = id.saturating_add(1);
@@ -30,7 +30,7 @@ impl Batch {
         Arc::make_mut(&mut self.tables.tenants).insert(tenant);
     }
 
-    /// The rows of a deleted tenant begin at `first_row` now; none when the last of them is gone.
+    /// Records that the remaining rows of a deleted tenant start at `first_row`. `None` means that all have been removed.
     pub(crate) fn set_tenant_tombstone(&mut self, id: TenantId, first_row: Option<Vec<u8>>) {
         let old = self.tables.tenants.tombstone(id).map(Bytes::copy_from_slice);
         let new = first_row.as_deref().map(Bytes::copy_from_slice);
@@ -38,18 +38,18 @@ impl Batch {
         Arc::make_mut(&mut self.tables.tenants).set_tombstone(id, first_row);
     }
 
-    /// A row of keyspace `tenants`, in the digest too.
+    /// Replaces a row of keyspace `tenants` and updates the digest.
     pub(super) fn replace_tenant_row(&mut self, key: Vec<u8>, old: Option<Bytes>, value: Option<Bytes>) {
         self.tables.digest.replace(Keyspace::Tenants, &key, old.as_ref(), value.as_ref());
         self.rows.change(Keyspace::Tenants, key, value);
     }
 
-    /// Makes a tenant's name free and its rows invisible; they go later.
+    /// Frees a tenant's name and hides its rows, which are reaped later.
     pub(crate) fn delete_tenant(&mut self, id: TenantId) {
         let config = self.tables.tenants.by_id(id).map(|old| old.encode());
         self.replace_tenant_row(keys::tenant_config(id), config, None);
         self.set_tenant_tombstone(id, Some(keys::record(id, "")));
-        // Nothing of the tenant is seen any more, so nothing needs to be hidden.
+        // All of the tenant's records are now invisible, so its range deletes are obsolete.
         let ranges: Vec<_> = self.tables.ranges.of(id).iter().map(|range| range.revision).collect();
         for revision in ranges {
             self.remove_range(id, revision);

@@ -1,5 +1,5 @@
-//! Tombstones in a draft: their rows, their bytes on the tenant's counters, and the digest, together. In: timestamps of records that go. Out:
-//! rows. Absent: when a record leaves one (`records`, `operation::place`).
+//! Stores record tombstones, updating their rows, the tenant's usage counters and the digest together. `records` and `operation::key_slot`
+//! decide when a record leaves one.
 
 use bytes::Bytes;
 
@@ -16,7 +16,7 @@ use crate::storage::Keyspace;
 use crate::storage::StoreError;
 
 impl Batch {
-    /// The tombstone of a key. For a tenant without any, nothing is read.
+    /// Returns the tombstone of `key`. Needs no read if the tenant has no tombstones.
     pub(crate) fn tombstone(&mut self, tenant: TenantId, key: &str) -> Result<Option<Tombstone>, StoreError> {
         if self.usage(tenant).tombstones == 0 {
             return Ok(None);
@@ -27,7 +27,7 @@ impl Batch {
         decoded.map_err(|error| StoreError::damaged(Keyspace::Tombstones, error))
     }
 
-    /// Whether the tenant may leave one more. Asked before the deletion changes anything.
+    /// Checks that the tenant may create another tombstone. Call before the deletion changes anything.
     pub(crate) fn check_tombstones(&self, tenant: &Tenant) -> Result<(), Refusal> {
         let limit = hard_limit(&tenant.config.limits);
         if self.usage(tenant.id).tombstones >= limit {
@@ -36,21 +36,21 @@ impl Batch {
         Ok(())
     }
 
-    /// The timestamp that a record leaves whose end cannot be refused: none when its tenant may leave no more. The oldest tombstones are on
-    /// their way out then, and the next records leave theirs again.
+    /// Returns the tombstone timestamp for a removal that cannot be refused, or `None` if the tenant is at its tombstone limit. In that
+    /// case the oldest tombstones are about to be reaped, after which removals leave tombstones again.
     pub(super) fn tombstone_timestamp(&self, tenant: TenantId, timestamp_ms: Option<u64>) -> Option<u64> {
         let tenant = self.tables.tenants.by_id(tenant)?;
         timestamp_ms.filter(|_| self.check_tombstones(tenant).is_ok())
     }
 
-    /// Leaves a tombstone in the place of `old`, which is what [`Batch::tombstone`] answered.
+    /// Writes a tombstone that replaces `old`, the result of [`Batch::tombstone`].
     pub(crate) fn put_tombstone(&mut self, tenant: TenantId, key: &str, old: Option<&Tombstone>, timestamp_ms: u64) {
         let since_ms = self.tables.clock_ms;
         let new = Tombstone { timestamp_ms, since_ms };
         self.replace_tombstone(tenant, key, old, Some(&new));
     }
 
-    /// A tombstone goes: there is a record in its place, or it is old.
+    /// Removes a tombstone because a record replaces it or its retention has ended.
     pub(crate) fn remove_tombstone(&mut self, tenant: TenantId, key: &str, old: &Tombstone) {
         self.replace_tombstone(tenant, key, Some(old), None);
     }
@@ -82,7 +82,7 @@ impl Batch {
         self.rows.change(Keyspace::Tombstones, row, new);
     }
 
-    /// No tombstone of the tenant is kept since before this moment.
+    /// Records that no tombstone of the tenant was created before `from_ms`.
     pub(crate) fn advance_tombstones(&mut self, tenant: TenantId, from_ms: u64) {
         self.change_usage(tenant, |usage| usage.tombstones_from_ms = usage.tombstones_from_ms.max(from_ms));
     }

@@ -1,23 +1,23 @@
-//! What one write may cost, whatever few bytes ask for it. All members do it and hold it in memory until its entry is applied, and every write
-//! behind it waits. In: what operations have written, read of lists and taken off them. Out: a refusal for those that are too much.
+//! Limits on the work of one write, however small its request. Every member does that work and holds the result in memory until the entry
+//! is applied, while later writes wait.
 
 use super::{Batch, write_state::WriteCost};
 use crate::state::refusal::Refusal;
 
-/// Bytes of headers and values that a write may write: more than any batch brings, so only operations that write again what is there come near.
+/// Limit on header and value bytes written. It exceeds any request size, so only operations that rewrite existing data approach it.
 const MAX_WRITTEN_BYTES: u64 = 32 << 20;
-/// Bytes of elements that a write may read: to add one before the first, its row is read, which may be one element of 8 MiB.
+/// Limit on list element bytes read. A push to the head reads the first row, which may be a single 8 MiB element.
 const MAX_READ_BYTES: u64 = MAX_WRITTEN_BYTES;
-/// Elements that a write may ask to take off lists: each may be a row to read.
+/// Limit on elements requested by pops. Each may cost a row read.
 const MAX_POPPED_ELEMENTS: u64 = 10_000;
-/// Bytes of their text, which stands in the answer: more than the longest list has.
+/// Limit on the JSON text of popped elements, which the response carries. It exceeds the size of the largest list.
 const MAX_POPPED_BYTES: u64 = 16 << 20;
 
 impl Batch {
-    /// Records that one write may look at to make room, each time counted.
+    /// Limit on eviction attempts per write. Repeated attempts on the same record all count.
     pub(crate) const MAX_VICTIMS: usize = 10_000;
 
-    /// Another write begins.
+    /// Resets the cost counters.
     pub(crate) fn begin_write(&mut self) {
         self.cost = WriteCost::default();
     }
@@ -26,7 +26,7 @@ impl Batch {
         self.cost.written_bytes += bytes;
     }
 
-    /// Before each operation: whether the write may go on.
+    /// Checks that the write is within its limits. Call before each operation.
     pub(crate) fn check_cost(&self) -> Result<(), Refusal> {
         if self.cost.written_bytes >= MAX_WRITTEN_BYTES {
             return Err(Refusal::WriteTooCostly { limit: MAX_WRITTEN_BYTES });
@@ -37,7 +37,8 @@ impl Batch {
         Ok(())
     }
 
-    /// Before a record goes to make room. One that went for a refused operation has come back, and goes again for the next.
+    /// Counts an eviction attempt. A record evicted for a refused operation is restored, and counts again when the next operation evicts
+    /// it.
     pub(super) fn charge_eviction(&mut self) -> Result<(), Refusal> {
         if self.cost.victims >= Batch::MAX_VICTIMS {
             let limit = Batch::MAX_VICTIMS as u64;
@@ -47,7 +48,7 @@ impl Batch {
         Ok(())
     }
 
-    /// Before elements are taken off a list: how many bytes of text they may have. What is refused has cost the same.
+    /// Counts the requested elements and returns the remaining budget for their text, in bytes. A refused pop costs the same.
     pub(crate) fn charge_pop(&mut self, elements: u32) -> Result<u64, Refusal> {
         self.cost.elements += u64::from(elements);
         if self.cost.elements > MAX_POPPED_ELEMENTS {
@@ -58,7 +59,7 @@ impl Batch {
         Ok(MAX_POPPED_BYTES.saturating_sub(self.cost.popped_bytes))
     }
 
-    /// Notes that elements of so many bytes were read. When they are too many, no further operation takes any.
+    /// Counts popped bytes. Once the limit is exceeded, all further pops of the write are refused.
     pub(crate) fn charge_popped(&mut self, bytes: u64) -> Result<(), Refusal> {
         self.cost.popped_bytes += bytes;
         if self.cost.popped_bytes > MAX_POPPED_BYTES {

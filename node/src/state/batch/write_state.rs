@@ -1,24 +1,24 @@
-//! What a draft notes of the write under way. Absent: the rules (`victims`, `write_cost`).
+//! Per-write state of a batch: eviction candidates and accumulated cost. `eviction` and `write_cost` implement the rules.
 
-/// Records that it may remove.
+/// Records that the current write may evict.
 #[derive(Default)]
 pub(super) struct Victims {
     pub(super) keys: Vec<String>,
-    /// Those before it were looked at.
+    /// Index of the next unused candidate.
     pub(super) next: usize,
 }
 
-/// What it has cost so far.
+/// The cost of the current write so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct WriteCost {
-    /// Bytes of headers and values.
+    /// Bytes of headers and values written.
     pub(super) written_bytes: u64,
-    /// Bytes of elements that were read, also for what was refused.
+    /// Bytes of list elements read, including for refused operations.
     pub(super) read_bytes: u64,
-    /// How often a record was looked at that may go, also for what was refused.
+    /// Eviction attempts, including for refused operations.
     pub(super) victims: usize,
-    /// Elements that were to be taken off lists.
+    /// List elements requested by pops.
     pub(super) elements: u64,
-    /// Bytes of those that were.
+    /// Bytes of the elements actually popped.
     pub(super) popped_bytes: u64,
 }

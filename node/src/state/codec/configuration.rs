@@ -1,4 +1,4 @@
-//! The numbers of what `api` defines: the configuration of tenants and of the shard, and what is answered of them.
+//! Field numbers for the types that `api` defines: tenant configuration, shard settings and their status.
 
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},
@@ -45,7 +45,7 @@ numbers!("access", Access { 1 = ReadWrite, 2 = ReadOnly, 3 = Suspended });
 
 numbers!("eviction", Eviction { 1 = Reject, 2 = LeastRecentlyUsed });
 
-numbers!("state of a tenant", TenantState { 1 = Active, 2 = Released });
+numbers!("tenant state", TenantState { 1 = Active, 2 = Released });
 
 message!(TenantStatus {
     1 = name,

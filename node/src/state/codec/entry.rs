@@ -1,35 +1,31 @@
-//! The bytes of a log entry: one proposal, or a list of writes.
+//! Encoding of a log entry: a single proposal or a list of writes. `raft` decides which writes share an entry.
 //!
-//! In: proposals that are encoded already, and their stamps. Out: the bytes of an entry, and its proposals again; their values share the
-//! entry's memory. Absent: what is in a proposal (`command`), and which writes go together (`raft`).
-//!
-//! A list is `3`, how many (4 bytes, big endian), and for each write its stamp (8), its length (4) and the bytes of its proposal. The stamp
-//! in the list counts, and the one in the proposal does not: a write is encoded once, by the member that it came to, and stamped when it is
-//! proposed. Everything is of fixed width, so that the list is made in one allocation.
+//! A list consists of the byte `3`, the count (4 bytes, big endian) and, for each write, its time (8 bytes), its length (4 bytes) and the
+//! encoded proposal. The time in the list overrides the one in the proposal: a write is encoded once, by the member that received it, and
+//! gets its time when it is proposed. All headers have a fixed width, so a list is built with one allocation.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::DecodeError;
 use crate::state::command::Proposal;
 
-/// The first byte of a list. A proposal begins with a format byte of its own.
+/// The first byte of a list. A single proposal starts with its own format byte.
 const MULTI_WRITE_TAG: u8 = 3;
-/// What a list has before its first write.
+/// Size of the tag and the count.
 const HEADER_BYTES: usize = 5;
-/// What a write has before its proposal.
+/// Size of a write's time and length.
 pub const WRITE_HEADER_BYTES: usize = 12;
 
-/// What an entry holds.
+/// The decoded content of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(clippy::large_enum_variant, reason = "there is one at a time")]
+#[allow(clippy::large_enum_variant, reason = "only one exists at a time")]
 pub enum Proposals {
-    /// An entry of its own.
     One(Box<Proposal>),
-    /// Writes, in the order in which they are applied; at least one.
+    /// At least one write, in apply order.
     Many(Vec<Proposal>),
 }
 
-/// An entry of many writes: each its stamp and the bytes of its proposal.
+/// Encodes a multi-write entry from pairs of time and encoded proposal.
 pub fn encode<'w>(writes: impl ExactSizeIterator<Item = (u64, &'w Bytes)> + Clone) -> Bytes {
     let body_bytes: usize = writes.clone().map(|(_, proposal)| WRITE_HEADER_BYTES + proposal.len()).sum();
     let mut bytes = BytesMut::with_capacity(HEADER_BYTES + body_bytes);
@@ -47,7 +43,7 @@ fn length_u32(length: usize) -> u32 {
     u32::try_from(length).expect("an entry is bounded far below 4 GiB")
 }
 
-/// How many answers an entry is given: one per write.
+/// Returns the number of responses that an entry produces: one per write.
 pub fn response_count(mut bytes: &[u8]) -> usize {
     match bytes.try_get_u8() {
         Ok(MULTI_WRITE_TAG) => bytes.try_get_u32().map_or(1, |count| count as usize),
@@ -55,10 +51,7 @@ pub fn response_count(mut bytes: &[u8]) -> usize {
     }
 }
 
-/// The proposals of an entry.
-///
-/// # Errors
-/// When the bytes are damaged, or of a format that this program does not know.
+/// Decodes an entry. The values in its proposals share the memory of `bytes`.
 pub fn decode(bytes: &Bytes) -> Result<Proposals, DecodeError> {
     if bytes.first() != Some(&MULTI_WRITE_TAG) {
         return Proposal::decode(bytes).map(|proposal| Proposals::One(Box::new(proposal)));
@@ -71,7 +64,7 @@ pub fn decode(bytes: &Bytes) -> Result<Proposals, DecodeError> {
             value: 0,
         });
     }
-    // The count is only a claim; what is allocated follows the bytes that are there.
+    // The count is untrusted, so bound the allocation by the actual input length.
     let mut writes = Vec::with_capacity(count.min(rest.len() / WRITE_HEADER_BYTES));
     for _ in 0..count {
         writes.push(decode_write(&mut rest)?);
@@ -85,7 +78,7 @@ pub fn decode(bytes: &Bytes) -> Result<Proposals, DecodeError> {
 fn decode_write(rest: &mut Bytes) -> Result<Proposal, DecodeError> {
     let time_ms = rest
         .try_get_u64()
-        .map_err(|_| DecodeError::Truncated { field: "stamp of a write" })?;
+        .map_err(|_| DecodeError::Truncated { field: "time of a write" })?;
     let length = read_u32(rest, "length of a write")? as usize;
     if length > rest.len() {
         return Err(DecodeError::Truncated { field: "write" });
@@ -113,7 +106,7 @@ mod tests {
         encode([(5, &encoded("a")), (6, &encoded("b"))].into_iter())
     }
 
-    /// These bytes lie in logs, and members of two versions exchange them.
+    /// This encoding is stored in logs and exchanged between members of different releases.
     #[test]
     fn multi_write_encoding_is_stable() {
         let (first, second) = (Bytes::from_static(&[1, 0xaa]), Bytes::from_static(&[2]));
@@ -143,11 +136,11 @@ mod tests {
     #[test]
     fn empty_truncated_or_overlong_entry_is_rejected() {
         let empty = decode(&encode([].into_iter())).unwrap_err();
-        assert_eq!(empty.to_string(), "`number of writes` has no meaning 0");
+        assert_eq!(empty.to_string(), "invalid value 0 for `number of writes`");
         let valid = multi_write();
         for end in 1..valid.len() {
             let error = decode(&valid.slice(..end)).unwrap_err();
-            assert!(matches!(error, DecodeError::Truncated { .. }), "cut at {end}: {error}");
+            assert!(matches!(error, DecodeError::Truncated { .. }), "truncated at {end}: {error}");
         }
         let longer = Bytes::from([valid.as_ref(), &[0]].concat());
         assert_eq!(decode(&longer), Err(DecodeError::TrailingBytes { count: 1 }));
@@ -158,7 +151,7 @@ mod tests {
         let mut huge_count = valid.to_vec();
         huge_count.splice(1..5, [0xff; 4]);
         assert!(matches!(decode(&huge_count.into()), Err(DecodeError::Truncated { .. })));
-        // A list is no write.
+        // Lists cannot be nested.
         assert!(decode(&encode([(1, &valid)].into_iter())).is_err());
     }
 

@@ -1,13 +1,12 @@
-//! Messages with numbered fields, read and written as the Rust types that they are.
+//! Protobuf-compatible encoding of ordinary Rust types, built on the primitives of `prost`.
 //!
-//! In: a list beside the type that gives each field its number ([`message!`], [`choice!`], [`numbers!`]). Out: protobuf's own bytes, by
-//! `prost`'s functions. Absent by design: types that mirror others. prost's own derive knows neither an enum whose variants have no or
-//! several fields nor a type of a crate that knows no prost, so each type would be there twice, with a way there and a way back.
+//! Field numbers are declared next to each type with [`message!`], [`choice!`] or [`numbers!`]. The `prost` derive is not used, because it
+//! supports neither enum variants with zero or several fields nor types from crates that do not depend on `prost`. Every type would need a
+//! mirror type and conversions in both directions.
 //!
-//! A reader skips fields that it does not know, so a field may be added at any time; what must not be skipped belongs to a feature level
-//! (`state::level`). A variant of a choice is never skipped: one that is not known is an error. Fields are written in the order of their
-//! numbers and none that has the value which a reader takes when it is missing, so equal values are equal bytes: the digest counts on that.
-//! No maps, therefore. A number is never used twice, whatever becomes of its field.
+//! A decoder skips unknown fields, so a field can be added at any time. A field that must not be skipped needs a feature level
+//! (`state::level`). An unknown enum variant is never skipped and is an error. Fields are written in number order and default values are
+//! omitted, so equal values encode to equal bytes. The digest depends on this, which also rules out maps. A field number is never reused.
 
 use bytes::{Buf, BufMut, Bytes};
 use prost::encoding::{
@@ -16,27 +15,26 @@ use prost::encoding::{
 
 use super::{DecodeError, FORMAT};
 
-/// What can be a field.
+/// A type that can be encoded as a field.
 pub(crate) trait Field: Sized + PartialEq {
-    /// What a reader takes when the field is missing, and so is not written; none when it must be there.
+    /// The default for an absent field, which is omitted when encoding. `None` if the field is required.
     fn missing() -> Option<Self> {
         None
     }
 
-    /// Writes it under this number.
+    /// Encodes the value as field `number`.
     fn put(&self, number: u32, output: &mut Output);
 
-    /// Reads it.
     fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError>;
 
-    /// Reads it into a place that is empty, or has what came before under the same number.
+    /// Decodes into `slot`, which holds the previous occurrence of the same field number, if any.
     fn take_into(slot: &mut Option<Self>, wire: WireType, bytes: &mut Bytes) -> Result<(), DecodeError> {
         *slot = Some(Self::take(wire, bytes)?);
         Ok(())
     }
 }
 
-/// What is a field with its length before it: a message has fields of its own, a text or a value has bytes.
+/// A length-delimited field: a nested message, a string or bytes.
 pub(crate) trait Message: Sized + PartialEq {
     fn missing() -> Option<Self> {
         None
@@ -44,11 +42,11 @@ pub(crate) trait Message: Sized + PartialEq {
 
     fn put_body(&self, output: &mut Output);
 
-    /// Reads until so many bytes are left.
+    /// Decodes until `left` bytes remain.
     fn take_body(bytes: &mut Bytes, left: usize) -> Result<Self, DecodeError>;
 }
 
-/// Where fields are written. Without bytes they are only counted: a length stands before what it is the length of.
+/// The destination of encoded fields. Without a buffer it only measures their size, which a length prefix needs in advance.
 pub(crate) struct Output<'b> {
     bytes: Option<&'b mut Vec<u8>>,
     len: usize,
@@ -61,7 +59,7 @@ impl Output<'_> {
         output.len
     }
 
-    /// The number of a field, and a number: its value, or the length of what follows.
+    /// Writes a field key and a varint, which is either the value or the length of what follows.
     fn put_number(&mut self, number: u32, wire: WireType, value: u64) {
         match &mut self.bytes {
             Some(bytes) => {
@@ -79,7 +77,7 @@ impl Output<'_> {
         }
     }
 
-    /// A field with its length before it.
+    /// Writes a length-delimited field.
     pub(crate) fn put_nested(&mut self, number: u32, body: impl Fn(&mut Output)) {
         let length = Output::count(&body);
         self.put_number(number, WireType::LengthDelimited, length as u64);
@@ -90,7 +88,7 @@ impl Output<'_> {
     }
 }
 
-/// The format byte, then the message.
+/// Encodes the format byte followed by the message.
 pub(crate) fn encode(message: &impl Message) -> Bytes {
     let length = Output::count(|output| message.put_body(output));
     let mut bytes = Vec::with_capacity(1 + length);
@@ -102,10 +100,7 @@ pub(crate) fn encode(message: &impl Message) -> Bytes {
     Bytes::from(bytes)
 }
 
-/// Reads it back. Byte fields share the memory of `bytes`.
-///
-/// # Errors
-/// When there is no byte, when it is of another format, or when what follows is no such message.
+/// Decodes the output of `encode`. Byte fields share the memory of `bytes`. `what` names the message in errors.
 pub(crate) fn decode<M: Message>(what: &'static str, bytes: &Bytes) -> Result<M, DecodeError> {
     match bytes.first().copied() {
         Some(FORMAT) => M::take_body(&mut bytes.slice(1..), 0),
@@ -124,7 +119,7 @@ pub(crate) fn put_field<T: Field>(number: u32, field: &T, output: &mut Output) {
     }
 }
 
-/// Reads the length of what follows: how many bytes are left behind it.
+/// Reads a length prefix and returns the number of bytes that remain after the field.
 pub(crate) fn take_head(wire: WireType, bytes: &mut Bytes) -> Result<usize, DecodeError> {
     check_wire_type(WireType::LengthDelimited, wire)?;
     let length = usize::try_from(decode_varint(bytes)?).ok();
@@ -133,7 +128,7 @@ pub(crate) fn take_head(wire: WireType, bytes: &mut Bytes) -> Result<usize, Deco
         .ok_or(DecodeError::Truncated { field: "a field" })
 }
 
-/// Hands each field to `take`, until so many bytes are left.
+/// Calls `take` for each field until `left` bytes remain.
 pub(crate) fn each_field(
     bytes: &mut Bytes,
     left: usize,
@@ -149,7 +144,7 @@ pub(crate) fn each_field(
     Ok(())
 }
 
-/// Passes over a field that is not known.
+/// Skips an unknown field.
 pub(crate) fn skip(number: u32, wire: WireType, bytes: &mut Bytes) -> Result<(), DecodeError> {
     Ok(skip_field(wire, number, bytes, DecodeContext::default())?)
 }
@@ -183,7 +178,7 @@ impl<M: Message> Message for Box<M> {
     }
 }
 
-/// Written whenever there is one, be it 0 or empty.
+/// `Some` is always encoded, even if the value is 0 or empty.
 impl<T: Field> Field for Option<T> {
     fn missing() -> Option<Self> {
         Some(None)
@@ -200,7 +195,7 @@ impl<T: Field> Field for Option<T> {
     }
 }
 
-/// One field after the other under the same number.
+/// Encoded as a repeated field.
 impl<T: Field> Field for Vec<T> {
     fn missing() -> Option<Self> {
         Some(Vec::new())
@@ -212,7 +207,7 @@ impl<T: Field> Field for Vec<T> {
         }
     }
 
-    /// Room for one: most lists have no more.
+    /// Allocates for one item, because most lists have no more.
     fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError> {
         Ok(vec![T::take(wire, bytes)?])
     }
@@ -256,7 +251,7 @@ impl Field for u32 {
     }
 }
 
-/// Small ones take few bytes, be they above 0 or below.
+/// Zigzag-encoded, so that small negative values are short too.
 impl Field for i64 {
     fn missing() -> Option<Self> {
         Some(0)
@@ -299,13 +294,13 @@ impl Message for String {
     fn take_body(bytes: &mut Bytes, left: usize) -> Result<Self, DecodeError> {
         let length = bytes.len() - left;
         let text = bytes.get(..length).and_then(|text| std::str::from_utf8(text).ok());
-        let text = text.ok_or(DecodeError::InvalidUtf8 { field: "a text" })?.to_owned();
+        let text = text.ok_or(DecodeError::InvalidUtf8 { field: "a string" })?.to_owned();
         bytes.advance(length);
         Ok(text)
     }
 }
 
-/// Sixteen bytes.
+/// Encoded as 16 big-endian bytes.
 impl Message for u128 {
     fn put_body(&self, output: &mut Output) {
         output.put_slice(&self.to_be_bytes());
@@ -336,7 +331,7 @@ impl Message for Bytes {
     }
 }
 
-/// A message without a type of its own: a row that is a number or a list, or a pair.
+/// Implements `Message` for a tuple, for messages without a named type, such as a number, a list or a pair.
 macro_rules! tuple {
     ($($number:literal = $field:ident: $type:ident),*) => {
         impl<$($type: Field),*> Message for ($($type,)*) {

@@ -1,7 +1,7 @@
-//! The lists that give the fields of a type their numbers.
+//! Macros that assign field numbers to a type and implement its encoding.
 
-/// A struct: `message!(Name { 1 = field, … })`. Every field is named: one that is forgotten does not compile. With `or value` behind it, that
-/// value is what a missing field means, and is not written: for a field whose default is not 0.
+/// Encodes a struct: `message!(Name { 1 = field, … })`. Omitting a field is a compile error. `field or value` sets a non-zero default,
+/// which is not written and is assumed when the field is absent.
 macro_rules! message {
     ($name:ident { $($number:literal = $field:ident $(or $missing:expr)?),* $(,)? }) => {
         impl $crate::state::codec::fields::Message for $name {
@@ -17,9 +17,9 @@ macro_rules! message {
     };
 }
 
-/// An enum, of which exactly one variant is there: `choice!("what it is", Name { 1 = Unit, 2 = One(inner), 3 = Several { 1 = field, … }, … })`.
-/// With `or Variant` behind the name, that variant is what a missing field means, and is not written. A variant that is not known is an
-/// error that names `what it is`: it must not be taken for another, nor passed over.
+/// Encodes an enum as a oneof: `choice!("description", Name { 1 = Unit, 2 = One(inner), 3 = Several { 1 = field, … }, … })`. `Name or
+/// Variant` sets a default variant, which is not written and is assumed when the field is absent. An unknown variant must not be skipped or
+/// mistaken for another, so it is an error that names the description.
 macro_rules! choice {
     ($what:literal, $name:ident $(or $default:ident)? {
         $($number:literal = $variant:ident $(($inner:ident))? $({ $($n:literal = $field:ident),* $(,)? })?),* $(,)?
@@ -56,7 +56,7 @@ macro_rules! choice {
     };
 }
 
-/// An enum without fields: `numbers!("what it is", Name { 1 = Variant, … })`.
+/// Encodes a fieldless enum as a number: `numbers!("description", Name { 1 = Variant, … })`.
 macro_rules! numbers {
     ($what:literal, $name:ident { $($number:literal = $variant:ident),* $(,)? }) => {
         impl $crate::state::codec::fields::Field for $name {
@@ -75,7 +75,7 @@ macro_rules! numbers {
     };
 }
 
-/// One variant of a choice: of one field, without any, or with several. And the fields of a struct.
+/// Shared rules that encode and decode an enum variant (unit, newtype or struct) and the fields of a struct.
 macro_rules! variant {
     (put_one $output:ident $number:literal $field:ident) => {
         $crate::state::codec::fields::put_field($number, $field, $output)

@@ -1,12 +1,12 @@
-//! Removes expired records. Each command begins where the last one stopped, because an LSM tree walks the tombstones of all rows that were
-//! deleted before. A header is read once, for its hash, and one at a time; a large value is not read.
+//! Sweeps expired records. Each command resumes where the last one stopped, because an LSM scan would otherwise traverse the tombstones of
+//! all rows deleted earlier. Headers are read once, one at a time, for their hash; large values are not read.
 
 use crate::{
     state::{batch::Batch, keys, maintenance::WorkLimit, meta::decode_number, response::Response, tenants::TenantId},
     storage::{Keyspace, StoreError},
 };
 
-/// Deletes expired records, earliest first. Each takes a revision, except those of deleted tenants.
+/// Deletes expired records, earliest first. Each consumes a revision, unless its tenant was deleted.
 pub(crate) fn sweep(batch: &mut Batch, now_ms: u64, limit: WorkLimit) -> Result<Response, StoreError> {
     let range = keys::ttl_until(batch.tables.ttl_cursor.clone(), now_ms);
     let (mut due, mut more) = (Vec::new(), false);
@@ -29,8 +29,8 @@ pub(crate) fn sweep(batch: &mut Batch, now_ms: u64, limit: WorkLimit) -> Result<
         }
         let (_, tenant, key) = keys::parse_ttl(&row)?;
         let Some(record) = batch.raw_record(tenant, key)?.filter(|record| record.revision == revision) else {
-            // The row of keyspace `ttl` goes with its record in every other place, so this one has been lost on disk.
-            let reason = "it names a revision that its record does not have";
+            // Every other code path removes the `ttl` row together with its record, so this is corruption on disk.
+            let reason = "the row's revision does not match its record";
             return Err(StoreError::damaged(Keyspace::Ttl, reason));
         };
         bytes += record.bytes();
@@ -46,7 +46,7 @@ pub(crate) fn sweep(batch: &mut Batch, now_ms: u64, limit: WorkLimit) -> Result<
     Ok(Response::Swept { removed, more })
 }
 
-/// Deletes those of a tenant's records that are expired. Each takes a revision.
+/// Deletes those of the given records that have expired. Each consumes a revision.
 pub(crate) fn sweep_tenant(
     batch: &mut Batch,
     now_ms: u64,

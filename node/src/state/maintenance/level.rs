@@ -7,7 +7,8 @@ use crate::state::meta::encode_number;
 use crate::state::refusal::{ApplyError, Refusal};
 use crate::state::response::Response;
 
-/// By one, or not at all. A program that does not know the level must not go on: what follows in the log may be what it cannot read.
+/// Raises the level by at most one. A binary that does not support the new level must stop, because it may not be able to read later
+/// entries.
 pub(crate) fn raise(batch: &mut Batch, level: Level) -> Result<Response, ApplyError> {
     let current = batch.tables.level;
     if level <= current {

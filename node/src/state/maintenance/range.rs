@@ -1,7 +1,7 @@
-//! Deletes all records whose keys begin with a prefix: hides them all in one entry, and removes them in later ones, a bounded number each.
+//! Prefix deletion. One entry hides all matching records, and later entries each remove a bounded number of them.
 //!
-//! No range is read here. Where many rows were deleted, an LSM tree walks all their tombstones to find the next row, and every member and
-//! every write behind it would wait. The proposer of a removal has looked for the keys, in a view that has the range delete.
+//! Nothing here scans a range: after many deletions an LSM scan traverses all their tombstones to find the next row, which would stall
+//! every member and all later writes. Instead the proposer selects the keys from a view that includes the range delete.
 
 use crate::state::batch::Batch;
 use crate::state::operation::checks;
@@ -11,7 +11,7 @@ use crate::state::response::Response;
 use crate::state::tenants::TenantId;
 use crate::storage::StoreError;
 
-/// Hides what begins with `prefix`.
+/// Hides all records whose key starts with `prefix`.
 pub(crate) fn delete(batch: &mut Batch, now_ms: u64, tenant: TenantId, prefix: String) -> Result<Response, Refusal> {
     checks::writable(batch.tables.tenants.by_id(tenant).ok_or(Refusal::TenantUnknown)?)?;
     if batch.tables.ranges.of(tenant).len() >= ranges::MAX_PENDING {
@@ -30,8 +30,8 @@ pub(crate) fn delete(batch: &mut Batch, now_ms: u64, tenant: TenantId, prefix: S
     Ok(Response::RangeDeleted(RangeProgress { revision, deleted, more }))
 }
 
-/// Removes those of these records that are hidden; each takes a revision. There are no others before `next`, or none at all: what a range
-/// delete hides is older than it, so nothing has come to it since the proposer looked.
+/// Removes those of `keys` that are hidden; each consumes a revision. No other hidden record precedes `next`, or exists at all if it is
+/// `None`: a range delete only hides older records, so none can have been added since the proposer's scan.
 pub(crate) fn reap(
     batch: &mut Batch,
     tenant: TenantId,
@@ -40,7 +40,7 @@ pub(crate) fn reap(
     next: Option<String>,
 ) -> Result<Response, StoreError> {
     for key in keys {
-        // Finding a hidden record removes it. One that was written since is found, and stays.
+        // Reading a hidden record removes it. A record that has been rewritten since is kept.
         batch.record(tenant, &key)?;
     }
     let Some(range) = batch.tables.ranges.get(tenant, revision).cloned() else {
@@ -48,7 +48,7 @@ pub(crate) fn reap(
     };
     let (deleted, more) = (range.deleted, next.is_some());
     match next {
-        // Another one may have looked earlier, and come later.
+        // A command based on an earlier scan may be applied later, so never move the cursor back.
         Some(next) if next <= range.next => {}
         Some(next) => batch.put_range(tenant, RangeDelete { next, ..range }),
         None => batch.remove_range(tenant, revision),

@@ -1,19 +1,19 @@
-//! Removes what no reader sees any more: the elements of lists that are gone, requests that were remembered long enough, and the rows of
-//! deleted tenants. Each command begins where the last one stopped. A header is read once, for its hash, and one at a time; a large value is
-//! not read.
+//! Removes rows that no reader can see: elements of deleted lists, expired idempotency records and rows of deleted tenants. Each command
+//! resumes where the last one stopped. Headers are read once, one at a time, for their hash; large values are not read.
 
 use crate::{
     state::{batch::Batch, keys, maintenance::WorkLimit, response::Response, tenants::TenantId},
     storage::{Keyspace, StoreError},
 };
 
-/// Deletes elements of lists that are gone, then old requests, then rows of deleted tenants, oldest first. They take no revision: no reader sees them go.
+/// Removes elements of deleted lists, then expired idempotency records, then rows of deleted tenants, each oldest first. The removals are
+/// invisible to readers and consume no revision.
 pub(crate) fn reap(batch: &mut Batch, limit: WorkLimit) -> Result<Response, StoreError> {
     let elements = batch.reap_elements(limit.rows)?;
     let rows = limit.rows.saturating_sub(elements);
     let requests = batch.reap_requests(batch.tables.clock_ms, WorkLimit { rows, ..limit })?;
     let (mut removed, mut bytes, mut tombstones) = (elements + requests.rows, requests.bytes, 0);
-    // A tenant without rows counts as one, so that many of them are no unbounded work either.
+    // Each tenant counts as one row, so that the work is bounded even with many empty tenants.
     while removed + tombstones < limit.rows
         && bytes < limit.bytes
         && let Some((tenant, from)) = batch.tables.tenants.first_tombstone()
@@ -34,8 +34,8 @@ pub(crate) fn reap(batch: &mut Batch, limit: WorkLimit) -> Result<Response, Stor
     })
 }
 
-/// Reaps as release 0.1.0 did: only records count against the limit, and a deleted tenant's row names exactly its next record. That row
-/// is part of the digest.
+/// Reaps as release 0.1.0 did: only records count against the limit, and a deleted tenant's cursor points exactly at its next record. The
+/// cursor is part of the digest.
 pub(crate) fn reap_legacy(batch: &mut Batch, limit: u32) -> Result<Response, StoreError> {
     let mut removed = 0;
     while let Some((tenant, from)) = batch.tables.tenants.first_tombstone() {
@@ -58,7 +58,7 @@ pub(crate) fn reap_legacy(batch: &mut Batch, limit: u32) -> Result<Response, Sto
     })
 }
 
-/// A tenant's records go first, then its requests. Answers rows, bytes, and where the next row may be.
+/// Removes a tenant's records, then its idempotency records. Returns the rows removed, the bytes read and the cursor to resume from.
 fn reap_tenant(batch: &mut Batch, tenant: TenantId, from: Vec<u8>, limit: WorkLimit) -> Result<(u32, u64, Option<Vec<u8>>), StoreError> {
     let request = keys::request_of_tombstone(&from).unwrap_or(0);
     let records = batch.reap_records(tenant, from, limit)?;

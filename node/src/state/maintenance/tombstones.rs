@@ -1,17 +1,18 @@
-//! Removes tombstones that are old, or more than their tenant keeps, and those of deleted tenants. They take no revision: no reader sees them.
+//! Removes tombstones that are past their retention, exceed their tenant's limit or belong to a deleted tenant. The removals are invisible
+//! to readers and consume no revision.
 //!
-//! No range is read here: the proposer has looked for the keys, as for a range delete.
+//! As for a range delete, the proposer selects the keys, so nothing here scans a range.
 
 use crate::state::batch::Batch;
 use crate::state::response::Response;
 use crate::state::tenants::TenantId;
 use crate::storage::StoreError;
 
-/// Removes those of these keys that are kept since `until_ms` or before. None of the tenant is older than `next_ms` then.
+/// Removes the tombstones of `keys` that were created at or before `until_ms`. Afterwards the tenant has none older than `next_ms`.
 pub(crate) fn reap(batch: &mut Batch, tenant: TenantId, keys: Vec<String>, until_ms: u64, next_ms: u64) -> Result<Response, StoreError> {
     let mut removed = 0;
     for key in keys {
-        // One that was renewed since the proposer looked is young again.
+        // Keep a tombstone that has been renewed since the proposer's scan.
         if let Some(tombstone) = batch.tombstone(tenant, &key)?.filter(|found| found.since_ms <= until_ms) {
             batch.remove_tombstone(tenant, &key, &tombstone);
             removed += 1;

@@ -13,20 +13,18 @@ use crate::state::record::{Kind, ValueLocation};
 use crate::state::refusal::{ApplyError, Refusal};
 use crate::state::tenants::Tenant;
 
-/// Adds to a counter, and makes it where there is none.
+/// Adds to a counter, creating it if absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Add {
-    /// Which.
     pub key: String,
-    /// How much; below 0 it is taken away.
+    /// May be negative.
     pub amount: i64,
-    /// The sum must not be below this.
+    /// Inclusive lower bound of the result.
     pub min: Option<i64>,
-    /// The sum must not be above this.
+    /// Inclusive upper bound of the result.
     pub max: Option<i64>,
-    /// How long it lives; the default = as it does now, or, when it is made, as the tenant's records do.
+    /// The default keeps the current expiry, or uses the tenant's default for a new record.
     pub ttl: Ttl,
-    /// What must hold before.
     pub condition: Condition,
 }
 
@@ -39,12 +37,10 @@ message!(Add {
     6 = condition,
 });
 
-/// A counter that was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CounterResult {
-    /// What it has now.
+    /// The value after the addition.
     pub value: i64,
-    /// How it was written.
     pub written: PutResult,
 }
 
@@ -59,7 +55,7 @@ impl Add {
         let (current, content_type, metadata) = match slot.live() {
             None => (0, None, Vec::new()),
             Some(live) => match (live.kind, &live.value) {
-                // A counter is short, so it lies in its header.
+                // A counter is short, so it is always inline.
                 (Kind::Counter, ValueLocation::Inline(digits)) => {
                     (parse_counter(digits).unwrap_or(0), live.content_type.clone(), live.metadata.clone())
                 }
@@ -81,7 +77,7 @@ impl Add {
     }
 }
 
-/// A counter's digits: a whole number of 64 bits, written as it would be printed.
+/// Parses a counter, which must be an `i64` in canonical decimal form.
 pub(crate) fn parse_counter(digits: &[u8]) -> Option<i64> {
     let text = std::str::from_utf8(digits).ok()?;
     text.parse().ok().filter(|number: &i64| number.to_string() == text)

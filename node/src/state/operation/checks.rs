@@ -1,4 +1,4 @@
-//! What operations have in common to be refused for. The one copy of each rule: `app` asks the same before it proposes.
+//! Validation rules shared by all operations. Each rule exists once: `app` calls the same functions before it proposes.
 
 use kvfleet_api::tenant::{Access, TenantLimits, TenantState, bounds};
 
@@ -10,7 +10,7 @@ use crate::state::refusal::Refusal;
 use crate::state::tenants::Tenant;
 use crate::state::usage::QuotaUsage;
 
-/// Whether records of the tenant may be written.
+/// Checks that the tenant accepts writes.
 pub(crate) fn writable(tenant: &Tenant) -> Result<(), Refusal> {
     match (tenant.state, tenant.config.limits.access) {
         (TenantState::Released, _) => Err(Refusal::TenantUnknown),
@@ -20,22 +20,21 @@ pub(crate) fn writable(tenant: &Tenant) -> Result<(), Refusal> {
     }
 }
 
-/// What must hold of the record before the write; an expired record is absent.
+/// A precondition on a record. An expired record counts as absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// Nothing.
     None,
-    /// It is there (`If-Match: *`).
+    /// The record exists (`If-Match: *`).
     Present,
-    /// It is not there (`If-None-Match: *`, `KV-If-Revision: 0`).
+    /// The record does not exist (`If-None-Match: *`, `KV-If-Revision: 0`).
     Absent,
-    /// It has this revision (`If-Match: "42"`, `KV-If-Revision: 42`).
+    /// The record has this revision (`If-Match: "42"`, `KV-If-Revision: 42`).
     Revision(u64),
 }
 
 choice!("condition", Condition or None { 1 = Present, 2 = Absent, 3 = Revision(revision) });
 
-/// Whether the condition holds of a record with this revision; none when it is absent or expired.
+/// Checks a precondition. `revision` is `None` if the record is absent or expired.
 pub(crate) fn condition(condition: Condition, revision: Option<u64>) -> Result<(), Refusal> {
     let current = revision.unwrap_or(0);
     let holds = match condition {
@@ -51,7 +50,7 @@ pub(crate) fn condition(condition: Condition, revision: Option<u64>) -> Result<(
     }
 }
 
-/// Whether key and metadata are short enough, whatever is stored.
+/// Checks the key length and the metadata size. Independent of stored state.
 pub(crate) fn sizes(limits: &TenantLimits, key: &str, metadata: &[(String, String)]) -> Result<(), Refusal> {
     if key.chars().count() > limits.max_key_length as usize {
         return Err(Refusal::KeyTooLong {
@@ -66,7 +65,6 @@ pub(crate) fn sizes(limits: &TenantLimits, key: &str, metadata: &[(String, Strin
     metadata_size(limits, metadata)
 }
 
-/// Whether metadata is short enough.
 pub(crate) fn metadata_size(limits: &TenantLimits, metadata: &[(String, String)]) -> Result<(), Refusal> {
     if metadata_bytes(metadata) > limits.max_metadata_size {
         return Err(Refusal::MetadataTooLarge {
@@ -76,7 +74,7 @@ pub(crate) fn metadata_size(limits: &TenantLimits, metadata: &[(String, String)]
     Ok(())
 }
 
-/// Whether a value is short enough as it was sent. A list is judged again by its elements: what stands between them is not charged.
+/// Checks the size of a value as sent. A list is checked again by its elements, because its JSON syntax is not charged.
 pub(crate) fn value_size(limits: &TenantLimits, is_list: bool, bytes: usize) -> Result<(), Refusal> {
     let limit = if is_list { list::text_limit(limits) } else { limits.max_value_size };
     if bytes as u64 > limit {
@@ -87,7 +85,7 @@ pub(crate) fn value_size(limits: &TenantLimits, is_list: bool, bytes: usize) -> 
     Ok(())
 }
 
-/// Whether a tenant may have this list.
+/// Checks a list against the tenant's length and size limits.
 pub(crate) fn list(limits: &TenantLimits, list: &List) -> Result<(), Refusal> {
     if list.count > limits.max_list_length {
         let limit = limits.max_list_length;
@@ -100,23 +98,23 @@ pub(crate) fn list(limits: &TenantLimits, list: &List) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// How long a record lives.
+/// The requested lifetime of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ttl {
-    /// The tenant's default; where there is none, the tenant's maximum; where there is none either, it never ends.
+    /// The tenant's default TTL, or else its maximum TTL, or else no expiry.
     Default,
-    /// Without an end; refused where the tenant has a maximum.
+    /// No expiry. Refused if the tenant has a maximum TTL.
     Never,
-    /// This many milliseconds from the stamp; refused above the tenant's maximum.
+    /// Milliseconds from the entry's time. Refused above the tenant's maximum.
     For(u64),
-    /// Until this moment, Unix milliseconds; refused in the past or above the maximum.
+    /// An expiry time in Unix milliseconds. Refused if in the past or beyond the maximum.
     Until(u64),
 }
 
-choice!("time to live", Ttl or Default { 1 = Never, 2 = For(milliseconds), 3 = Until(at_ms) });
+choice!("TTL", Ttl or Default { 1 = Never, 2 = For(milliseconds), 3 = Until(at_ms) });
 
-/// When a record is to expire. Always at least a second after the stamp: nothing is ever written expired, and no row of keyspace
-/// `ttl` is ever written before one that a sweep has passed.
+/// Computes a record's expiry time. It is always at least one second after `now_ms`, so no record is written already expired and no `ttl`
+/// row is written before the sweep cursor.
 pub(crate) fn expiry(ttl: Ttl, now_ms: u64, limits: &TenantLimits) -> Result<Option<u64>, Refusal> {
     let ceiling = limits
         .ttl_max_ms
@@ -145,14 +143,14 @@ pub(crate) fn expiry(ttl: Ttl, now_ms: u64, limits: &TenantLimits) -> Result<Opt
 /// The row that a write replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplacedRow {
-    /// What it is charged.
+    /// The row's quota charge.
     pub(crate) charge: u64,
-    /// Whether its record is visible still.
+    /// Whether the record is still visible.
     pub(crate) live: bool,
 }
 
 impl QuotaUsage {
-    /// The same when a record is gone.
+    /// Returns the usage after removing a record.
     pub(super) fn without(self, removed: ReplacedRow) -> Self {
         let (keys, expired) = if removed.live { (1, 0) } else { (0, 1) };
         QuotaUsage {
@@ -164,12 +162,12 @@ impl QuotaUsage {
     }
 }
 
-/// Whether a record of so many bytes fits into the tenant's quotas when nothing else is there.
+/// Whether a record with this charge would fit the quotas of an empty tenant.
 pub(crate) fn may_ever_fit(limits: &TenantLimits, charge: u64) -> bool {
     limits.quota_keys > 0 && charge <= limits.quota_storage
 }
 
-/// Refused is only what is over a quota *and* larger than before: a tenant whose quota was lowered may still shrink.
+/// Refuses a write only if it exceeds a quota *and* increases usage, so that a tenant whose quota was lowered can still shrink.
 pub(crate) fn quota(limits: &TenantLimits, usage: QuotaUsage, replaced: Option<ReplacedRow>, charge: u64) -> Result<(), Refusal> {
     let keys = if !replaced.is_some_and(|replaced| replaced.live) && usage.keys >= limits.quota_keys {
         Err(Refusal::KeyCountExceeded {
@@ -179,14 +177,14 @@ pub(crate) fn quota(limits: &TenantLimits, usage: QuotaUsage, replaced: Option<R
     } else {
         Ok(())
     };
-    // Of what a cache could never take, the size is the reason, however many keys it has.
+    // If a cache could never hold the record, report its size rather than the key count.
     if !(limits.evicts() && charge > limits.quota_storage) {
         keys.clone()?;
     }
     let old = replaced.map_or(0, |replaced| replaced.charge);
     let required = usage.bytes.saturating_sub(old).saturating_add(charge);
     if required > limits.quota_storage && required > usage.bytes {
-        // This key's own expired row is given back by the write itself: sweeping it would gain nothing.
+        // The write itself frees this key's expired row, so sweeping that row would not help.
         let own_expired = u64::from(replaced.is_some_and(|replaced| !replaced.live));
         return Err(Refusal::StorageQuotaExceeded {
             limit: limits.quota_storage,

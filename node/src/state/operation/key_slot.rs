@@ -1,4 +1,4 @@
-//! The place of a key: what an operation finds there, and the one way in which a record comes to be written.
+//! Loads the current state of a key for an operation, and writes the record after checking conditions and quotas.
 
 use bytes::Bytes;
 
@@ -12,14 +12,12 @@ use crate::state::refusal::{ApplyError, Refusal};
 use crate::state::tenants::Tenant;
 use crate::state::tombstone::Tombstone;
 
-/// A record that was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PutResult {
-    /// Its revision.
     pub revision: u64,
-    /// Whether it was absent before.
+    /// Whether the write created the record.
     pub created: bool,
-    /// When it expires, Unix milliseconds.
+    /// Unix milliseconds.
     pub expires_at_ms: Option<u64>,
 }
 
@@ -29,20 +27,20 @@ message!(PutResult {
     3 = expires_at_ms,
 });
 
-/// What lies at a key. An expired record is absent, and its row is still there.
+/// The current state of a key. An expired record counts as absent, although its row still exists.
 pub(super) struct KeySlot<'t> {
     tenant: &'t Tenant,
     key: String,
     time: OpTime,
     stored: Option<StoredHeader>,
-    /// Of a key without a record.
+    /// Set only if the key has no record.
     tombstone: Option<Tombstone>,
 }
 
 /// Kind, `Content-Type` and metadata.
 type Attrs = (Kind, Option<String>, Vec<(String, String)>);
 
-/// What a record is to be.
+/// The content of a record to write.
 pub(super) struct Content {
     pub(super) value: Bytes,
     pub(super) kind: Kind,
@@ -51,7 +49,6 @@ pub(super) struct Content {
 }
 
 impl<'t> KeySlot<'t> {
-    /// Looks there.
     pub(super) fn load(batch: &mut Batch, time: OpTime, tenant: &'t Tenant, key: String) -> Result<Self, ApplyError> {
         let stored = batch.record(tenant.id, &key)?;
         let tombstone = match stored {
@@ -67,19 +64,19 @@ impl<'t> KeySlot<'t> {
         })
     }
 
-    /// The record that a reader can see.
+    /// Returns the record unless it has expired.
     pub(super) fn live(&self) -> Option<&StoredHeader> {
         self.stored.as_ref().filter(|record| !record.is_expired(self.time.now_ms))
     }
 
-    /// Whether the condition holds, and nothing was written there later.
+    /// Checks the precondition, and that the stored record or tombstone is not newer than the operation.
     pub(super) fn check(&self, condition: Condition) -> Result<(), Refusal> {
         checks::condition(condition, self.live().map(|record| record.revision))?;
         let updated_at_ms = || self.live().map(|record| record.updated_at_ms);
         self.time.check(self.timestamp_ms().or_else(updated_at_ms))
     }
 
-    /// The client's timestamp of what is there, or of what is gone.
+    /// Returns the client timestamp of the record or its tombstone.
     fn timestamp_ms(&self) -> Option<u64> {
         match &self.stored {
             Some(stored) => stored.timestamp_ms,
@@ -87,7 +84,8 @@ impl<'t> KeySlot<'t> {
         }
     }
 
-    /// Deletes the record, if there is one; answers the revision that this took. A timestamp stays, also of a record that never was.
+    /// Deletes the record if it exists and returns the revision of the deletion. A client timestamp leaves a tombstone even if there was no
+    /// record.
     pub(super) fn delete(self, batch: &mut Batch) -> Result<Option<u64>, ApplyError> {
         let (tenant, key, is_timed) = (self.tenant.id, &self.key, self.time.client_ms.is_some());
         let timestamp_ms = self.time.next_timestamp(self.timestamp_ms());
@@ -99,7 +97,7 @@ impl<'t> KeySlot<'t> {
             batch.remove_record(tenant, key, live, timestamp_ms);
             return Ok(Some(revision));
         }
-        // Without a timestamp there is nothing to note, and an expired row is left to the sweep.
+        // Without a timestamp no tombstone is needed, and an expired row is left to the sweep.
         if let Some(timestamp_ms) = timestamp_ms.filter(|_| is_timed) {
             if let Some(expired) = &self.stored {
                 batch.expire_record(tenant, key, expired);
@@ -110,7 +108,7 @@ impl<'t> KeySlot<'t> {
         Ok(None)
     }
 
-    /// When the record is to expire: as the write says, or, where it says nothing, as it does now.
+    /// Computes the new expiry. The default TTL keeps that of an existing record.
     pub(super) fn expiry(&self, ttl: Ttl) -> Result<Option<u64>, Refusal> {
         match (ttl, self.live()) {
             (Ttl::Default, Some(live)) => Ok(live.expires_at_ms),
@@ -118,7 +116,7 @@ impl<'t> KeySlot<'t> {
         }
     }
 
-    /// Writes a record there, if its tenant's quota has room.
+    /// Writes the record if it fits the tenant's quotas.
     pub(super) fn write(self, batch: &mut Batch, content: Content, expires_at_ms: Option<u64>) -> Result<PutResult, ApplyError> {
         if content.kind != Kind::List {
             self.check_quota(batch, charge(&self.key, content.value.len() as u64, &content.metadata))?;
@@ -138,7 +136,7 @@ impl<'t> KeySlot<'t> {
         Ok(result)
     }
 
-    /// Writes a list in the place of whatever is there.
+    /// Replaces any existing record with a new list.
     fn write_whole_list(self, batch: &mut Batch, value: &Bytes, attrs: Attrs, expires_at_ms: Option<u64>) -> Result<PutResult, ApplyError> {
         let (edited, is_list) = batch.edit_list(self.tenant.id, List::default(), |edit| edit.push_all(ListEnd::Tail, value))?;
         if !is_list {
@@ -153,7 +151,7 @@ impl<'t> KeySlot<'t> {
         Ok(result)
     }
 
-    /// Writes a list that was changed: the rows that do not differ stay.
+    /// Writes an edited list, leaving unmodified rows in place.
     pub(super) fn write_list(
         self,
         batch: &mut Batch,
@@ -172,13 +170,13 @@ impl<'t> KeySlot<'t> {
         Ok(header)
     }
 
-    /// Writes the header of a new list. What was there goes, be it another list.
+    /// Writes the header of a new list and removes the previous record, including the rows of a previous list.
     fn put_list(&self, batch: &mut Batch, header: Header) {
         let value = Bytes::new();
         batch.put_record(self.tenant.id, &self.key, self.stored.as_ref(), &Record { header, value });
     }
 
-    /// Gives the record that is there other metadata and another end. Its value stays where it is, and is not read.
+    /// Replaces the metadata and expiry of an existing record without reading or rewriting its value.
     pub(super) fn update_header(
         self,
         batch: &mut Batch,
@@ -195,21 +193,21 @@ impl<'t> KeySlot<'t> {
         Ok(result)
     }
 
-    /// Whether the quota has room, after as many records were evicted as it takes and as the write may evict.
+    /// Checks the quotas, evicting candidates until the record fits or none remain.
     fn check_quota(&self, batch: &mut Batch, charge: u64) -> Result<(), ApplyError> {
         let replaced = self.stored.as_ref().map(|stored| ReplacedRow {
             charge: stored.charge(&self.key),
             live: self.live().is_some(),
         });
         let limits = &self.tenant.config.limits;
-        // Told is what was there before: what is evicted comes back.
+        // Report the first refusal, because the evictions are rolled back on failure.
         let mut first_refusal = None;
         loop {
             let Err(refusal) = checks::quota(limits, batch.tables.quota_usage(self.tenant.id), replaced, charge) else {
                 return Ok(());
             };
             let refusal = first_refusal.get_or_insert(refusal);
-            // What is larger than the whole quota would not fit into an empty tenant either.
+            // Evicting cannot help a record that exceeds the whole quota.
             if !checks::may_ever_fit(limits, charge) || !batch.evict_next(self.tenant.id, self.time.now_ms)? {
                 return Err(refusal.clone().into());
             }

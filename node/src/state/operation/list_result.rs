@@ -1,22 +1,20 @@
-//! What a change of a list answers.
+//! The result of a push or pop.
 
 use bytes::Bytes;
 
 use crate::state::codec::numbered::message;
 use crate::state::record::{Header, ValueLocation};
 
-/// A list that was changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListResult {
-    /// As it is now, without its elements.
+    /// The header after the operation, without the elements.
     pub header: Header,
-    /// Whether it was absent before.
+    /// Whether the operation created the list.
     pub created: bool,
-    /// What was taken off: JSON strings with commas between them.
+    /// The removed elements, as comma-separated JSON strings.
     pub popped: Bytes,
-    /// How many elements it has.
+    /// The length of the list after the operation.
     pub count: u64,
-    /// Whether anything was changed.
     pub changed: bool,
 }
 
@@ -29,7 +27,6 @@ message!(ListResult {
 });
 
 impl ListResult {
-    /// Of a list as it is now.
     pub(super) fn new(mut header: Header, popped: Bytes, changed: bool) -> Self {
         let count = match std::mem::replace(&mut header.value, ValueLocation::Inline(Bytes::new())) {
             ValueLocation::List(list) => list.count,

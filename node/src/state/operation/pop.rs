@@ -1,4 +1,4 @@
-//! Takes elements off a list.
+//! Removes elements from a list.
 
 use bytes::Bytes;
 
@@ -15,18 +15,14 @@ use crate::state::record::{Header, ValueLocation};
 use crate::state::refusal::{ApplyError, Refusal};
 use crate::state::tenants::Tenant;
 
-/// Takes elements off a list, one after the other, as long as there are some. A list that is empty then is still there.
+/// Removes up to `count` elements from one end of a list. The list still exists when it is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pop {
-    /// Which.
     pub key: String,
-    /// How many at most.
     pub count: u32,
-    /// Where.
     pub end: ListEnd,
-    /// How long it lives; the default = as it does now.
+    /// The default keeps the current expiry.
     pub ttl: Ttl,
-    /// What must hold before.
     pub condition: Condition,
 }
 
@@ -39,10 +35,10 @@ message!(Pop {
 });
 
 impl Pop {
-    /// Elements that one operation takes at most: each may be a row to read.
+    /// Maximum elements per pop. Each may cost a row read.
     pub const MAX_COUNT: u32 = 1_000;
 
-    /// One that finds nothing to take and is given no other end is no change: it takes no revision.
+    /// A pop from an empty list without a new TTL changes nothing and consumes no revision.
     pub(super) fn apply(self, batch: &mut Batch, time: OpTime, tenant: &Tenant) -> Result<ListResult, ApplyError> {
         let slot = KeySlot::load(batch, time, tenant, self.key)?;
         slot.check(self.condition)?;

@@ -15,18 +15,15 @@ use crate::state::record::{Header, Kind, ValueLocation};
 use crate::state::refusal::{ApplyError, Refusal};
 use crate::state::tenants::Tenant;
 
-/// Adds elements to a list, one after the other, and makes the list where there is none.
+/// Adds elements to one end of a list in order, creating the list if absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Push {
-    /// Which.
     pub key: String,
-    /// What is added: a JSON array of strings, as sent.
+    /// A JSON array of strings, as sent.
     pub values: Bytes,
-    /// Where.
     pub end: ListEnd,
-    /// How long it lives; the default = as it does now, or, when it is made, as the tenant's records do.
+    /// The default keeps the current expiry, or uses the tenant's default for a new record.
     pub ttl: Ttl,
-    /// What must hold before.
     pub condition: Condition,
 }
 
@@ -56,7 +53,7 @@ impl Push {
             return Ok(ListResult::new(Header::clone(live), Bytes::new(), false));
         }
         let expires_at_ms = slot.expiry(self.ttl)?;
-        // Before a row is read: what is refused all the same costs no member a read.
+        // Check before reading any row, so that a refused push costs no member a read.
         checks::list(limits, &projected)?;
         let (edited, is_list) = batch.edit_list(tenant.id, list, |edit| edit.push_all(self.end, &self.values))?;
         if !is_list {
@@ -68,7 +65,7 @@ impl Push {
     }
 }
 
-/// How long the list is with these elements, as far as its limits ask; none when they are no array of strings.
+/// Returns the list with its count and charge increased by `values`, for limit checks. `None` if `values` is not an array of strings.
 fn project(list: &List, values: &[u8]) -> Option<List> {
     let mut projected = list.clone();
     list::for_each(values, |element| projected.count_element(element)).ok()?;

@@ -1,4 +1,4 @@
-//! Writes one record. The deciding check of every limit is here: two racing writes cannot both fit.
+//! Writes one record. The authoritative limit checks run here, in log order, so two racing writes cannot exceed a quota together.
 
 use bytes::Bytes;
 
@@ -27,15 +27,12 @@ pub struct Put {
     pub key: String,
     /// The value as sent.
     pub value: Bytes,
-    /// Its kind.
     pub kind: Kind,
-    /// `Content-Type` as sent; none = none was sent.
+    /// `Content-Type` as sent, if any.
     pub content_type: Option<String>,
-    /// `KV-Meta-*`, names lower case without the prefix, sorted.
+    /// `KV-Meta-*` headers, sorted, with lower-case names and without the prefix.
     pub metadata: Vec<(String, String)>,
-    /// How long it lives.
     pub ttl: Ttl,
-    /// What must hold before.
     pub condition: Condition,
 }
 
@@ -66,12 +63,9 @@ impl Put {
         slot.write(batch, content, expires_at_ms)
     }
 
-    /// What the state machine would say of the tenant's quotas at this moment. Blocks.
-    ///
-    /// # Errors
-    /// The refusal; those of the store.
+    /// Predicts the result of the quota check from a view. The outer error is a store error. Blocks.
     pub(crate) fn precheck_quota(&self, view: &View, tenant: &Tenant, now_ms: u64) -> Result<Result<(), Refusal>, StoreError> {
-        // What has expired in the log stays expired.
+        // A record that has expired by the log's clock stays expired.
         let now_ms = now_ms.max(view.clock_ms());
         let mut usage = view.quota_usage_at(tenant.id, now_ms)?;
         let mut replaced = None;
@@ -80,7 +74,7 @@ impl Put {
                 charge: stored.charge(&self.key),
                 live: !stored.is_expired(now_ms),
             };
-            // What a range delete hides is removed before the write is judged.
+            // Apply removes a record hidden by a range delete before it checks the quota.
             if view.is_hidden(tenant.id, &self.key, &stored) {
                 usage = usage.without(existing);
             } else {
@@ -90,7 +84,7 @@ impl Put {
         Ok(checks::quota(&tenant.config.limits, usage, replaced, self.charge()))
     }
 
-    /// What the record counts against its tenant's quota.
+    /// Returns the bytes that the record counts against the storage quota.
     pub(crate) fn charge(&self) -> u64 {
         let list_charge = (self.kind == Kind::List).then(|| list::charge(&self.value)).flatten();
         charge(&self.key, list_charge.unwrap_or(self.value.len() as u64), &self.metadata)

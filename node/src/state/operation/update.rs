@@ -1,4 +1,4 @@
-//! Changes a record that is there: its value, its metadata, its end, or all of them.
+//! Updates the value, metadata or expiry of an existing record.
 
 use std::collections::BTreeMap;
 
@@ -13,18 +13,16 @@ use crate::state::record::{Kind, charge};
 use crate::state::refusal::{ApplyError, Refusal};
 use crate::state::tenants::Tenant;
 
-/// Changes a record; refused where there is none.
+/// Updates a record. Refused if the record does not exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Update {
-    /// Which.
     pub key: String,
-    /// Its new value; none = it keeps the one that it has, which is not read.
+    /// `None` keeps the current value without reading it.
     pub value: Option<NewValue>,
-    /// Names and values that take the place of those of the same names; an empty value takes the name away. Sorted.
+    /// Sorted pairs to merge into the metadata. An empty value removes the name.
     pub metadata: Vec<(String, String)>,
-    /// How long it lives; the default = as it does now.
+    /// The default keeps the current expiry.
     pub ttl: Ttl,
-    /// What must hold before.
     pub condition: Condition,
 }
 
@@ -36,14 +34,14 @@ message!(Update {
     5 = condition,
 });
 
-/// A value of the kind that the record has.
+/// A replacement value, which must be valid for the record's kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewValue {
-    /// As sent.
+    /// The value as sent.
     pub value: bytes::Bytes,
-    /// The kinds that it may be of; the record's must be among them.
+    /// The kinds for which the value is valid.
     pub kinds: Vec<Kind>,
-    /// `Content-Type` as sent.
+    /// `Content-Type` as sent, if any.
     pub content_type: Option<String>,
 }
 
@@ -54,7 +52,7 @@ message!(NewValue {
 });
 
 impl Update {
-    /// What it brings at most, bytes.
+    /// Returns an upper bound on the bytes that the update adds.
     pub(super) fn charge(&self) -> u64 {
         charge(
             &self.key,
@@ -65,7 +63,7 @@ impl Update {
 
     pub(super) fn apply(self, batch: &mut Batch, time: OpTime, tenant: &Tenant) -> Result<PutResult, ApplyError> {
         let limits = &tenant.config.limits;
-        // Names that it takes away count, too: each is looked for.
+        // Names to remove count too, because each costs a lookup.
         checks::metadata_size(limits, &self.metadata)?;
         let slot = KeySlot::load(batch, time, tenant, self.key)?;
         slot.check(self.condition)?;
@@ -97,7 +95,7 @@ impl Update {
     }
 }
 
-/// The old metadata with the new in its place, sorted.
+/// Merges `new` into `old` and returns the sorted result.
 fn merge_metadata(old: &[(String, String)], new: Vec<(String, String)>) -> Vec<(String, String)> {
     let mut merged: BTreeMap<String, String> = old.iter().cloned().collect();
     for (name, value) in new {

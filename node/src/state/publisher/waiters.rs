@@ -1,8 +1,8 @@
-//! Readers that wait for a number (a revision, a log index) that will be reached. In: the number, and news of how far it has come. Out:
-//! those are woken whose number is reached, and no others: readers that wait for what is far away cost a batch nothing.
+//! A queue of readers waiting for a revision or log index. Only waiters whose target is reached are woken, so distant targets add no cost
+//! to a batch.
 //!
-//! A waiter costs about 200 bytes and is a request on a connection of its own, so there are no more of them than connections. News costs
-//! one lock, and a step in a tree for each waiter that is due.
+//! A waiter takes about 200 bytes and is a request on its own connection, so the connection limit bounds their number. A notification costs
+//! one lock, plus one tree step per due waiter.
 
 use std::{
     collections::BTreeMap,
@@ -11,12 +11,12 @@ use std::{
 
 use tokio::sync::oneshot;
 
-/// The state machine has stopped: the member is closing down or has failed.
+/// The state machine has stopped, because the member is shutting down or has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the state machine has stopped")]
 pub struct Stopped;
 
-/// In the order in which they are due.
+/// Waiters ordered by target.
 #[derive(Default)]
 pub(super) struct Waiters {
     queue: Mutex<Queue>,
@@ -25,9 +25,9 @@ pub(super) struct Waiters {
 #[derive(Default)]
 struct Queue {
     waiting: BTreeMap<WaiterKey, oneshot::Sender<()>>,
-    /// Tells those apart that wait for the same number.
+    /// Distinguishes waiters with the same target.
     next_ticket: u64,
-    /// No more news will come.
+    /// No more notifications will follow.
     closed: bool,
 }
 
@@ -38,8 +38,8 @@ struct WaiterKey {
 }
 
 impl Waiters {
-    /// Returns when `wanted` is reached. `is_reached` looks at what the news is about; it is asked before the wait and once in the queue, so
-    /// that news which came in between is not missed.
+    /// Waits until `target` is reached. `is_reached` reads the current state. It is checked both before and after enqueueing, so that no
+    /// notification is missed.
     pub(super) async fn wait(&self, target: u64, is_reached: impl Fn() -> bool) -> Result<(), Stopped> {
         if is_reached() {
             return Ok(());
@@ -67,7 +67,7 @@ impl Waiters {
         }
     }
 
-    /// What the news is about must be there before this: then a reader that is not in the queue yet finds it when it looks again.
+    /// Wakes the waiters up to `value`. Update the state first, so that a reader that has not enqueued yet sees it on its second check.
     pub(super) fn notify(&self, value: u64) {
         let due = {
             let mut queue = self.queue();
@@ -79,12 +79,12 @@ impl Waiters {
             std::mem::replace(&mut queue.waiting, later)
         };
         for waiter in due.into_values() {
-            // One whose deadline has just passed does not listen any more.
+            // The receiver is gone if its deadline has just passed.
             let _ = waiter.send(());
         }
     }
 
-    /// No more news will come: no one is left waiting.
+    /// Wakes all waiters and rejects new ones.
     pub(super) fn close(&self) {
         let mut queue = self.queue();
         queue.closed = true;
@@ -101,7 +101,7 @@ impl Waiters {
     }
 }
 
-/// A place in the queue, which is left when its request has gone.
+/// Removes a waiter from the queue when its request is dropped.
 struct WaiterGuard<'a> {
     waiters: &'a Waiters,
     key: WaiterKey,
@@ -142,12 +142,8 @@ mod tests {
             waiters.notify(value);
             tokio::task::yield_now().await;
         }
-        assert_eq!(near.await.unwrap(), (Ok(()), 2), "once when it began, once when it was due");
-        assert_eq!(
-            far.await.unwrap(),
-            (Ok(()), 2),
-            "ninety-eight batches that were not its own did not wake it"
-        );
+        assert_eq!(near.await.unwrap(), (Ok(()), 2), "polled once at the start and once when due");
+        assert_eq!(far.await.unwrap(), (Ok(()), 2), "the 98 earlier notifications did not wake it");
         assert_eq!(waiters.count(), 0);
     }
 
@@ -160,7 +156,7 @@ mod tests {
             assert!(waiting.as_mut().now_or_never().is_none());
             assert_eq!(waiters.count(), 1);
         }
-        assert_eq!(waiters.count(), 0, "its deadline has passed");
+        assert_eq!(waiters.count(), 0, "a dropped waiter leaves the queue");
         let mut waiting = waiters.wait(5, || false).boxed();
         assert!(waiting.as_mut().now_or_never().is_none());
         waiters.notify(4);

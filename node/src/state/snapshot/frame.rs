@@ -1,4 +1,4 @@
-//! One frame: its bytes, and its parts again. Absent: what follows from the order of frames (`intake`).
+//! Encodes and decodes individual snapshot frames. `receiver` checks their order.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kvfleet_identity::ClusterId;
@@ -9,7 +9,7 @@ use crate::{
     storage::{FORMAT as ROWS_FORMAT, Keyspace, Row},
 };
 
-/// The largest frame that is taken: the largest record, and room for the rows beside it.
+/// The largest accepted frame: the largest record plus the other rows in its frame.
 pub const MAX_FRAME_BYTES: usize = 24 << 20;
 
 const MAGIC: &[u8; 4] = b"KVSN";
@@ -19,19 +19,18 @@ const ROWS: u8 = 2;
 const END: u8 = 3;
 /// Kind, length and checksum.
 const OVERHEAD_BYTES: usize = 9;
-/// Keyspace and number of rows: what stands before the rows in their frame's body.
+/// Size of the keyspace code and row count that precede the rows in a frame body.
 pub(super) const ROWS_HEADER_BYTES: usize = 5;
 
-/// Rows per section, in order.
+/// The row count of each section, in order.
 pub(super) type RowCounts = Vec<(Keyspace, u64)>;
 
-/// A frame that has been read.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Frame {
     Begin {
         origin: Origin,
         rows_format: u64,
-        /// What comes, in order.
+        /// The keyspaces that follow, in order.
         sections: Vec<Keyspace>,
         header: SnapshotHeader,
     },
@@ -48,7 +47,7 @@ pub(super) enum Frame {
 fn seal(kind: u8, body: &[u8]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(OVERHEAD_BYTES + body.len());
     bytes.put_u8(kind);
-    bytes.put_u32(u32::try_from(body.len()).expect("a frame has about a mebibyte, or one record"));
+    bytes.put_u32(u32::try_from(body.len()).expect("a frame holds about 1 MiB or one record"));
     bytes.put_slice(body);
     let checksum = crc32c::crc32c(&bytes);
     bytes.put_u32(checksum);
@@ -60,7 +59,7 @@ fn put_entry_id(body: &mut BytesMut, applied: EntryId) {
     body.put_u64(applied.index);
 }
 
-/// The body of the first frame, and the frame.
+/// Encodes the first frame. Returns its body and the complete frame.
 pub(super) fn begin(origin: Origin, sections: &[Keyspace], header: &SnapshotHeader) -> (Bytes, Bytes) {
     let mut body = BytesMut::new();
     body.put_slice(MAGIC);
@@ -70,7 +69,7 @@ pub(super) fn begin(origin: Origin, sections: &[Keyspace], header: &SnapshotHead
     body.put_slice(origin.cluster.as_bytes());
     body.put_u32(origin.shard);
     put_entry_id(&mut body, header.applied);
-    body.put_u8(u8::try_from(sections.len()).expect("codes are bytes"));
+    body.put_u8(u8::try_from(sections.len()).expect("keyspace codes fit in a byte"));
     sections.iter().for_each(|section| body.put_u8(section.code()));
     body.put_u8(u8::from(header.membership.is_some()));
     if let Some((id, membership)) = &header.membership {
@@ -82,7 +81,7 @@ pub(super) fn begin(origin: Origin, sections: &[Keyspace], header: &SnapshotHead
     (body, frame)
 }
 
-/// Rows that are being gathered for one frame.
+/// Collects the rows of one frame.
 pub(super) struct RowsBuilder {
     keyspace: Keyspace,
     rows: u32,
@@ -100,7 +99,7 @@ impl RowsBuilder {
 
     pub(super) fn push(&mut self, key: &[u8], value: &[u8]) {
         let bytes = &mut self.bytes;
-        bytes.put_u16(u16::try_from(key.len()).expect("the store takes no longer keys"));
+        bytes.put_u16(u16::try_from(key.len()).expect("the store limits the key length"));
         bytes.put_u32(u32::try_from(value.len()).expect("values are at most 8 MiB long"));
         bytes.put_slice(key);
         bytes.put_slice(value);
@@ -126,7 +125,7 @@ impl RowsBuilder {
 
 pub(super) fn end(counts: &RowCounts, digest: u128) -> Bytes {
     let mut body = BytesMut::new();
-    body.put_u8(u8::try_from(counts.len()).expect("codes are bytes"));
+    body.put_u8(u8::try_from(counts.len()).expect("keyspace codes fit in a byte"));
     for (section, rows) in counts {
         body.put_u8(section.code());
         body.put_u64(*rows);
@@ -135,12 +134,12 @@ pub(super) fn end(counts: &RowCounts, digest: u128) -> Bytes {
     seal(END, &body)
 }
 
-/// Why bytes are no frame; the caller knows where in the stream they stand.
+/// The reason why a frame is invalid. The caller adds the stream offset.
 pub(super) struct FrameError(pub(super) String);
 
 impl From<bytes::TryGetError> for FrameError {
     fn from(_: bytes::TryGetError) -> Self {
-        FrameError("the frame ends too early".to_owned())
+        FrameError("the frame is truncated".to_owned())
     }
 }
 
@@ -148,39 +147,39 @@ fn invalid<T>(reason: impl Into<String>) -> Result<T, FrameError> {
     Err(FrameError(reason.into()))
 }
 
-/// Reads one frame, which must be all of `bytes`, and answers its body too. What is allocated follows the bytes that are there, not what they claim.
+/// Decodes `bytes` as exactly one frame, and also returns its body. Allocations are bounded by the input size, not by declared lengths.
 pub(super) fn read(bytes: &Bytes) -> Result<(Frame, Bytes), FrameError> {
     let Some(checked_len) = bytes.len().checked_sub(4) else {
-        return invalid("a frame of less than four bytes");
+        return invalid("the frame is shorter than four bytes");
     };
     let (mut frame, mut checksum) = (bytes.slice(..checked_len), bytes.slice(checked_len..));
     let (computed, stored) = (crc32c::crc32c(&frame), checksum.try_get_u32()?);
     if computed != stored {
-        return invalid(format!("a frame's checksum is {stored:08x}, and its bytes give {computed:08x}"));
+        return invalid(format!("frame checksum mismatch: stored {stored:08x}, computed {computed:08x}"));
     }
     let (kind, length) = (frame.try_get_u8()?, frame.try_get_u32()?);
     if length as usize != frame.len() {
-        return invalid(format!("a frame of {} bytes says that it has {length}", frame.len()));
+        return invalid(format!("the frame body has {} bytes, but declares {length}", frame.len()));
     }
     let body = frame.clone();
     let frame = match kind {
         BEGIN => read_begin(frame)?,
         ROWS => read_rows(frame)?,
         END => read_end(frame)?,
-        _ => return invalid(format!("a frame of kind {kind}: run versions that follow each other")),
+        _ => return invalid(format!("unknown frame kind {kind}: run consecutive releases")),
     };
     Ok((frame, body))
 }
 
 fn read_begin(mut body: Bytes) -> Result<Frame, FrameError> {
     if !body.starts_with(MAGIC) {
-        return invalid("it does not begin as a snapshot");
+        return invalid("the snapshot magic is missing");
     }
     body.advance(MAGIC.len());
     let format = body.try_get_u16()?;
     if format != FORMAT {
         return invalid(format!(
-            "snapshot format {format}, and this version reads {FORMAT}: run versions that follow each other"
+            "snapshot format {format}, but this binary reads {FORMAT}: run consecutive releases"
         ));
     }
     let rows_format = body.try_get_u64()?;
@@ -193,14 +192,14 @@ fn read_begin(mut body: Bytes) -> Result<Frame, FrameError> {
     for _ in 0..body.try_get_u8()? {
         let section = read_section(&mut body)?;
         if sections.last().is_some_and(|last| *last >= section) {
-            return invalid("its sections are not in order");
+            return invalid("the sections are out of order");
         }
         sections.push(section);
     }
     let membership = match body.try_get_u8()? {
         0 if body.is_empty() => None,
         1 => Some((read_entry_id(&mut body)?, body)),
-        flag => return invalid(format!("a membership flag of {flag}")),
+        flag => return invalid(format!("invalid membership flag {flag}")),
     };
     Ok(Frame::Begin {
         origin: Origin {
@@ -217,12 +216,12 @@ fn read_begin(mut body: Bytes) -> Result<Frame, FrameError> {
     })
 }
 
-/// A code that is not known here was given by a newer program, and what follows it means something.
+/// An unknown code comes from a newer release, and its rows must not be skipped.
 fn read_section(body: &mut Bytes) -> Result<Keyspace, FrameError> {
     let code = body.try_get_u8()?;
     match Keyspace::from_code(code) {
         Some(section) => Ok(section),
-        None => invalid(format!("section {code} is of a newer program: upgrade this member")),
+        None => invalid(format!("unknown section {code} from a newer release: upgrade this member")),
     }
 }
 
@@ -245,7 +244,7 @@ fn read_rows(mut body: Bytes) -> Result<Frame, FrameError> {
         rows.push((body.split_to(key), body.split_to(value)));
     }
     if !body.is_empty() {
-        return invalid(format!("{} bytes are left over behind the rows", body.len()));
+        return invalid(format!("{} trailing bytes after the rows", body.len()));
     }
     Ok(Frame::Rows { keyspace, rows })
 }
@@ -257,7 +256,7 @@ fn read_end(mut body: Bytes) -> Result<Frame, FrameError> {
     }
     let digest = body.try_get_u128()?;
     if !body.is_empty() {
-        return invalid(format!("{} bytes are left over behind the digest", body.len()));
+        return invalid(format!("{} trailing bytes after the digest", body.len()));
     }
     Ok(Frame::End { counts, digest })
 }
@@ -288,7 +287,7 @@ mod tests {
         read(&Bytes::from(bytes)).ok().unwrap().0
     }
 
-    /// Golden bytes: members of two versions send them to each other.
+    /// Members of different releases exchange these frames.
     #[test]
     fn frame_encoding_is_stable() {
         let header = SnapshotHeader {
@@ -337,23 +336,23 @@ mod tests {
         assert_eq!(parsed(golden), frame);
     }
 
-    /// The checksum is right in all of these: a sender of another version, or one that is wrong.
+    /// All cases have a valid checksum, as if the sender ran another release or had a bug.
     #[test]
     fn malformed_frames_are_refused() {
         for (kind, body, reason) in [
-            (9, b"".as_slice(), "a frame of kind 9"),
-            (1, b"nothing", "does not begin as a snapshot"),
+            (9, b"".as_slice(), "unknown frame kind 9"),
+            (1, b"nothing", "magic is missing"),
             (1, b"KVSN\0\x01", "snapshot format 1"),
             (1, b"KVSN\0\x03", "snapshot format 3"),
-            (1, b"KVSN\0\x02", "ends too early"),
-            (2, b"\x09\0\0\0\0", "section 9 is of a newer program: upgrade this member"),
-            (2, b"\x03\xff\xff\xff\xff", "ends too early"),
+            (1, b"KVSN\0\x02", "is truncated"),
+            (2, b"\x09\0\0\0\0", "unknown section 9 from a newer release: upgrade this member"),
+            (2, b"\x03\xff\xff\xff\xff", "is truncated"),
             (2, b"\x03\0\0\0\x01\0\x09\0\0\0\x09k", "longer than its frame"),
-            (2, b"\x03\0\0\0\0left", "4 bytes are left over"),
-            (3, b"\0", "ends too early"),
+            (2, b"\x03\0\0\0\0left", "4 trailing bytes"),
+            (3, b"\0", "is truncated"),
         ] {
             let Err(FrameError(found)) = read(&Bytes::from(sealed(kind, body))) else {
-                panic!("{reason}: it was read");
+                panic!("{reason}: the frame was accepted");
             };
             assert!(found.contains(reason), "{found}");
         }

@@ -1,26 +1,24 @@
-//! Whose snapshot it is, and of which moment.
+//! The origin of a snapshot and the log position that it represents.
 
 use bytes::Bytes;
 use kvfleet_identity::ClusterId;
 
 use crate::state::{level::Level, meta::EntryId};
 
-/// Which shard of which cluster a snapshot is of.
+/// The cluster and shard that a snapshot belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// The shard.
     pub shard: u32,
 }
 
-/// What a snapshot says of itself at its beginning.
+/// The metadata in a snapshot's first frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotHeader {
-    /// The last entry that it contains.
+    /// The last entry included in the snapshot.
     pub applied: EntryId,
-    /// The feature level as of then.
+    /// The feature level at that entry.
     pub level: Level,
-    /// The membership as of then, in raft's own encoding.
+    /// The membership at that entry, in the encoding of `raft`.
     pub membership: Option<(EntryId, Bytes)>,
 }

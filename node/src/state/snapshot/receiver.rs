@@ -1,5 +1,5 @@
-//! From frames to a set of rows. Every frame is checked before its rows are written, and the whole before anything is answered; what was
-//! received is removed again when it is refused or given up. Blocks on the disk: keep it off the async threads.
+//! Writes the frames of a snapshot to a new store. Each frame is verified before its rows are written, and the whole stream before success
+//! is reported. A refused or abandoned snapshot is removed. Blocks on disk I/O, so keep it off the async threads.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::{
     storage::{BulkLoader, FORMAT, Keyspace, Row, StoreError},
 };
 
-/// Removes a set that was never made current.
+/// Removes a store that was never installed.
 pub type Discard = Arc<dyn Fn(u64) + Send + Sync>;
 
 /// A snapshot that is being received.
@@ -27,31 +27,30 @@ pub struct SnapshotReceiver {
     hasher: Box<Xxh3>,
     counts: RowCounts,
     row_digest: Digest,
-    /// What the sender kept, from its `meta`.
+    /// The row digest in the sender's `meta` keyspace.
     sender_digest: Option<Digest>,
     applied_row: Option<Bytes>,
-    /// The section that is being received, by its place among `counts`, and its last key.
+    /// The index in `counts` of the current section.
     section_index: usize,
     last_key: Option<Bytes>,
     bytes: u64,
     received: Option<ReceivedSnapshot>,
 }
 
-/// A snapshot that is whole, checked and on disk. Dropped before it was installed, it is removed.
+/// A complete, verified and durable snapshot. It is removed if dropped before it is installed.
 pub struct ReceivedSnapshot {
-    /// What it is.
     pub header: SnapshotHeader,
     set: u64,
     discard: Option<Discard>,
 }
 
 impl ReceivedSnapshot {
-    /// The set of rows, for [`Machine::replace`](crate::state::Machine::replace).
+    /// Returns the store id to pass to [`Machine::replace`](crate::state::Machine::replace).
     pub fn set(&self) -> u64 {
         self.set
     }
 
-    /// It is in use now.
+    /// Marks the snapshot as installed, so that it is not removed on drop.
     pub fn mark_installed(mut self) {
         self.discard = None;
     }
@@ -61,7 +60,7 @@ impl Drop for ReceivedSnapshot {
     fn drop(&mut self) {
         let Some(discard) = self.discard.take() else { return };
         let set = self.set;
-        // Removing files takes a while, and this may be an async thread. Left undone, the next start does it.
+        // Removing files is slow, and this may be an async thread. If the removal does not run, the next start cleans up.
         let removal = std::thread::Builder::new().name("remove-store".to_owned());
         let _ = removal.spawn(move || discard(set));
     }
@@ -74,11 +73,8 @@ impl std::fmt::Debug for ReceivedSnapshot {
 }
 
 impl SnapshotReceiver {
-    /// Begins with the first frame, for a program that knows levels up to `known`. `create` makes the place for the rows, once the frame
-    /// has been accepted.
-    ///
-    /// # Errors
-    /// [`SnapshotError`]; then nothing was made.
+    /// Starts receiving from the first frame, supporting feature levels up to `max_level`. `create` creates the destination store, and is
+    /// called only once the frame has been accepted.
     pub fn begin(
         first: &Bytes,
         own_origin: Origin,
@@ -94,7 +90,7 @@ impl SnapshotReceiver {
             header,
         } = frame
         else {
-            return Err(refused(0, "it does not start with a heading"));
+            return Err(refused(0, "the first frame is not a header"));
         };
         if origin != own_origin {
             return Err(SnapshotError::WrongOrigin {
@@ -128,30 +124,29 @@ impl SnapshotReceiver {
         })
     }
 
-    /// What the sender says that it is.
     pub fn header(&self) -> &SnapshotHeader {
         &self.header
     }
 
-    /// How many bytes have come.
+    /// Returns the number of bytes received.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Takes the next frame. After the last one everything is durable.
-    ///
-    /// # Errors
-    /// [`SnapshotError`]; then this is of no more use.
+    /// Processes the next frame. After the last frame the snapshot is durable. The receiver must not be used after an error.
     pub fn push_frame(&mut self, bytes: &Bytes) -> Result<(), SnapshotError> {
         if bytes.len() > MAX_FRAME_BYTES {
-            return Err(self.refused(format!("a frame of {} bytes: at most {MAX_FRAME_BYTES} are taken", bytes.len())));
+            return Err(self.refused(format!(
+                "a frame has {} bytes, but at most {MAX_FRAME_BYTES} are allowed",
+                bytes.len()
+            )));
         }
         let (frame, body) = frame::read(bytes).map_err(|error| self.refused(error.0))?;
         if self.received.is_some() {
-            return Err(self.refused("it goes on after its end"));
+            return Err(self.refused("unexpected frame after the end frame"));
         }
         match frame {
-            Frame::Begin { .. } => return Err(self.refused("it begins twice")),
+            Frame::Begin { .. } => return Err(self.refused("duplicate header frame")),
             Frame::Rows { keyspace, rows } => self.push_rows(keyspace, rows, &body)?,
             Frame::End { counts, digest } => self.push_end(counts, digest)?,
         }
@@ -159,14 +154,11 @@ impl SnapshotReceiver {
         Ok(())
     }
 
-    /// The whole.
-    ///
-    /// # Errors
-    /// [`SnapshotError::Refused`] when its end has not come.
+    /// Returns the received snapshot, or [`SnapshotError::Refused`] if the end frame is missing.
     pub fn finish(mut self) -> Result<ReceivedSnapshot, SnapshotError> {
         match self.received.take() {
             Some(received) => Ok(received),
-            None => Err(self.refused("it ends before its last frame")),
+            None => Err(self.refused("the stream ends before the end frame")),
         }
     }
 
@@ -176,10 +168,10 @@ impl SnapshotReceiver {
 
     fn push_rows(&mut self, keyspace: Keyspace, rows: Vec<Row>, body: &Bytes) -> Result<(), SnapshotError> {
         let Some(index) = self.counts.iter().position(|(section, _)| *section == keyspace) else {
-            return Err(self.refused(format!("rows of {}, which its heading does not name", keyspace.name())));
+            return Err(self.refused(format!("keyspace {} is not listed in the header", keyspace.name())));
         };
         if index < self.section_index {
-            return Err(self.refused(format!("rows of {} after those of a later keyspace", keyspace.name())));
+            return Err(self.refused(format!("rows of {} follow those of a later keyspace", keyspace.name())));
         }
         if rows.is_empty() {
             return Err(self.refused("a frame without rows"));
@@ -192,12 +184,13 @@ impl SnapshotReceiver {
         }
         for (key, value) in &rows {
             if self.last_key.as_ref().is_some_and(|last| last >= key) {
-                return Err(self.refused(format!("rows of {} that do not ascend", keyspace.name())));
+                return Err(self.refused(format!("rows of {} are not in ascending order", keyspace.name())));
             }
             self.last_key = Some(key.clone());
             self.row_digest.add(keyspace, key, value);
             if keyspace == Keyspace::Meta && key.as_ref() == keys::DIGEST {
-                let sender_digest = Digest::decode(value).map_err(|error| self.refused(format!("its digest cannot be read: {error}")))?;
+                let sender_digest =
+                    Digest::decode(value).map_err(|error| self.refused(format!("cannot decode the digest row: {error}")))?;
                 self.sender_digest = Some(sender_digest);
             }
             if keyspace == Keyspace::Meta && key.as_ref() == keys::APPLIED {
@@ -210,7 +203,7 @@ impl SnapshotReceiver {
         }
         match &mut self.rows {
             Some(incoming) => Ok(incoming.write(keyspace, rows)?),
-            None => Err(self.refused("it goes on after its end")),
+            None => Err(self.refused("unexpected frame after the end frame")),
         }
     }
 
@@ -230,22 +223,22 @@ impl SnapshotReceiver {
             self.close_keyspace();
         }
         if counts != self.counts {
-            return Err(self.refused(format!("{:?} rows were sent and {:?} have come", counts, self.counts)));
+            return Err(self.refused(format!("row count mismatch: sent {:?}, received {:?}", counts, self.counts)));
         }
         let found = self.hasher.digest128();
         if found != digest {
-            return Err(self.refused(format!("its digest is {digest:032x}, and what has come gives {found:032x}")));
+            return Err(self.refused(format!("stream digest mismatch: sent {digest:032x}, computed {found:032x}")));
         }
         let row_digest = self.row_digest;
         if let Some(sender_digest) = self.sender_digest.filter(|sender_digest| *sender_digest != row_digest) {
-            let reason = format!("its records give digest {row_digest}, and the sender kept {sender_digest}: the sender is damaged");
+            let reason = format!("the rows have digest {row_digest}, but the sender stored {sender_digest}: the sender is damaged");
             return Err(self.refused(reason));
         }
         if self.applied_row != Some(meta::encode_applied(self.header.applied)) {
-            return Err(self.refused("its rows are of another moment than its heading"));
+            return Err(self.refused("the applied entry in the rows differs from the header"));
         }
         let Some(incoming) = self.rows.take() else {
-            return Err(self.refused("it ends twice"));
+            return Err(self.refused("duplicate end frame"));
         };
         self.received = Some(ReceivedSnapshot {
             header: self.header.clone(),

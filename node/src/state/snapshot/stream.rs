@@ -1,4 +1,4 @@
-//! From a view to frames. Blocks on the store at every step: keep it off the async threads.
+//! Encodes a view as snapshot frames. Every step blocks on the store, so keep it off the async threads.
 
 use std::sync::Arc;
 
@@ -15,21 +15,20 @@ use crate::{
     storage::{Keyspace, Rows, StoreError},
 };
 
-/// A frame is closed when its rows have this many bytes.
+/// A frame is closed once its rows reach this size.
 const TARGET_FRAME_BYTES: usize = 1 << 20;
 
-/// The frames of a view, in order. Before the last one it is known that the rows are those that were written: damage is not passed on.
+/// An iterator over the frames of a view. It verifies the rows before it yields the last frame, so that corruption does not spread.
 pub struct SnapshotStream {
     view: Arc<View>,
     origin: Origin,
     step: Step,
     hasher: Box<Xxh3>,
     counts: RowCounts,
-    /// Of the rows, as the state counts them.
+    /// The state digest of the rows sent so far.
     row_digest: Digest,
-    /// What is left of the section.
+    /// The remaining rows of the current section.
     rows: Option<Rows>,
-    /// What large values must be.
     values: ValueVerifier,
 }
 
@@ -41,8 +40,7 @@ enum Step {
 }
 
 impl SnapshotStream {
-    /// # Errors
-    /// [`SnapshotError::Store`] when nothing was ever applied: there is no state then.
+    /// Fails with [`SnapshotError::Store`] if no entry has been applied, because there is no state to send.
     pub fn new(view: Arc<View>, origin: Origin) -> Result<Self, SnapshotError> {
         if view.applied().is_none() {
             return Err(StoreError::Closed.into());
@@ -99,7 +97,7 @@ impl SnapshotStream {
         Ok(frame)
     }
 
-    /// The next frame of a section; none when it has no more rows.
+    /// Returns the next frame of a section, or `None` at its end.
     fn next_rows_frame(&mut self, index: usize, keyspace: Keyspace) -> Result<Option<Bytes>, SnapshotError> {
         if self.rows.is_none() {
             self.hasher.update(&[keyspace.code()]);
@@ -134,7 +132,7 @@ impl SnapshotStream {
     }
 }
 
-/// The keyspaces that have rows, in order.
+/// Returns the non-empty keyspaces, in order.
 fn sections(view: &View) -> Result<Vec<Keyspace>, StoreError> {
     let mut sections = Vec::new();
     for keyspace in Keyspace::ALL {
@@ -145,11 +143,11 @@ fn sections(view: &View) -> Result<Vec<Keyspace>, StoreError> {
     Ok(sections)
 }
 
-/// The headers that values are compared with: both come in the order of the same keys.
+/// Verifies separate values against their headers. Both keyspaces have the same key order.
 struct ValueVerifier(Rows);
 
 impl ValueVerifier {
-    /// The next header whose value lies apart, and its key.
+    /// Returns the key and header of the next record with a separate value.
     fn next(&mut self) -> Result<Option<(Bytes, Header)>, StoreError> {
         for row in self.0.by_ref() {
             let (key, row) = row?;
@@ -171,7 +169,7 @@ impl ValueVerifier {
         reason.map_or(Ok(()), |reason| Err(StoreError::damaged(Keyspace::Values, reason)))
     }
 
-    /// No header may be left.
+    /// Checks that no remaining header refers to a separate value.
     fn finish(&mut self) -> Result<(), StoreError> {
         match self.next()? {
             None => Ok(()),
@@ -193,11 +191,8 @@ impl Iterator for SnapshotStream {
 }
 
 impl View {
-    /// The digest of everything in it, rows and counters: equal on members that have applied the same entries, whatever the batches.
-    /// Reads every row. Blocks, for long.
-    ///
-    /// # Errors
-    /// As [`View::scrub`].
+    /// Returns a digest of all rows, including counters. It is equal on members that have applied the same entries, regardless of batching.
+    /// Reads every row and blocks for a long time. Fails like [`View::scrub`].
     pub fn full_digest(self: &Arc<Self>, origin: Origin) -> Result<u128, SnapshotError> {
         let mut frames = SnapshotStream::new(Arc::clone(self), origin)?;
         for frame in frames.by_ref() {

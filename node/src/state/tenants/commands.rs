@@ -1,4 +1,4 @@
-//! Creates, replaces, releases and deletes tenants. Their configuration reaches every member through here and by no other way.
+//! Creates, updates, releases and deletes tenants. This is the only way in which their configuration reaches the members.
 
 use kvfleet_api::tenant::{RateLimit, TenantConfig, TenantLimits, TenantState};
 
@@ -8,17 +8,18 @@ use crate::state::refusal::Refusal;
 use crate::state::response::Response;
 use crate::state::tenants::{Tenant, TenantId};
 
-/// Which level these limits need. A program that does not know a field would leave it out of the tenant's row; a default is never in there.
+/// Returns the feature level that these limits require. A binary would omit fields that it does not know from the tenant's row. Default
+/// values are never written, so they are safe at any level.
 pub(crate) fn level(limits: &TenantLimits) -> Level {
     let mut baseline = first_level_limits(limits);
-    // The default rate limit is in the row, but every release that has feature levels writes that field.
+    // The default rate limit is written to the row, but every release with feature levels writes that field.
     if limits.rate_limit == RateLimit::HIGHEST {
         baseline.rate_limit = RateLimit::HIGHEST;
     }
     if *limits == baseline { Level::FIRST } else { Level::FULL_API }
 }
 
-/// The same limits as far as every leader accepts them at the first level; the others get the values that a row omits.
+/// Reduces limits to those that every leader accepts at the first level. The remaining fields get the values that a row omits.
 pub(crate) fn first_level_limits(limits: &TenantLimits) -> TenantLimits {
     let TenantLimits {
         max_list_length,
@@ -39,7 +40,7 @@ pub(crate) fn first_level_limits(limits: &TenantLimits) -> TenantLimits {
     }
 }
 
-/// Creates the tenant or replaces its configuration. Who may: see [`check_supersedes`]. The stored configuration again changes nothing.
+/// Creates the tenant or replaces its configuration, subject to [`check_supersedes`]. An identical configuration changes nothing.
 pub(crate) fn put(batch: &mut Batch, now_ms: u64, name: String, config: TenantConfig) -> Result<Response, Refusal> {
     let stored = batch.tables.tenants.by_name(&name).cloned();
     if let Some(stored) = &stored {
@@ -48,7 +49,7 @@ pub(crate) fn put(batch: &mut Batch, now_ms: u64, name: String, config: TenantCo
             return Ok(status_response(batch, stored.id));
         }
     }
-    // A token of an earlier Tenant object must not pass for one of this object's, although both count from 1.
+    // A token of an earlier Tenant object must not be valid for this one, although both count generations from 1.
     let same_credential = stored
         .as_ref()
         .filter(|stored| stored.config.uid == config.uid && stored.config.credential_generation == config.credential_generation);
@@ -66,9 +67,9 @@ pub(crate) fn put(batch: &mut Batch, now_ms: u64, name: String, config: TenantCo
     Ok(status_response(batch, id))
 }
 
-/// Whether `new` may take the place of what is stored. For the same uid no generation may go down, so that an operator which lags
-/// cannot undo a newer edit. Another uid is another Tenant object: it takes over only what was released, and only from an object of
-/// the same namespace and name.
+/// Checks that `new` may replace the stored configuration. With the same uid no generation may decrease, so that a lagging operator cannot
+/// undo a newer edit. A different uid is a different Tenant object, which may only adopt a released tenant whose owner had the same
+/// namespace and name.
 fn check_supersedes(stored: &Tenant, new: &TenantConfig) -> Result<(), Refusal> {
     let old = &stored.config;
     if old.uid != new.uid {
@@ -91,7 +92,7 @@ fn check_supersedes(stored: &Tenant, new: &TenantConfig) -> Result<(), Refusal> 
     }
 }
 
-/// Refuses access from here on and keeps the data.
+/// Blocks access to the tenant and keeps its data.
 pub(crate) fn release(batch: &mut Batch, name: &str, uid: &str) -> Result<Response, Refusal> {
     let Some(stored) = batch.tables.tenants.by_name(name).cloned() else {
         return Ok(Response::TenantDeleted { existed: false });
@@ -110,7 +111,7 @@ pub(crate) fn release(batch: &mut Batch, name: &str, uid: &str) -> Result<Respon
     Ok(status_response(batch, stored.id))
 }
 
-/// Frees the name and hides the rows at once; `Reap` removes them. The id is never used again, so nothing can see them in between.
+/// Frees the name and hides the rows immediately; `Reap` removes them. The id is never reused, so the rows stay unreachable until then.
 pub(crate) fn delete(batch: &mut Batch, name: &str, uid: &str) -> Result<Response, Refusal> {
     let Some(stored) = batch.tables.tenants.by_name(name).cloned() else {
         return Ok(Response::TenantDeleted { existed: false });

@@ -1,4 +1,4 @@
-//! What one entry, and one batch, may cost: rows, bytes of rows, and memory.
+//! Tests that the rows, bytes and memory used by one entry or one batch are bounded.
 
 use std::{
     collections::VecDeque,
@@ -10,7 +10,7 @@ use crate::storage::{Row, Rows};
 
 const MIB: usize = 1 << 20;
 
-/// Bytes of values that were read, and how many of them were in memory at one time.
+/// Counts the bytes read from the store and the value bytes held in memory.
 #[derive(Default)]
 struct Meter {
     read: AtomicUsize,
@@ -40,7 +40,7 @@ impl Meter {
         Bytes::from_owner(HeldBytes(value, Arc::clone(self)))
     }
 
-    /// Read since the last time, and the most that was held at one time.
+    /// Returns and resets the bytes read and the peak bytes held.
     fn take(&self) -> (usize, usize) {
         (self.read.swap(0, Ordering::Relaxed), self.peak_held.swap(0, Ordering::Relaxed))
     }
@@ -68,7 +68,7 @@ impl Reader for MeteredReader {
     }
 }
 
-/// A shard whose reads are counted, with the tenant `acme`.
+/// Creates a shard with the tenant `acme` and a meter on its reads.
 fn metered_shard() -> (TestShard<impl Store>, Arc<Meter>) {
     let directory = tempfile::tempdir().unwrap();
     let meter = Arc::new(Meter::default());
@@ -90,8 +90,8 @@ fn metered_shard() -> (TestShard<impl Store>, Arc<Meter>) {
     (shard, meter)
 }
 
-/// Runs a command until nothing is left, and answers what each run removed. Each reads no more than the bound and one value, and holds no
-/// more than one value and what lies beside it.
+/// Repeats `command` until no work is left and returns the number of rows removed by each run. Asserts that a run reads at most the byte
+/// limit plus one value, and holds at most one value plus overhead.
 fn run_to_completion(shard: &mut TestShard<impl Store>, meter: &Meter, command: &Command, value_bytes: usize) -> Vec<u32> {
     let mut steps = Vec::new();
     loop {
@@ -105,7 +105,7 @@ fn run_to_completion(shard: &mut TestShard<impl Store>, meter: &Meter, command: 
             read <= WorkLimit::STEP.bytes as usize + value_bytes + slack,
             "one entry read {read} bytes"
         );
-        assert!(held <= value_bytes + slack, "one entry held {held} bytes at one time");
+        assert!(held <= value_bytes + slack, "one entry held {held} bytes at once");
         steps.push(removed);
         if !more {
             shard.view().scrub().unwrap();
@@ -117,7 +117,7 @@ fn run_to_completion(shard: &mut TestShard<impl Store>, meter: &Meter, command: 
 const REAP: Command = Command::Reap { limit: WorkLimit::STEP };
 const SWEEP: Command = Command::Sweep { limit: WorkLimit::STEP };
 
-/// Records whose headers are large: what is bounded in bytes is what is read, and only headers are.
+/// Returns puts of records with large headers. The byte limit counts bytes read, and only headers are read.
 fn large_headers(count: u64, bytes: usize, ttl: Ttl) -> impl Iterator<Item = Command> {
     (0..count).map(move |n| {
         let metadata = vec![("m".to_owned(), "v".repeat(bytes))];
@@ -161,7 +161,7 @@ fn reap_is_bounded_in_rows_and_tenant_tombstones() {
     assert_eq!([shard.reap(6), shard.reap(6)], [swept(0, true), swept(0, false)]);
 }
 
-/// Runs these commands, and answers how many of them the first batch had.
+/// Applies the commands and returns how many of them were in the first batch.
 fn first_batch_len(shard: &mut TestShard<impl Store>, commands: impl IntoIterator<Item = Command>) -> usize {
     let mut entries: VecDeque<_> = commands.into_iter().map(|command| shard.entry(command)).collect();
     let len = shard.machine.apply_next_batch(&mut entries).unwrap().len();
@@ -174,7 +174,7 @@ fn batch_is_bounded_by_work_not_by_entry_count() {
     let (mut shard, _) = metered_shard();
     let values = |bytes| (0..10).map(move |n| put(&format!("k{n}"), &"v".repeat(bytes)));
     assert_eq!(first_batch_len(&mut shard, values(4 * MIB)), 4);
-    // Small writes over large values read none of them, those over large headers read as much.
+    // Overwriting a large value does not read it, but overwriting a large header does.
     assert_eq!(first_batch_len(&mut shard, values(1)), 10);
     assert_eq!(first_batch_len(&mut shard, large_headers(10, 4 * MIB, Ttl::Never)), 4);
     assert_eq!(first_batch_len(&mut shard, values(1)), 4);
@@ -187,7 +187,7 @@ fn batch_is_bounded_by_work_not_by_entry_count() {
     shard.view().scrub().unwrap();
 }
 
-/// Takes keys and no values.
+/// A page sink that collects keys and needs no values.
 #[derive(Default)]
 struct KeySink(Vec<String>);
 
@@ -202,7 +202,7 @@ impl PageSink for KeySink {
     }
 }
 
-/// A sweep, a reap, a page of keys, counts, a replacement and a scrub read headers, however large the values are.
+/// Sweeps, reaps, key-only scans, key counts, overwrites and scrubs read only headers, regardless of value size.
 #[test]
 fn background_work_and_limits_never_read_a_large_value() {
     const RECORDS: usize = 200;
@@ -215,7 +215,7 @@ fn background_work_and_limits_never_read_a_large_value() {
     }
     let read = |records: usize, what: &str| {
         let (read, _) = meter.take();
-        // Tables, cursors and rows of expiry lie beside the headers.
+        // The allowance covers the tables, cursors and expiry rows that are read along with the headers.
         assert!(read <= records * BYTES_PER_RECORD, "{what}: {read} bytes for {records} records");
     };
     meter.take();
@@ -245,14 +245,14 @@ fn background_work_and_limits_never_read_a_large_value() {
     }
 }
 
-/// Records that expire at one moment are absent at once, and are counted a few per entry, on every member alike.
+/// Records that expire together are absent immediately. Each entry counts a bounded number of them, the same on every member.
 #[test]
 fn simultaneous_expiries_are_counted_in_steps() {
     let mut shard = TestShard::with_tenant(limits(|limits| limits.quota_keys = 300));
     shard.run_all(expiring(300));
     shard.advance(5_000);
     let counted = |shard: &TestShard| 300 - shard.view().quota_usage(ACME).keys;
-    assert_eq!(shard.run(delete("k299")), deleted(None), "absent, counted or not");
+    assert_eq!(shard.run(delete("k299")), deleted(None), "absent even before it is counted");
     assert_eq!(counted(&shard), 64);
     assert_eq!(shard.usage(), (5 * 300, 0), "readers see none of them");
     assert_eq!(shard.sweep_due(), Some(shard.now_ms));
@@ -260,7 +260,7 @@ fn simultaneous_expiries_are_counted_in_steps() {
     assert_eq!(counted(&shard), 64, "a restarted member has counted no more than the others");
     shard.run(delete("k299"));
     assert_eq!(counted(&shard), 128);
-    // Counted rows and uncounted ones go alike.
+    // A sweep removes both counted and uncounted rows.
     shard.run(sweep_tenant(ACME, ["k000", "k200", "k000"], u64::MAX));
     assert_eq!(shard.usage(), (5 * 298, 0));
     for _ in 0..3 {
@@ -288,7 +288,7 @@ fn key_quota_refusal_reports_uncounted_expiries() {
     assert!(accepted(&shard.put("new", "v")).created);
 }
 
-/// The same log in batches of all kinds and with restarts in between, while more expires than is counted: the same answers and rows.
+/// With more expiries than one entry counts, the same log yields the same responses and rows for any batch size and across restarts.
 #[test]
 fn expiry_counting_is_independent_of_batches_and_restarts() {
     let acme = put_tenant("acme", limits(|limits| limits.quota_keys = 400));
@@ -322,7 +322,7 @@ fn expiry_counting_is_independent_of_batches_and_restarts() {
     }
 }
 
-/// What others have left behind does not keep a tenant's own expired records from making room.
+/// Another tenant's sweep backlog does not prevent a tenant from reclaiming the space of its own expired records.
 #[test]
 fn expired_records_are_found_behind_another_tenants_backlog() {
     let mut shard = TestShard::with_tenant(limits(|limits| limits.quota_storage = 100));
@@ -345,7 +345,7 @@ fn expired_records_are_found_behind_another_tenants_backlog() {
     let expired = shard.view().expired_keys(ACME, shard.now_ms).unwrap();
     assert_eq!((expired.keys.as_slice(), expired.complete), (["old".to_owned()].as_slice(), true));
     let usage = shard.view().quota_usage_at(ACME, shard.now_ms).unwrap();
-    assert!(usage.has_uncounted, "a look at the usage is bounded");
+    assert!(usage.has_uncounted, "reading the usage scans a bounded number of rows");
     let revision = shard.view().revision();
     assert_eq!(shard.run(sweep_tenant(ACME, expired.keys, WorkLimit::STEP.bytes)), swept(1, false));
     assert_eq!(shard.view().revision(), revision + 1);

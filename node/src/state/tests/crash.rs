@@ -1,9 +1,9 @@
-//! What survives what: replay, other batch boundaries, a killed process, a power cut, a newer format.
+//! Recovery tests: replay, different batch boundaries, a killed process, power loss and unsupported formats.
 
 use super::*;
 use crate::storage::RowWrite;
 
-/// A log with every kind of entry.
+/// Builds a log that mixes membership, blank, tenant, write and maintenance entries.
 fn sample_log() -> Vec<CommittedEntry> {
     let mut log = vec![
         CommittedEntry {
@@ -49,7 +49,7 @@ fn sample_log() -> Vec<CommittedEntry> {
     log
 }
 
-/// Applies `log` in batches of this length.
+/// Applies `log` in batches of `batch` entries.
 fn apply_log(shard: &mut TestShard, log: &[CommittedEntry], batch: usize) -> Vec<Response> {
     log.chunks(batch)
         .flat_map(|entries| shard.machine.apply(entries.to_vec()).unwrap())
@@ -91,8 +91,7 @@ fn applied_entries_are_skipped() {
     assert_eq!(shard.dump(), before);
 }
 
-/// The machine is killed at each of several points (dropped, nothing persisted), or its disk goes back to what was durable there; the
-/// whole log is then replayed.
+/// At several points, resets the disk to the rows that were durable there, as after a kill or power loss, and replays the whole log.
 #[test]
 fn replay_after_a_crash_yields_the_same_rows() {
     let log = sample_log();
@@ -111,13 +110,13 @@ fn replay_after_a_crash_yields_the_same_rows() {
         let responses = apply_log(&mut shard, &log, 3);
         assert!(
             responses[..crash].iter().all(|response| *response == Response::None),
-            "the copy had these"
+            "already applied in the copy"
         );
         assert_eq!(shard.dump(), expected, "crash after {crash} entries");
     }
 }
 
-/// The twin of the test above: without `applied` in the batch the replay is seen to go wrong.
+/// Negative control for the test above: replay must diverge if `applied` is not written with the batch.
 #[test]
 fn replay_diverges_without_applied_in_the_batch() {
     let log = sample_log();
@@ -166,7 +165,7 @@ fn failed_batch_is_invisible_and_stops_the_machine() {
     assert!(matches!(shard.machine.persist(), Err(StoreError::Failed)));
 }
 
-/// A member that drains goes on answering for seconds while its successor waits for the directory.
+/// A draining member keeps serving for several seconds while the next process waits for the directory.
 #[test]
 fn stopped_machine_releases_its_files_despite_view_subscribers() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -177,10 +176,10 @@ fn stopped_machine_releases_its_files_despite_view_subscribers() {
     let view = views.latest();
     assert!(
         matches!(view.get(ACME, "k", START), Err(StoreError::Closed)),
-        "an error, not a key that is missing"
+        "expected an error, not a missing key"
     );
     assert!(page(&view, ACME, &ScanRange::default(), max_items(1), START).is_err());
-    assert_eq!(view.tenants().len(), 1, "what is in memory is still known");
+    assert_eq!(view.tenants().len(), 1, "in-memory tables are still readable");
 }
 
 #[test]
@@ -199,7 +198,7 @@ fn newer_format_is_refused_with_its_version() {
     assert_eq!(FjallStore::open(directory.path()).err().unwrap().to_string(), reason);
 }
 
-/// A directory of the program before is refused with what to do about it, and nothing is added to it.
+/// A directory of release 0.1.0 is refused with a remedy, and nothing is added to it.
 #[test]
 fn older_format_is_refused_and_left_unmodified() {
     let directory = tempfile::tempdir().unwrap();
@@ -219,7 +218,7 @@ fn older_format_is_refused_and_left_unmodified() {
     drop(database);
     let error = FjallStore::open(directory.path()).err().unwrap();
     assert!(matches!(error, StoreError::OlderFormat { found: 1 }), "{error}");
-    assert!(!error.is_damage(), "it is not the disk's fault");
+    assert!(!error.is_damage(), "an older format is not disk damage");
     assert_eq!(
         error.to_string(),
         "the state store has format 1 and was not migrated: keep the directory, and start the kvnode that wrote it"

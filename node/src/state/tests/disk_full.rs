@@ -1,14 +1,14 @@
-//! Batches that meet a full disk.
+//! Tests of batches that fail because the disk is full.
 
 use std::io::ErrorKind;
 
 use super::*;
 
-/// How a write fails.
+/// The point at which a write fails.
 #[derive(Clone, Copy)]
 enum Failure {
     BeforeWrite,
-    /// The rows reach the disk, the news of it does not.
+    /// The rows reach the disk, but the write still returns an error.
     AfterWrite,
 }
 
@@ -19,7 +19,7 @@ fn disk_full() -> StoreError {
     }
 }
 
-/// A shard with the record `k`, whose disk is full at the next write.
+/// Creates a shard with the record `k`. Its next write fails with a full disk.
 fn failing_shard(failure: Failure) -> TestShard<impl Store> {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.put("k", "old");
@@ -61,7 +61,7 @@ fn batch_is_applied_once_after_disk_full_and_reopen() {
     }
 }
 
-/// The files go with the last reader: until then the store cannot be opened, and new readers are told to come back.
+/// The files are closed when the last reader is dropped. Until then the store cannot be reopened, and new reads fail with `Reopening`.
 #[test]
 fn reopen_waits_for_readers() {
     let mut shard = failing_shard(Failure::BeforeWrite);
@@ -70,7 +70,7 @@ fn reopen_waits_for_readers() {
     machine.apply(vec![entry(3, START, put("k", "new"))]).unwrap_err();
     let error = machine.reopen().unwrap_err();
     assert!(error.is_locked(), "{error}");
-    assert!(old_view.get(ACME, "k", START).unwrap().is_some(), "who reads already goes on");
+    assert!(old_view.get(ACME, "k", START).unwrap().is_some(), "existing readers continue");
     assert!(matches!(value(views), Err(StoreError::Reopening)));
     drop(old_view);
     machine.reopen().unwrap();
@@ -101,7 +101,7 @@ fn other_errors_are_not_classified_as_disk_full() {
     }
 }
 
-/// The answers of a batch whose rows had reached the disk are found again by its entries, however many answers each of them has.
+/// If the rows of a failed batch reached the disk, its responses are recovered by entry, regardless of how many each entry has.
 #[test]
 fn multi_write_entry_is_applied_once_after_disk_full() {
     for failure in [Failure::BeforeWrite, Failure::AfterWrite] {

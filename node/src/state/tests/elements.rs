@@ -1,10 +1,10 @@
-//! Lists: what pushes and pops leave in rows and counters, and what becomes of the elements of a list that goes.
+//! Tests of lists: the rows and usage after pushes and pops, and reaping the elements of a removed list.
 
 use std::ops::Range;
 
 use super::*;
 
-/// Elements of which some twenty have room in a row.
+/// Returns elements sized so that about twenty fit in a row.
 pub(super) fn numbered(numbers: Range<u32>) -> Vec<String> {
     numbers.map(|number| format!("{number:050}")).collect()
 }
@@ -36,7 +36,7 @@ fn pop(key: &str, end: ListEnd, count: u32) -> Command {
     Command::single(ACME, Operation::Pop(pop))
 }
 
-/// How many elements there are then, and what was taken off.
+/// Returns the list's length after the operation, and the popped elements.
 fn list_result(response: &Response) -> (u64, String) {
     match response.single_result() {
         Some(OpResponse::List(list)) => (list.count, String::from_utf8(list.popped.to_vec()).unwrap()),
@@ -61,7 +61,7 @@ fn push_and_pop_preserve_order() {
     assert_eq!(
         (shard.value("l").as_deref(), shard.usage()),
         (Some("[]"), (1, 1)),
-        "an empty list is still there"
+        "an empty list still exists"
     );
     let revision = shard.view().revision();
     let noop = shard.run(pop("l", ListEnd::Tail, 1));
@@ -113,7 +113,7 @@ fn list_is_bounded_by_size_length_and_quota() {
     );
 }
 
-/// Whatever ends a list gives its bytes back at once, and its elements go in bounded steps.
+/// Every way of removing a list frees its quota immediately. Its elements are reaped in bounded steps.
 #[test]
 fn elements_of_a_removed_list_are_reaped_in_steps() {
     let put_list = |value: &[String]| {
@@ -130,7 +130,7 @@ fn elements_of_a_removed_list_are_reaped_in_steps() {
         ("a deletion", delete("l")),
         ("another value", put("l", "text")),
         ("another list", push("l", ListEnd::Tail, &["new"])),
-        ("the tenant's end", delete_tenant("acme", "uid-1")),
+        ("tenant deletion", delete_tenant("acme", "uid-1")),
     ];
     for (name, removal) in removals {
         let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -139,7 +139,7 @@ fn elements_of_a_removed_list_are_reaped_in_steps() {
         let total = element_rows(&shard.view());
         assert!((80..=110).contains(&total), "{total} rows");
         if name == "another list" {
-            // What has expired and was not swept is in its way.
+            // The new list replaces one that has expired but is not swept yet.
             shard.run(put_with("other", "v", Ttl::Default, Condition::None));
             let set_ttl = Update {
                 key: "l".to_owned(),
@@ -152,7 +152,7 @@ fn elements_of_a_removed_list_are_reaped_in_steps() {
             shard.advance(2_000);
         }
         shard.run(removal);
-        if name != "the tenant's end" {
+        if name != "tenant deletion" {
             assert!(shard.usage().0 < 20, "{name}: {:?}", shard.usage());
         }
         let mut steps = 0;
@@ -190,7 +190,7 @@ fn long_list_survives_a_restart_and_damage_is_detected() {
     assert!(matches!(read, Err(StoreError::Damaged { .. })), "{read:?}");
 }
 
-/// All members do it, and hold what is taken off, until the entry is applied.
+/// Every member performs the pops and holds the popped elements in memory until the entry is applied.
 #[test]
 fn pops_per_write_are_bounded() {
     let mut shard = TestShard::with_tenant(limits(|limits| limits.max_value_size = 8 << 20));
@@ -218,7 +218,11 @@ fn pops_per_write_are_bounded() {
         shard.run(write(total.into(), true)),
         not_written(WritePart::Operation(2), Refusal::WriteTooCostly { limit })
     );
-    assert_eq!(list_result(&shard.run(pop("a", ListEnd::Tail, 1))).0, 0, "nothing was taken before");
+    assert_eq!(
+        list_result(&shard.run(pop("a", ListEnd::Tail, 1))).0,
+        0,
+        "the refused write popped nothing"
+    );
 
     let keys: Vec<String> = (0..11).map(|number| format!("l{number}")).collect();
     for key in &keys {
@@ -226,13 +230,13 @@ fn pops_per_write_are_bounded() {
     }
     let too_many_pops = write(keys.iter().map(|key| pop(key, ListEnd::Tail, 1_000)).collect(), false);
     let Response::Written { results } = shard.run(too_many_pops) else {
-        panic!("it is no list")
+        panic!("expected per-operation results")
     };
     assert_eq!(results.last(), Some(&Err(Refusal::WriteTooCostly { limit: 10_000 })));
     assert!(results.iter().take(10).all(Result::is_ok));
 }
 
-/// Few bytes can ask for a record to be written again and again, with all its metadata.
+/// A small request can rewrite a record many times, each time with all its metadata.
 #[test]
 fn bytes_written_per_write_are_bounded() {
     let mut shard = TestShard::with_tenant(limits(|limits| limits.max_metadata_size = 8 << 10));
@@ -268,13 +272,13 @@ fn bytes_written_per_write_are_bounded() {
     );
 }
 
-/// To push before the first element its row is read, which may be one element of 8 MiB: also for a push that is refused.
+/// A push at the head reads the first row, which may be one 8 MiB element, even if the push is then refused.
 #[test]
 fn list_bytes_read_per_write_are_bounded() {
     let mib = 1 << 20;
     let pushes = |count| {
         let push = push("l", ListEnd::Head, &["y"]).single_operation().cloned().unwrap();
-        assert!(push.needs_own_entry(), "no other write pays for it");
+        assert!(push.needs_own_entry(), "its cost must not delay other writes");
         Command::Write(Write {
             operations: vec![push; count],
             ..Write::single(ACME, Operation::Put(new_put("", "")))
@@ -286,7 +290,7 @@ fn list_bytes_read_per_write_are_bounded() {
     }));
     shard.run(push("l", ListEnd::Tail, &["x".repeat(7 << 20)]));
     let Response::Written { results } = shard.run(pushes(6)) else {
-        panic!("it is no list")
+        panic!("expected per-operation results")
     };
     let (last, others) = results.split_last().unwrap();
     assert!(
@@ -295,7 +299,7 @@ fn list_bytes_read_per_write_are_bounded() {
     );
     assert_eq!(last, &Err(Refusal::WriteTooCostly { limit: 32 * mib }));
 
-    // What the list's own limits refuse reads nothing of it.
+    // A push that exceeds the list's own limits reads none of its rows.
     let mut shard = TestShard::with_tenant(limits(|limits| limits.max_value_size = mib));
     shard.run(push("l", ListEnd::Tail, &["x".repeat(1 << 20)]));
     let mut batch = shard.new_batch();

@@ -1,4 +1,4 @@
-//! Room in a full cache: who goes is said by the write, and nothing goes for one that is refused.
+//! Tests of eviction from a full cache: the write lists the victims, and a refused write evicts nothing.
 
 use kvfleet_api::tenant::Eviction;
 
@@ -11,7 +11,7 @@ fn cache_limits(change: impl FnOnce(&mut TenantLimits)) -> TenantLimits {
     })
 }
 
-/// A cache with room for three records of four bytes, which it has: `a`, `b` and `c`.
+/// Creates a cache whose quota is filled by three records of four bytes each: `a`, `b` and `c`.
 fn full_cache() -> TestShard {
     let mut shard = TestShard::with_tenant(cache_limits(|limits| limits.quota_storage = 12));
     for key in ["a", "b", "c"] {
@@ -49,13 +49,13 @@ fn evicted(shard: &TestShard) -> u64 {
 fn write_evicts_only_the_needed_victims_in_order() {
     let mut shard = full_cache();
     let before = shard.view().revision();
-    // One that is gone, and one that the write names, are passed over.
+    // Victims that do not exist or that the write itself names are skipped.
     let response = shard.run(write(puts(&[("d", "123")]), false, &["x", "d", "b", "a", "c"]));
     assert_eq!(accepted(&response).revision, before + 2, "the eviction has a revision of its own");
     assert_eq!((live_keys(&shard), shard.usage(), evicted(&shard)), ("acd".to_owned(), (12, 3), 1));
     accepted(&shard.run(write(puts(&[("e", "1234567")]), false, &["d", "c", "a"])));
     assert_eq!((live_keys(&shard), shard.usage(), evicted(&shard)), ("ae".to_owned(), (12, 2), 3));
-    // While there is room nothing goes.
+    // Nothing is evicted while there is free space.
     accepted(&shard.run(write(puts(&[("e", "1")]), false, &["a"])));
     accepted(&shard.run(write(puts(&[("b", "1")]), false, &["a", "e"])));
     assert_eq!((live_keys(&shard), evicted(&shard)), ("abe".to_owned(), 3));
@@ -72,7 +72,7 @@ fn refused_write_evicts_nothing() {
         condition: Condition::Present,
         ..new_put("e", "1")
     });
-    // As a whole: `a` goes for the first operation, and the second one is refused.
+    // Atomic write: `a` is evicted for the first operation, then the second is refused.
     let mut operations = puts(&[("d", "123")]);
     operations.push(failing_put);
     let response = shard.run(write(operations, true, &["a", "b", "c"]));
@@ -80,7 +80,7 @@ fn refused_write_evicts_nothing() {
         response,
         not_written(WritePart::Operation(1), Refusal::PreconditionFailed { current: 0 })
     );
-    // Alone: all that may go is too little, or nothing would be enough.
+    // Single operation: the victims free too little, or the record alone exceeds the quota.
     for (value, victims) in [("1234567890", &["a", "b"][..]), ("123456789012", &["a", "b", "c"])] {
         let response = shard.run(write(puts(&[("d", value)]), false, victims));
         assert_eq!(response, over_storage_quota(12, 12, 13 + value.len() as u64, false));
@@ -90,7 +90,7 @@ fn refused_write_evicts_nothing() {
         (digest, revision, 0)
     );
     assert_eq!((live_keys(&shard), shard.usage()), ("abc".to_owned(), (12, 3)));
-    // What was looked at for a refused operation may go for the next one.
+    // Victims restored after a refused operation can be evicted for the next one.
     let response = shard.run(write(puts(&[("d", "1234567890"), ("e", "123")]), false, &["a", "b"]));
     assert!(
         matches!(&response, Response::Written { results } if results[0].is_err() && results[1].is_ok()),
@@ -135,7 +135,7 @@ fn eviction_needs_the_policy_and_expired_victims_count_as_expiries() {
     assert_eq!((changes.get(ChangeKind::Expire), changes.get(ChangeKind::Evict)), (1, 0));
 }
 
-/// What was evicted for a refused operation comes back, and is evicted again for the next one: that is bounded, too.
+/// Victims are restored after a refused operation and evicted again for the next one. The limit counts these repeats too.
 #[test]
 fn evictions_per_write_are_bounded() {
     let mut shard = TestShard::with_tenant(cache_limits(|limits| limits.quota_storage = 4_000));
@@ -145,11 +145,11 @@ fn evictions_per_write_are_bounded() {
     shard.run(write(puts(&records), true, &[]));
     assert_eq!(shard.usage(), (4_000, 1_000));
     let large = "1".repeat(3_999);
-    // All but one may go.
+    // All records but one are victims.
     let mut operations = vec![("a", large.as_str()); 11];
     operations.push(("b", "1"));
     let Response::Written { results } = shard.run(write(puts(&operations), false, &names[1..])) else {
-        panic!("it is no list")
+        panic!("expected per-operation results")
     };
     assert!(results[..10].iter().all(|result| result.as_ref().is_err_and(Refusal::is_quota)));
     let refusal = Refusal::WriteTooCostly { limit: 10_000 };
@@ -157,7 +157,7 @@ fn evictions_per_write_are_bounded() {
     assert_eq!((shard.usage(), evicted(&shard)), ((4_000, 1_000), 0));
 }
 
-/// A cache whose quota was lowered shrinks in steps that are writes without an operation.
+/// After its quota is lowered, a cache shrinks in steps. Each step is a write without operations.
 #[test]
 fn empty_write_shrinks_a_cache_to_its_quota() {
     let mut shard = full_cache();
@@ -174,7 +174,7 @@ fn empty_write_shrinks_a_cache_to_its_quota() {
     );
     shard.run(write(Vec::new(), false, &["a", "c"]));
     assert_eq!((live_keys(&shard), evicted(&shard)), ("c".to_owned(), 2));
-    // A transaction whose half is empty is none of them.
+    // A transaction that takes an empty branch is not such a step.
     shard.run(put_tenant("acme", cache_limits(|limits| limits.quota_keys = 0)));
     let empty_branch = Write {
         operations: Vec::new(),

@@ -1,5 +1,5 @@
-//! The bytes of every command, answer and refusal. A line here changes only with a new format byte and a reader for the old one: these
-//! bytes lie in logs, and members of two versions exchange them.
+//! Golden tests for the encoding of commands, responses, refusals and rows. These bytes are stored on disk and exchanged between members of
+//! different versions, so changing one requires a new format byte and a decoder for the old format.
 
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},
@@ -170,7 +170,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The lines are those of the golden file.
+/// Compares the encodings with a golden file, one per line.
 fn assert_golden(file: &str, encoded: impl Iterator<Item = (&'static str, Bytes)>) {
     let found: String = encoded.map(|(name, bytes)| format!("{name}: {}\n", hex(&bytes))).collect();
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/state/tests/golden").join(file);
@@ -274,7 +274,7 @@ fn row_encoding_is_stable() {
     assert_eq!(Tenant::decode(TenantId(9), &tenant.encode()).unwrap(), tenant);
 }
 
-/// The bytes of a field, as protobuf has them.
+/// Encodes a length-delimited protobuf field.
 fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     [&[number << 3 | 2, bytes.len() as u8], bytes].concat()
 }
@@ -295,14 +295,14 @@ fn unknown_command_is_an_error() {
     let proposal = |command: &[u8]| Proposal::decode(&[&[2], field(2, command).as_slice()].concat().into());
     assert_eq!(proposal(&field(15, b"later")), newer("command"));
     assert_eq!(proposal(b""), newer("command"));
-    // A write with an operation, or a condition, that is not known: to do the rest would be another write.
+    // An unknown operation or condition fails the whole write: applying the rest would be a different write.
     let write = |operation: &[u8]| field(1, &[&[1 << 3, 1], field(4, operation).as_slice()].concat());
     assert_eq!(proposal(&write(&field(15, b"later"))), newer("operation"));
     let condition = [field(1, b"k"), field(2, &field(15, b""))].concat();
     assert_eq!(proposal(&write(&field(2, &condition))), newer("condition"));
     assert_eq!(
         proposal(&field(15, b"later")).unwrap_err().to_string(),
-        "a command of a newer program: upgrade this member"
+        "unknown command from a newer release: upgrade this member"
     );
     assert_eq!(
         Proposal::decode(&Bytes::from_static(&[2, 8, 1])),
@@ -333,7 +333,7 @@ fn value_shares_the_entry_buffer() {
     assert!(bytes.as_ptr_range().contains(&put.value.as_ptr()));
 }
 
-/// Whatever arrives, decoding ends in a value or an error, never in a panic.
+/// Decoding returns a value or an error for any input.
 #[test]
 fn truncated_and_corrupt_input_never_panics() {
     let encoded = commands()
@@ -341,7 +341,11 @@ fn truncated_and_corrupt_input_never_panics() {
         .map(|(_, command)| Proposal { time_ms: TIME, command }.encode());
     for bytes in encoded {
         for end in 0..bytes.len() {
-            assert!(Proposal::decode(&bytes.slice(..end)).is_err(), "cut at {end}: {}", hex(&bytes));
+            assert!(
+                Proposal::decode(&bytes.slice(..end)).is_err(),
+                "truncated at {end}: {}",
+                hex(&bytes)
+            );
         }
         let longer = Bytes::from([bytes.as_ref(), &[0]].concat());
         assert!(Proposal::decode(&longer).is_err(), "no field has number 0");

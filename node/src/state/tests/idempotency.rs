@@ -1,4 +1,4 @@
-//! Writes that are sent again with the key of their request.
+//! Tests of writes that are retried with the same request id.
 
 use super::*;
 use crate::state::{request_id, usage::Usage};
@@ -125,7 +125,7 @@ fn retried_pop_returns_the_same_elements() {
     assert_eq!(shard.value("l").as_deref(), Some("[\"a\"]"));
 }
 
-/// A refusal has changed nothing, so it is not remembered; what was done in part is, with its refusals.
+/// A refused write changes nothing, so it is not cached. A partly applied write is cached with its refusals.
 #[test]
 fn only_effective_writes_are_cached() {
     let mut shard = upgraded_shard(TenantLimits::default());
@@ -171,7 +171,7 @@ fn retry_returns_the_record_as_written() {
         (&b"one"[..], true)
     );
     let large = shard.run(command(&"x".repeat(MAX_INLINE_BYTES + 1)));
-    assert_eq!(large.single_result().unwrap().record(), None, "a large value is not kept twice");
+    assert_eq!(large.single_result().unwrap().record(), None, "a large value is not stored twice");
 }
 
 #[test]
@@ -188,8 +188,8 @@ fn expired_request_ids_are_reaped_in_steps() {
     assert_eq!(shard.value("n").as_deref(), Some("5"), "a millisecond is left");
     shard.advance(1);
     shard.run(with_id(id(0, 1), vec![add(1)]));
-    assert_eq!(shard.value("n").as_deref(), Some("6"), "it is a new request now");
-    assert_eq!(request_rows(&shard), 10, "in the place of the old one");
+    assert_eq!(shard.value("n").as_deref(), Some("6"), "an expired id starts a new request");
+    assert_eq!(request_rows(&shard), 10, "it replaces the old one");
 
     shard.advance(1_100);
     assert!(shard.view().reap_requests_due(shard.now_ms));
@@ -219,7 +219,7 @@ fn request_ids_of_a_deleted_tenant_are_reaped() {
     shard.view().scrub().unwrap();
 }
 
-/// None is forgotten early: it could be done twice then.
+/// New ids are refused instead of evicting old ones, whose writes could then be applied twice.
 #[test]
 fn request_id_storage_is_bounded_per_tenant() {
     let mut shard = upgraded_shard(limits(|limits| limits.quota_storage = 1_000));
@@ -241,7 +241,7 @@ fn request_id_storage_is_bounded_per_tenant() {
     );
     assert!(
         matches!(command(1).apply(&mut batch, START).unwrap(), Response::Written { .. }),
-        "a known one is answered"
+        "a retry still gets its cached response"
     );
     assert!(matches!(
         Command::single(ACME, add(1)).apply(&mut batch, START).unwrap(),

@@ -1,4 +1,4 @@
-//! The feature level: it rises one by one, and a program goes on with no data above what it knows.
+//! Tests of the feature level: it rises in single steps, and a member refuses data above the level that it supports.
 
 use super::*;
 use crate::state::snapshot::{SnapshotError, SnapshotReceiver, SnapshotStream};
@@ -9,7 +9,7 @@ fn raise(level: u32) -> Command {
     Command::RaiseLevel { level: Level(level) }
 }
 
-/// A machine that knows up to this level, over what is in the directory.
+/// Opens a state machine that supports feature levels up to `level`.
 fn open_up_to(directory: &Path, level: Level) -> Result<(Machine<FjallStore>, Views), StoreError> {
     Machine::open_with_max_level(FjallStore::open(directory).unwrap(), level)
 }
@@ -24,7 +24,7 @@ fn level_starts_at_first_and_rises_in_single_steps() {
     assert_eq!(shard.run(raise(1)), Response::Level(Level(2)), "it never falls");
     assert_eq!(shard.run(raise(2)), Response::Level(Level(2)));
     assert_eq!(shard.view().level(), Level(2));
-    assert_eq!(shard.view().revision(), 0, "a level is no write");
+    assert_eq!(shard.view().revision(), 0, "raising the level takes no revision");
     assert_eq!(shard.reopen().view().level(), Level(2));
 }
 
@@ -38,7 +38,7 @@ fn rows_of_a_higher_level_are_refused_and_left_unmodified() {
     for _ in 0..2 {
         let error = open_up_to(directory.path(), Level::FIRST).err().unwrap();
         assert_eq!(error.to_string(), NEWER_LEVEL_ERROR);
-        assert!(!error.is_damage(), "a newer program reads it");
+        assert!(!error.is_damage(), "a newer release can read it");
         assert_eq!(dump(directory.path()), before);
     }
     let (_machine, views) = open_up_to(directory.path(), Level::NEWEST).unwrap();
@@ -60,12 +60,12 @@ fn raise_to_an_unsupported_level_is_not_applied() {
             entry(4, START, put("l", "v")),
         ]
     };
-    // The same again when it is started again.
+    // The result is the same after a restart.
     for _ in 0..2 {
         let (mut machine, views) = open_up_to(directory.path(), Level::FIRST).unwrap();
         assert_eq!(machine.apply(entries()).unwrap_err().to_string(), NEWER_LEVEL_ERROR);
         assert_eq!(views.latest().applied().unwrap().index, 1);
-        assert!(machine.apply(entries()).is_err(), "it takes no more");
+        assert!(machine.apply(entries()).is_err(), "the machine has stopped");
         drop((machine, views));
         assert_eq!(dump(directory.path()), before);
     }
@@ -90,7 +90,7 @@ fn snapshot_of_a_higher_level_is_refused_at_its_header() {
     };
     let (error, created) = begin(Level::FIRST);
     assert_eq!(error.to_string(), NEWER_LEVEL_ERROR);
-    assert!(!created, "no place was made for its rows");
+    assert!(!created, "no store was created for its rows");
     assert!(matches!(
         begin(Level::NEWEST),
         (SnapshotError::Store(StoreError::NotReplaceable), true)

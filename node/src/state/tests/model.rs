@@ -1,5 +1,5 @@
-//! Random commands against a model that is too simple to be wrong: a map, searched from end to end for every question.
-//! The seed is printed; `KVFLEET_SEED` replays it.
+//! Runs random commands against the state machine and a simple model: a map that is scanned in full for every query. The seed is printed,
+//! and `KVFLEET_SEED` replays it.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +42,7 @@ impl PendingRange {
 #[derive(Clone, Default)]
 struct Model {
     rows: BTreeMap<(u32, String), Row>,
-    /// Range deletes that are not finished, the oldest first.
+    /// Unfinished range deletes, oldest first.
     ranges: Vec<PendingRange>,
     revision: u64,
     clock: u64,
@@ -77,7 +77,8 @@ impl Model {
         self.ranges.iter().any(|range| range.tenant == tenant)
     }
 
-    /// Removes a record that is absent: it has expired, or a range delete hides it. The first that does counts it, if it was there then.
+    /// Removes a record that has expired or is hidden by a range delete. The oldest range that hides it counts it as deleted, if it was
+    /// live when that range was deleted.
     fn remove_absent(&mut self, id: &(u32, String)) {
         let Some(row) = self.rows.remove(id) else { return };
         self.revision += 1;
@@ -124,7 +125,7 @@ impl Model {
             let mut rows = self.rows.iter();
             assert!(
                 !rows.any(|((owner, key), row)| range.hides(*owner, key, row)),
-                "deleted records are back"
+                "deleted records would reappear"
             );
         }
         range_deleted(revision, deleted, more)
@@ -294,7 +295,7 @@ fn operation(rng: &mut Rng, revision: u64) -> Operation {
     Operation::Put(Put { ttl, condition, ..put })
 }
 
-/// Half of the writes have one operation, the others up to six, and some checks.
+/// Generates a command. About half of the writes have one operation; the others have up to six, and some checks.
 fn command(rng: &mut Rng, revision: u64, view: &View) -> Command {
     let tenant = TenantId(1 + rng.u64(..TENANTS.len() as u64) as u32);
     match rng.u64(..12) {
@@ -305,7 +306,7 @@ fn command(rng: &mut Rng, revision: u64, view: &View) -> Command {
             tenant,
             prefix: "k".repeat(rng.u64(..8) as usize),
         },
-        // As its proposer has looked, while other commands came in between.
+        // The keys come from an older view, as when other commands are applied between the proposer's read and its entry.
         11 => match view.hidden_keys(tenant, None, rng.u64(..4) as usize).unwrap() {
             Some(hidden) => Command::reap_range(tenant, hidden),
             None => Command::single(tenant, operation(rng, revision)),
@@ -359,7 +360,7 @@ fn run_model(rng: &mut Rng) {
         let mut expected = Vec::new();
         for _ in 0..=rng.u64(..8) {
             time_ms += rng.u64(..400);
-            // A leader's stamp may lie behind an earlier one.
+            // A leader's timestamp may be earlier than that of a previous entry.
             let entry_ms = time_ms - rng.u64(..300).min(time_ms - START);
             let command = command(rng, model.revision, &view);
             expected.push(model.apply(entry_ms, &command));
@@ -394,7 +395,7 @@ fn compare(view: &View, model: &Model, now: u64) {
     let expected = earliest
         .filter(|earliest| *earliest <= horizon)
         .map(|earliest| earliest.max(model.clock));
-    assert_eq!(due, expected, "when a sweep is due");
+    assert_eq!(due, expected, "time of the next sweep");
     for tenant in 1..=TENANTS.len() as u32 {
         let live = model.live(tenant, now);
         let used = view.used(TenantId(tenant), now).unwrap();
@@ -408,7 +409,7 @@ fn compare(view: &View, model: &Model, now: u64) {
     }
 }
 
-/// What is seen before a write is proposed is what the state machine would decide.
+/// Asserts that the quota check before a proposal matches the state machine's decision.
 fn check_precheck(rng: &mut Rng, view: &View, model: &Model, now: u64) {
     for (tenant, name) in (1..).zip(TENANTS) {
         let Operation::Put(put) = operation(rng, 0) else { continue };
@@ -422,7 +423,7 @@ fn check_precheck(rng: &mut Rng, view: &View, model: &Model, now: u64) {
             assert_eq!(
                 decision,
                 Ok(()),
-                "a glance may see a refusal that is none, never the other way round"
+                "the in-memory check may refuse wrongly, but must never accept wrongly"
             );
         }
     }

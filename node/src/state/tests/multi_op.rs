@@ -1,4 +1,4 @@
-//! Writes of many operations: what a refusal leaves, who sees whom, and how the answers say it. The model has them at random.
+//! Tests of writes with several operations: rollback, visibility between operations, and responses. `model` covers random combinations.
 
 use super::*;
 use crate::state::write::with_savepoint;
@@ -30,7 +30,7 @@ fn created_at(revision: u64) -> OpOutcome {
     }))
 }
 
-/// One operation is refused; the others are done, each with its revision, and each sees those before it.
+/// One operation is refused and the others are applied. Each takes its own revision and sees the earlier ones.
 #[test]
 fn operations_are_refused_individually() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -101,7 +101,7 @@ fn checks_run_before_operations() {
     assert_eq!(response, written(3, true, None));
 }
 
-/// The refusal of an operation is told apart from that of the write: `TestShard::run` does not show it.
+/// The response distinguishes a refused operation from a refused write. `TestShard::run` hides this difference.
 #[test]
 fn tenant_errors_refuse_the_write_and_record_errors_the_operation() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -127,7 +127,7 @@ fn parts_per_write_are_bounded() {
     assert!(matches!(shard.run(deletes(Write::MAX_PARTS)), Response::Written { results } if results.len() == Write::MAX_PARTS));
 }
 
-/// An operation that finds only after its first change that it cannot be done.
+/// Simulates an operation that is refused after it has made its first change.
 #[test]
 fn late_refusal_is_rolled_back() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -143,5 +143,5 @@ fn late_refusal_is_rolled_back() {
     assert_eq!(refused.unwrap(), Err(Refusal::TtlTooShort));
     assert_eq!((batch.tables.revision, batch.tables.digest, batch.usage(ACME)), before);
     assert!(batch.record(ACME, "a").unwrap().is_some());
-    assert_eq!(batch.undo_len(), 0, "nothing is noted any more");
+    assert_eq!(batch.undo_len(), 0, "the undo log is empty");
 }

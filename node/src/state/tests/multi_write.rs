@@ -1,4 +1,4 @@
-//! Entries of many writes.
+//! Tests of log entries that hold several writes.
 
 use std::collections::VecDeque;
 
@@ -22,7 +22,7 @@ fn each_write_has_its_own_time_revision_and_response() {
     assert_eq!((record("a").revision, record("b").revision), (4, 3));
 }
 
-/// As one entry, or one write per entry: the rows are the same but for how far the log is applied.
+/// One entry with all writes and one entry per write yield the same rows, except for the applied index.
 #[test]
 fn multi_write_entry_matches_separate_entries() {
     let commands = || (0..50).map(|n| (START + n, put(&format!("k{}", n % 7), &n.to_string())));
@@ -39,7 +39,7 @@ fn multi_write_entry_matches_separate_entries() {
     assert_eq!(together.view().clock_ms(), separate.view().clock_ms());
 }
 
-/// `applied` names entries: a batch that is large enough ends behind the entry that has made it so, never inside of it.
+/// `applied` identifies whole entries, so a batch ends after the entry that filled it, never inside it.
 #[test]
 fn entry_is_never_split_across_batches() {
     let mut shard = TestShard::with_tenant(limits(|limits| limits.max_value_size = 8 << 20));
@@ -64,7 +64,7 @@ fn skipped_entry_yields_one_response_per_write() {
     assert_eq!(shard.view().revision(), 4);
 }
 
-/// However many writes an entry holds, it counts as many expired records as an entry of one.
+/// An entry counts the same number of expired records regardless of how many writes it holds.
 #[test]
 fn expiries_are_counted_once_per_entry() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());

@@ -23,7 +23,7 @@ fn only_effective_writes_take_a_revision() {
     assert_eq!(
         shard.put("a", "3"),
         written(5, true),
-        "no revision is used again, also not after delete and recreate"
+        "revisions are not reused, even after delete and recreate"
     );
     assert_eq!(shard.view().revision(), 5);
 }
@@ -75,7 +75,7 @@ fn overwrite_keeps_only_the_creation_revision_and_time() {
         (3, START + 100, None)
     );
     shard.advance(10_000);
-    assert_eq!(shard.value("a").as_deref(), Some("2"), "the first expiry is forgotten");
+    assert_eq!(shard.value("a").as_deref(), Some("2"), "the first expiry no longer applies");
     assert_eq!(shard.sweep(10), swept(0, false));
 }
 
@@ -204,7 +204,7 @@ async fn view_is_immutable_and_waiters_get_the_next() {
     assert_eq!(
         views.wait_applied(4).await.err(),
         Some(Stopped),
-        "no reader waits for a machine that is gone"
+        "readers do not wait for a stopped machine"
     );
     assert!(views.wait_applied(3).await.is_ok());
 }
@@ -235,7 +235,7 @@ async fn batch_wakes_only_due_waiters() {
         assert_eq!(
             waiting.await.unwrap(),
             (Ok(()), 2),
-            "once when it began, once when its number was reached"
+            "polled once at the start and once when its target was reached"
         );
     }
 }

@@ -57,7 +57,7 @@ fn key_quota_counts_live_keys() {
     assert!(!accepted(&shard.put("b", "2")).created);
     shard.advance(1_000);
     assert_eq!(shard.usage().1, 1);
-    // An expired key leaves room at once, swept or not.
+    // An expired key frees its slot immediately, even before it is swept.
     assert!(accepted(&shard.put("c", "1")).created);
     assert_eq!(shard.put("a", "2"), over_key_quota(2, false));
     assert_eq!(shard.usage().1, 2);
@@ -75,7 +75,7 @@ fn refusal_reports_whether_a_sweep_would_help() {
     assert_eq!(
         shard.put("a", "1234567890"),
         over_storage_quota(10, 5, 11, false),
-        "its own expired row is given back by the write itself"
+        "the write itself frees the expired row that it replaces"
     );
     assert_eq!(shard.sweep(10), swept(1, false));
     accepted(&shard.put("b", "12345"));
@@ -109,7 +109,7 @@ fn racing_writes_of_one_batch_cannot_both_fit() {
     assert_eq!(responses, [written(2, true, None), over_storage_quota(10, 6, 12, false)]);
 }
 
-/// Notes which keyspace each read goes to.
+/// Records the keyspace of every read.
 struct RecordingReader {
     reader: Arc<dyn Reader>,
     log: ReadLog,
@@ -129,7 +129,7 @@ impl Reader for RecordingReader {
     }
 }
 
-/// A write looks for the record that it replaces, whatever the quota. What the tenant uses is in memory. (covers row 24)
+/// A write always reads the record that it replaces. The tenant's usage is in memory. (covers row 24)
 #[test]
 fn quota_check_does_not_read_the_store() {
     let log = ReadLog::default();
@@ -151,7 +151,7 @@ fn quota_check_does_not_read_the_store() {
     assert_eq!(reads(), [Keyspace::Records], "a new key that fits");
     assert_eq!(shard.put("d", ""), over_storage_quota(10, 10, 11, false));
     assert_eq!(reads(), [Keyspace::Records], "a new key that is refused");
-    // What the port asks before it proposes a write.
+    // The check that the data port runs before it proposes a write.
     let view = shard.view();
     let tenant = view.tenant("acme").unwrap();
     assert!(view.check_quota(&tenant, 1).is_err() && view.check_quota(&tenant, 0).is_ok());

@@ -1,4 +1,4 @@
-//! Range deletes: what is absent at once, and what goes later.
+//! Tests of range deletes: records are hidden immediately and reaped later.
 
 use std::{
     collections::BTreeSet,
@@ -13,17 +13,17 @@ fn delete_range(prefix: &str) -> Command {
     Command::DeleteRange { tenant, prefix }
 }
 
-/// Removes so many records that the oldest range delete hides, as the leader does.
+/// Reaps up to `max_keys` records hidden by the oldest range delete, as the leader does.
 fn reap(shard: &mut TestShard, max_keys: usize) -> Response {
     let hidden = shard
         .view()
         .hidden_keys(ACME, None, max_keys)
         .unwrap()
-        .expect("a range delete is not finished");
+        .expect("a range delete is pending");
     shard.run(Command::reap_range(ACME, hidden))
 }
 
-/// Each a record, in writes of a thousand.
+/// Writes one record per key, 1,000 per write.
 fn fill(shard: &mut TestShard<impl Store>, keys: impl Iterator<Item = String>) {
     let keys: Vec<_> = keys.collect();
     for keys in keys.chunks(1_000) {
@@ -41,7 +41,7 @@ fn deletions(shard: &TestShard) -> (u64, u64) {
     (changes.get(ChangeKind::Delete), changes.get(ChangeKind::Expire))
 }
 
-/// What every kind of read finds below a prefix.
+/// Returns the visible keys under `prefix`, and asserts that every read path agrees on them.
 fn visible_keys(shard: &TestShard, prefix: &str) -> Vec<String> {
     let view = shard.view();
     let range = ScanRange {
@@ -72,7 +72,7 @@ fn reaped_range_leaves_no_rows() {
     shard.run(put_with("a/3", "v", Ttl::For(1_000), Condition::None));
     shard.advance(1_000);
     assert_eq!(shard.run(delete_range("a/")), range_deleted(8, 0, true));
-    // One that has expired was not there: three deletions, and an expiry.
+    // The expired record was already absent: three deletions and one expiry.
     assert_eq!(reap(&mut shard, 10), range_deleted(8, 3, false));
     assert_eq!((deletions(&shard), shard.usage(), shard.view().revision()), ((3, 1), (4, 2), 12));
     let may_have = |shard: &TestShard, prefix: &str| shard.view().may_have_prefix(ACME, prefix, shard.now_ms).unwrap();
@@ -90,7 +90,7 @@ fn reaped_range_leaves_no_rows() {
     );
 }
 
-/// Whatever is read or written, a record that a range delete hides is not there, before and after a restart.
+/// A record hidden by a range delete is absent for every read and write, also after a restart.
 #[test]
 fn deleted_range_is_hidden_before_it_is_reaped() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -98,7 +98,7 @@ fn deleted_range_is_hidden_before_it_is_reaped() {
     shard.run(delete_range("a/"));
     let mut shard = shard.reopen();
     assert_eq!(visible_keys(&shard, "a/"), [""; 0]);
-    assert_eq!(shard.usage().1, 10, "they take room until they are removed");
+    assert_eq!(shard.usage().1, 10, "they count against the quota until reaped");
 
     assert_eq!(shard.run(delete("a/3")), deleted(None));
     assert_eq!(shard.run(put_with("a/4", "new", Ttl::Never, Condition::Present)), unmet(0));
@@ -116,11 +116,11 @@ fn deleted_range_is_hidden_before_it_is_reaped() {
         not_written(WritePart::Check(0), Refusal::PreconditionFailed { current: 0 })
     );
     assert_eq!(visible_keys(&shard, "a/"), ["a/5"]);
-    // Three were met by writes, one was replaced, and all ten are counted.
+    // Writes removed three records and replaced one. All ten count as deleted.
     assert_eq!(reap(&mut shard, 10), range_deleted(12, 10, false));
 }
 
-/// The one thing that must hold: what was written after a range delete survives its removal, step by step, over restarts.
+/// The key invariant: a record written after a range delete survives every reap step, also across restarts.
 #[test]
 fn record_written_after_a_range_delete_survives() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -131,7 +131,7 @@ fn record_written_after_a_range_delete_survives() {
         shard.put(key, "new");
         kept.insert(key.to_owned());
         writes += 1;
-        // A write between the look and the removal.
+        // A write lands between listing the hidden keys and reaping them.
         let hidden = shard.view().hidden_keys(ACME, None, 1 + steps % 2).unwrap().unwrap();
         if let Some(next) = hidden.keys.first().cloned() {
             shard.put(&next, "newer");
@@ -150,11 +150,11 @@ fn record_written_after_a_range_delete_survives() {
     }
     assert!(visible_keys(&shard, "a/").iter().eq(&kept));
     assert_eq!(shard.usage().1, kept.len() as u64);
-    // The tenant, ten records and their deletions, the range delete, and what was written since: each has a revision.
+    // One revision each for the tenant, the ten puts, the ten deletions, the range delete and the later writes.
     assert_eq!(shard.view().revision(), 1 + 10 + 10 + 1 + writes);
 }
 
-/// Two looks at the same time: the one that comes later takes nothing back.
+/// Several reaps are prepared from the same view. One that is applied later undoes no progress.
 #[test]
 fn stale_reap_changes_nothing() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -175,7 +175,7 @@ fn stale_reap_changes_nothing() {
     );
 }
 
-/// A record that a range delete hides and that expires before it is removed was deleted; one that had expired before was not.
+/// A hidden record that expires before it is reaped counts as deleted. One that expired before the range delete counts as expired.
 #[test]
 fn earlier_of_delete_and_expiry_is_reported() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -185,7 +185,7 @@ fn earlier_of_delete_and_expiry_is_reported() {
     shard.advance(1_000);
     shard.run(delete_range("a/"));
     shard.advance(1_000);
-    assert_eq!(shard.sweep(10), swept(2, false), "a sweep may meet them first");
+    assert_eq!(shard.sweep(10), swept(2, false), "a sweep may remove them first");
     assert_eq!(deletions(&shard), (1, 1));
     assert_eq!(reap(&mut shard, 10), range_deleted(5, 2, false));
     assert_eq!((deletions(&shard), shard.usage()), ((2, 1), (0, 0)));
@@ -211,7 +211,7 @@ fn pending_range_deletes_are_bounded_and_removed_with_the_tenant() {
     assert!(shard.dump().iter().all(|(keyspace, ..)| *keyspace == Keyspace::Meta));
 }
 
-/// Counts what is read: rows by their keys, and ranges.
+/// Counts point reads (index 0) and range reads (index 1).
 struct CountingReader(Arc<dyn Reader>, Arc<[AtomicUsize; 2]>);
 
 impl Reader for CountingReader {
@@ -226,8 +226,8 @@ impl Reader for CountingReader {
     }
 }
 
-/// All members wait while an entry is applied, so what a range delete costs must not depend on how many records it is for, nor on how many
-/// were deleted there before: no range is read.
+/// Applying an entry blocks every member, so the cost of a range delete must not depend on how many records it covers or how many were
+/// deleted there before.
 #[test]
 fn range_delete_entries_never_scan_the_store() {
     const KEYS: usize = 12_000;

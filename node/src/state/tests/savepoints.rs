@@ -1,4 +1,4 @@
-//! What is rolled back was never done: random changes, taken back, against a draft that never made them.
+//! Tests of savepoints: a batch that rolls back random changes must equal a batch that never made them.
 
 use fastrand::Rng;
 
@@ -7,7 +7,7 @@ use crate::{state::batch::FinishedBatch, storage::RowWrite};
 
 const TENANTS: u64 = 3;
 
-/// A shard with three tenants, some records, and some that have expired and wait.
+/// Creates a shard with three tenants and some records, a third of which are about to expire.
 fn sample_shard() -> TestShard {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.run(put_tenant("second", TenantLimits::default()));
@@ -42,7 +42,7 @@ fn steps(batch: &mut Batch, numbers: &[u64]) {
     numbers.iter().for_each(|number| step(batch, *number));
 }
 
-/// One change; which one follows from the number.
+/// Makes one change, selected by `number`.
 fn step(batch: &mut Batch, number: u64) {
     let tenant = TenantId(1 + u32::try_from(number / 16 % TENANTS).unwrap());
     let key = format!("k{}", number / 64 % 16);
@@ -90,7 +90,7 @@ fn step(batch: &mut Batch, number: u64) {
     }
 }
 
-/// Everything that the draft has made.
+/// Finishes the batch and returns its row writes, changes and tables.
 fn outcome(batch: Batch) -> (Vec<RowWrite>, Vec<Change>, String) {
     let FinishedBatch {
         tables, writes, changes, ..
@@ -138,7 +138,7 @@ fn rollback_leaves_no_trace() {
         steps(&mut batch, &after);
         assert_eq!(outcome(batch), outcome(reference), "seed {seed}");
     }
-    assert!(changed > 300, "{changed}: most rounds have something to take back");
+    assert!(changed > 300, "{changed}: most rounds must have changes to roll back");
 }
 
 #[test]

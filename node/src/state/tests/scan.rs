@@ -21,7 +21,7 @@ fn keys(shard: &TestShard, range: &ScanRange, limits: ScanLimits) -> (String, Op
 #[test]
 fn ranges_are_bytewise_and_every_bound_holds() {
     let shard = sample_shard();
-    // Prefix, start, end and where the last page ended; none is "".
+    // Prefix, start, end and the last key of the previous page; "" means unset.
     for (prefix, start, end, start_after, reverse, expected) in [
         ("", "", "", "", false, "a a/1 a/2 a/2/x b z é"),
         ("a/", "", "", "", false, "a/1 a/2 a/2/x"),
@@ -31,7 +31,7 @@ fn ranges_are_bytewise_and_every_bound_holds() {
         ("", "", "", "a/2", false, "a/2/x b z é"),
         ("", "", "", "a/2", true, "a/1 a"),
         ("a", "a/1", "a/2/x", "a/1", false, "a/2"),
-        // An empty interval is no error.
+        // An empty interval is not an error.
         ("", "z", "a", "", false, ""),
         ("nothing", "", "", "", false, ""),
     ] {
@@ -80,7 +80,7 @@ fn pages_join_without_gap_or_repetition() {
 
 #[test]
 fn full_page_ends_before_the_record_that_does_not_fit() {
-    /// Has room for so many.
+    /// Accepts a fixed number of records.
     struct BoundedSink(usize);
     impl PageSink for BoundedSink {
         fn add(&mut self, _: &str, _: &Record) -> bool {
@@ -101,7 +101,7 @@ fn full_page_ends_before_the_record_that_does_not_fit() {
     assert_eq!(scan(7), PageEnd::Complete);
 }
 
-/// Counts what readers read.
+/// Counts the rows that range reads return.
 struct CountingReader {
     reader: Arc<dyn Reader>,
     rows: Arc<AtomicUsize>,
@@ -155,11 +155,11 @@ fn page_ends_at_its_work_limit_and_the_next_resumes() {
             (3, "k19".to_owned()),
             "two pages of 7 rows, and one of 6"
         );
-        // A row has its key, its value and some bytes about it: the fourth reaches the limit.
+        // A row costs its key, its value and some overhead, so the fourth reaches the limit.
         assert_eq!(
             scan_all(few_bytes, reverse),
             (6, "k19".to_owned()),
-            "five pages of 4 rows, and one that finds nothing after them"
+            "five pages of 4 rows, then an empty one"
         );
     }
 }
@@ -193,10 +193,10 @@ fn cancelled_scan_stops_at_the_next_row() {
         &mut RecordSink::default(),
     );
     assert_eq!(end.unwrap(), PageEnd::Cancelled);
-    assert_eq!(rows.load(Ordering::SeqCst), 2, "not one more");
+    assert_eq!(rows.load(Ordering::SeqCst), 2, "no further row is read");
 }
 
-/// Takes keys, and prefixes with a star.
+/// Collects keys, and common prefixes with `*` appended.
 #[derive(Default)]
 struct PrefixSink(Vec<String>);
 

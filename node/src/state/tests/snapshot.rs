@@ -1,4 +1,4 @@
-//! A state as frames, and back; and everything that must not pass for one.
+//! Tests of streaming and installing snapshots, including streams that must be refused.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,7 @@ use crate::{
     storage::{BulkLoader, FjallStoreManager, Row, StoreManager},
 };
 
-/// A shard with records, expiring ones, a deleted tenant and a membership.
+/// Creates a shard with records (some expiring), a list, a tombstone, a deleted tenant and a membership.
 fn sample_shard() -> TestShard {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
     shard.index += 1;
@@ -32,7 +32,7 @@ pub(super) fn frames(view: &Arc<View>) -> Vec<Bytes> {
     SnapshotStream::new(Arc::clone(view), ORIGIN).unwrap().map(Result::unwrap).collect()
 }
 
-/// Rows that are kept in memory: what is tested here comes before the disk.
+/// Keeps rows in memory, for tests of the checks that run before anything is written to disk.
 struct MemoryLoader(Vec<(Keyspace, Row)>);
 
 impl BulkLoader for MemoryLoader {
@@ -62,7 +62,7 @@ pub(super) fn receive_into(
     receiver.finish()
 }
 
-/// A shard without entries that can receive a state, and where it does.
+/// Creates an empty shard that can install a snapshot, and returns it with its store manager.
 pub(super) fn empty_target() -> (TestShard, Arc<dyn StoreManager<Store = FjallStore>>) {
     let directory = tempfile::tempdir().unwrap();
     let store = FjallStoreManager::open(directory.path()).unwrap();
@@ -70,11 +70,11 @@ pub(super) fn empty_target() -> (TestShard, Arc<dyn StoreManager<Store = FjallSt
     (TestShard::from_store(store, directory), stores)
 }
 
-/// Files go with their last reader, on a thread of their own.
+/// A background thread deletes the files after their last reader is dropped.
 fn wait_until_removed(path: &Path) {
     let deadline = Instant::now() + Duration::from_secs(30);
     while path.exists() {
-        assert!(Instant::now() < deadline, "{} stays", path.display());
+        assert!(Instant::now() < deadline, "{} was not removed", path.display());
         std::thread::yield_now();
     }
 }
@@ -104,7 +104,7 @@ fn snapshot_round_trips() {
     assert_eq!(installed.get(ACME, "k150", START).unwrap(), None, "hidden here, too");
     installed.scrub().unwrap();
 
-    // Both go on alike, also after a restart.
+    // Both shards apply further entries identically, and have the same rows after a restart.
     target.index = source.index;
     let apply_more = |shard: &mut TestShard| {
         shard.advance(5_000);
@@ -123,7 +123,7 @@ fn snapshot_round_trips() {
 fn incomplete_or_corrupt_stream_is_refused() {
     let view = sample_shard().view();
     let intact = frames(&view);
-    assert!(intact.len() > 4, "there have to be several frames of rows");
+    assert!(intact.len() > 4, "the test needs several frames of rows");
     receive(&intact, ORIGIN).unwrap();
     let refused = |frames: &[Bytes], what: &str| {
         let error = receive(frames, ORIGIN).expect_err(what).to_string();
@@ -131,7 +131,7 @@ fn incomplete_or_corrupt_stream_is_refused() {
         error
     };
     for end in 1..intact.len() {
-        refused(&intact[..end], "cut");
+        refused(&intact[..end], "the stream is truncated");
     }
     for position in 0..intact.len() {
         let mut frames = intact.clone();
@@ -139,7 +139,7 @@ fn incomplete_or_corrupt_stream_is_refused() {
         refused(&frames, "a frame is missing");
         let mut frames = intact.clone();
         frames.insert(position, intact[position].clone());
-        refused(&frames, "a frame comes twice");
+        refused(&frames, "a frame is duplicated");
     }
     for index in 1..intact.len() {
         let mut frames = intact.clone();
@@ -150,7 +150,7 @@ fn incomplete_or_corrupt_stream_is_refused() {
         for cut in [0, 1, frame.len() / 2, frame.len() - 1] {
             let mut frames = intact.clone();
             frames[index] = frame.slice(..cut);
-            refused(&frames, "a frame is cut");
+            refused(&frames, "a frame is truncated");
         }
         for bit in (0..frame.len() * 8).step_by(frame.len() / 8 + 61) {
             let mut bytes = frame.to_vec();
@@ -166,7 +166,7 @@ fn incomplete_or_corrupt_stream_is_refused() {
     assert!(refused(&frames, "too large").contains("at most"));
 }
 
-/// Each frame is good by itself, and the row is none that the state keeps a digest of: only the digest of the whole shows it.
+/// Every frame has a valid checksum and the state digest does not cover this row, so only the stream digest detects the change.
 #[test]
 fn modified_row_with_a_valid_checksum_is_refused() {
     let mut frames = frames(&sample_shard().view());
@@ -187,7 +187,7 @@ fn modified_row_with_a_valid_checksum_is_refused() {
     bytes[body_len..].copy_from_slice(&checksum.to_be_bytes());
     frames[index] = bytes.into();
     let error = receive(&frames, ORIGIN).map(drop).unwrap_err().to_string();
-    assert!(error.contains("its digest is"), "{error}");
+    assert!(error.contains("stream digest mismatch"), "{error}");
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn snapshot_of_another_shard_or_cluster_is_refused() {
     assert_eq!(
         receive(&frames, shard).unwrap_err().to_string(),
         format!(
-            "the snapshot is of cluster {0} shard 3, this member of cluster {0} shard 4",
+            "the snapshot is from cluster {0} shard 3, but this member is in cluster {0} shard 4",
             ORIGIN.cluster
         )
     );
@@ -225,7 +225,7 @@ fn corrupt_row_is_detected_and_aborts_the_stream() {
     let sent: Vec<_> = SnapshotStream::new(view, ORIGIN).unwrap().collect();
     assert!(
         matches!(sent.last(), Some(Err(SnapshotError::Store(StoreError::DigestMismatch { .. })))),
-        "it has no end"
+        "the stream must fail before its end frame"
     );
 }
 
@@ -234,7 +234,7 @@ fn empty_state_has_no_snapshot() {
     assert!(SnapshotStream::new(TestShard::new().view(), ORIGIN).is_err());
 }
 
-/// The digest of a store that was written before there was one follows from its rows.
+/// A store without a digest row gets its digest computed on open.
 #[test]
 fn missing_digest_is_computed_from_the_rows() {
     let shard = sample_shard();
@@ -243,7 +243,7 @@ fn missing_digest_is_computed_from_the_rows() {
     assert_eq!(shard.view().digest(), expected);
 }
 
-/// Members apply the same log in other batches, and compare all the same.
+/// Members batch the same log differently, but their checkpoints must be comparable.
 #[test]
 fn checkpoints_do_not_depend_on_batches() {
     let log: Vec<CommittedEntry> = std::iter::once(entry(1, START, put_tenant("acme", TenantLimits::default())))
@@ -265,7 +265,7 @@ fn checkpoints_do_not_depend_on_batches() {
     assert_ne!(found[0].digest, found[1].digest);
 }
 
-/// What a start finds at each point of an installation: the old state or the new one, whole, and nothing beside it.
+/// A restart at any point of an install finds either the complete old state or the complete new one, and no other store directory.
 #[test]
 fn crash_during_install_leaves_the_old_or_the_new_state() {
     let source = sample_shard();
@@ -300,9 +300,9 @@ fn crash_during_install_leaves_the_old_or_the_new_state() {
     std::fs::write(directory.join("CURRENT.tmp"), set.to_string()).unwrap();
     steps.push((image("before the rename"), old));
     std::fs::write(directory.join("CURRENT.tmp"), "").unwrap();
-    steps.push((image("a pointer that is not written"), old));
+    steps.push((image("empty temporary pointer"), old));
 
-    // A reader of the old state goes on, so its files are there until then.
+    // The files of the old state remain while a reader still uses them.
     let reader = target.view();
     target.machine.replace(set, new.unwrap()).unwrap();
     steps.push((image("after the rename"), new));

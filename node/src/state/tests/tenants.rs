@@ -70,7 +70,7 @@ fn lower_generations_are_refused() {
     assert_eq!(
         (edited.id, edited.revision, edited.credential_issued_at),
         (1, 2, START / 1_000),
-        "the credential is as old as before"
+        "the credential's issue time is unchanged"
     );
     let rotated = tenant(shard.run(changed(|config| {
         config.generation = 6;
@@ -98,7 +98,11 @@ fn name_belongs_to_its_object_until_released() {
         (released.state, released.revision, released.usage.keys),
         (TenantState::Released, 3, 1)
     );
-    assert_eq!(tenant(shard.run(release_tenant("acme", "uid-1"))).revision, 3, "once is enough");
+    assert_eq!(
+        tenant(shard.run(release_tenant("acme", "uid-1"))).revision,
+        3,
+        "a release is idempotent"
+    );
     assert_eq!(shard.put("k", "w"), refused(Refusal::TenantUnknown));
     assert_eq!(
         shard.run(put_config("acme", other_owner)),
@@ -149,16 +153,16 @@ fn deleted_tenant_is_absent_immediately_and_reaped_in_steps() {
     assert_eq!(
         shard.sweep_due().filter(|due| *due <= shard.now_ms),
         None,
-        "its expired rows call for no sweep"
+        "its expired rows trigger no sweep"
     );
 
     let again = tenant(shard.run(put_tenant("acme", TenantLimits::default())));
     assert_eq!((again.id, again.usage), (2, Used::default()), "the name is free, the id is not");
     assert_eq!(shard.reap(10), swept(10, true));
-    assert_eq!(shard.sweep(2), swept(2, true), "a sweep may meet them first");
+    assert_eq!(shard.sweep(2), swept(2, true), "a sweep may remove them first");
     let mut shard = shard.reopen();
     assert!(shard.view().reap_due());
-    assert_eq!(shard.reap(10), swept(10, true), "no row is read to see whether there is one");
+    assert_eq!(shard.reap(10), swept(10, true), "a reap does not read ahead for more rows");
     assert_eq!(shard.reap(10), swept(0, false));
     assert!(!shard.view().reap_due());
     assert_eq!(shard.view().revision(), revision + 2, "rows of a deleted tenant take no revision");
@@ -252,7 +256,7 @@ fn join_token_is_spent_on_the_first_member() {
     assert_eq!(shard.run(spend(8, 2)), spent_on(2));
     let mut shard = shard.reopen();
     assert_eq!(shard.run(spend(7, 3)), spent_on(1), "after a restart too");
-    // Members judge by their own clocks whether its time is over.
+    // A spent token is retained for a day past its expiry, because members check expiry against their own clocks.
     shard.now_ms = expiry + DAY_MS - 1;
     assert_eq!(shard.run(spend(9, 3)), spent_on(3));
     assert_eq!(shard.run(spend(7, 3)), spent_on(1));
@@ -261,7 +265,7 @@ fn join_token_is_spent_on_the_first_member() {
     assert_eq!(
         shard.run(spend(7, 3)),
         spent_on(3),
-        "no member accepts it any more, so it is forgotten"
+        "no member accepts it any more, so it is dropped"
     );
 }
 

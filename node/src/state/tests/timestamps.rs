@@ -1,4 +1,4 @@
-//! Writes with their client's timestamp: the last writer wins, also over a record that is gone.
+//! Tests of writes with client timestamps: the last writer wins, even if the record has been removed.
 
 use fastrand::Rng;
 use kvfleet_api::{admin::Settings, tenant::Eviction};
@@ -29,13 +29,13 @@ fn timestamp(shard: &TestShard, key: &str) -> Option<u64> {
     shard.view().get(ACME, key, shard.now_ms).unwrap().unwrap().timestamp_ms
 }
 
-/// The rows of tombstones, and their bytes as they are counted.
+/// Returns the number of tombstone rows and their accounted bytes.
 fn tombstones(shard: &TestShard) -> (usize, u64) {
     let view = shard.view();
     (view.rows(Keyspace::Tombstones).count(), view.tombstone_bytes(ACME))
 }
 
-/// Removes tombstones as the leader does, while it is due.
+/// Reaps tombstones while any are due, as the leader does. Returns the number removed.
 fn reap_tombstones(shard: &mut TestShard, limit: WorkLimit) -> u32 {
     let mut removed = 0;
     while let Some(tenant) = shard.view().reap_tombstones_due(None) {
@@ -61,11 +61,11 @@ fn older_write_does_not_replace_a_newer_one() {
     assert_eq!(
         (shard.view().revision(), shard.view().digest()),
         before,
-        "what is refused changes nothing"
+        "a refused write changes nothing"
     );
     assert_eq!(shard.value("a").unwrap(), "late");
 
-    // Of equal ones the log decides, and what says nothing comes after what is there.
+    // Log order breaks ties. A write without a timestamp is ordered after the stored record.
     accepted(&shard.run(put_at(START - 5, "a", "equal")));
     accepted(&shard.run(put_at(START + 5_000, "a", "ahead")));
     accepted(&shard.put("a", "plain"));
@@ -105,18 +105,18 @@ fn older_write_does_not_resurrect_a_deleted_record() {
         assert_eq!(shard.value(key), None);
     }
     assert_eq!(tombstones(&shard), (4, 2 * 40 + 2 * 6));
-    // A later one does, with or without a timestamp, and takes the place of the tombstone.
+    // A write that is not older recreates the record and replaces the tombstone, with or without a timestamp.
     accepted(&shard.run(put_at(START - 5, "a", "late")));
     accepted(&shard.put("never", "v"));
     assert_eq!((timestamp(&shard, "a"), timestamp(&shard, "never")), (Some(START - 5), Some(START)));
     assert_eq!(tombstones(&shard), (0, 0));
-    // A deletion that says nothing is the last of all.
+    // A delete without a timestamp is ordered after all earlier writes.
     shard.run(delete("a"));
     assert_eq!(shard.run(put_at(START - 1, "a", "early")), stale(START));
     shard.view().scrub().unwrap();
 }
 
-/// However a record goes, its timestamp stays; whether its row was removed yet makes no difference.
+/// A record's timestamp outlives every kind of removal, whether or not its row has been removed yet.
 #[test]
 fn timestamp_outlives_expiry_eviction_and_range_delete() {
     for is_swept in [false, true] {
@@ -156,7 +156,7 @@ fn timestamp_outlives_expiry_eviction_and_range_delete() {
     }
 }
 
-/// Writes and deletions of one key give the same record in whatever order they come, and whatever is swept in between.
+/// Puts and deletes of one key yield the same record in any order, with or without sweeps in between.
 #[test]
 fn result_is_independent_of_arrival_order() {
     let seed = std::env::var("KVFLEET_SEED").map_or(7, |seed| seed.parse().unwrap());
@@ -195,11 +195,15 @@ fn tombstones_are_reaped_after_their_retention() {
     shard.run(delete_at(START, "young"));
     shard.run(delete_at(START + 1, "old0"));
     shard.advance(DAY - HOUR);
-    assert_eq!(shard.run(put_at(START - 1, "old1", "early")), stale(START), "to the end of its day");
+    assert_eq!(
+        shard.run(put_at(START - 1, "old1", "early")),
+        stale(START),
+        "retained for a full day"
+    );
     assert_eq!(
         shard.view().reap_tombstones_due(None),
         None,
-        "they go together with those of the next minute"
+        "they are reaped together with those of the next minute"
     );
     shard.advance(60_000);
     shard.put("b", "the clock moves");
@@ -208,7 +212,7 @@ fn tombstones_are_reaped_after_their_retention() {
     accepted(&shard.run(put_at(START - 1, "old1", "a new key")));
     assert_eq!(shard.run(put_at(START, "old0", "early")), stale(START + 1));
 
-    // As long as it is configured, once all members know that it can be.
+    // The retention is configurable once all members support the setting.
     for level in Level::FIRST.0..=Level::NEWEST.0 {
         shard.run(Command::RaiseLevel { level: Level(level) });
     }
@@ -224,7 +228,7 @@ fn long_key(number: u32) -> String {
     format!("{number:0>2000}")
 }
 
-/// Deletes until that is refused, and answers why.
+/// Deletes keys until a delete is refused, and returns the refusal.
 fn fill_with_tombstones(shard: &mut TestShard) -> Option<Refusal> {
     let mut deletions = (0..6_000).map(|n| {
         let condition = Condition::None;
@@ -257,18 +261,18 @@ fn tombstone_bytes_are_bounded_per_tenant() {
     let mut shard = TestShard::with_tenant(limits(|limits| limits.quota_storage = 1));
     let refusal = fill_with_tombstones(&mut shard);
     let limit = 20 << 20;
-    assert_eq!(refusal, Some(Refusal::TooManyTombstones { limit }), "the next ones wait");
+    assert_eq!(refusal, Some(Refusal::TooManyTombstones { limit }), "further deletes are refused");
     assert!(tombstones(&shard).1 < limit + 5_000);
     assert_eq!(shard.usage(), (0, 0), "they are outside the quota");
     reap_tombstones(&mut shard, WorkLimit::STEP);
     let (_, bytes) = tombstones(&shard);
     assert!((14 << 20..=16 << 20).contains(&bytes), "{bytes}");
     let found = |shard: &mut TestShard, n| shard.new_batch().tombstone(ACME, &long_key(n)).unwrap().is_some();
-    assert!(!found(&mut shard, 0) && found(&mut shard, 5_000), "the oldest go first");
+    assert!(!found(&mut shard, 0) && found(&mut shard, 5_000), "the oldest are reaped first");
     shard.view().scrub().unwrap();
 }
 
-/// Nobody can refuse what expires or is evicted: so it leaves no tombstone where a deletion would be refused.
+/// Expiry and eviction cannot be refused, so they skip the tombstone where a delete would be refused.
 #[test]
 fn expiry_and_eviction_leave_no_tombstone_above_the_limit() {
     let mut shard = TestShard::with_tenant(limits(|limits| limits.quota_storage = 1));
@@ -303,7 +307,7 @@ fn expiry_and_eviction_leave_no_tombstone_above_the_limit() {
     reap_tombstones(&mut shard, WorkLimit::STEP);
     let before = tombstones(&shard).0;
     cycle(&mut shard);
-    assert_eq!(tombstones(&shard).0, before + 2 * 2, "there is room again");
+    assert_eq!(tombstones(&shard).0, before + 2 * 2, "below the limit again");
     shard.view().scrub().unwrap();
 }
 

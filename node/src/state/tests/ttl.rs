@@ -12,7 +12,7 @@ fn ttl_resolves_against_the_default_and_maximum() {
         shard.run(put_tenant("acme", limits));
     };
     let above = |limit_ms| Err(Refusal::TtlAboveMaximum { limit_ms });
-    // The tenant's default and maximum, what a write says, and how long the record then lives.
+    // The tenant's default and maximum, the requested TTL, and the resulting TTL.
     for (default, maximum, ttl, expected) in [
         (None, None, Ttl::Default, Ok(None)),
         (None, None, Ttl::Never, Ok(None)),
@@ -28,7 +28,7 @@ fn ttl_resolves_against_the_default_and_maximum() {
         (Some(5_000), None, Ttl::Default, Ok(Some(5_000))),
         // An explicit never overrides a default.
         (Some(5_000), None, Ttl::Never, Ok(None)),
-        // Absent without a default takes the maximum.
+        // Without a default, an omitted TTL takes the maximum.
         (None, Some(9_000), Ttl::Default, Ok(Some(9_000))),
         (None, Some(9_000), Ttl::Never, above(9_000)),
         (None, Some(9_000), Ttl::For(9_000), Ok(Some(9_000))),
@@ -45,7 +45,11 @@ fn ttl_resolves_against_the_default_and_maximum() {
     }
     configure(&mut shard, Some(1_000), Some(2_000));
     let record = shard.view().get(ACME, "k", START).unwrap().unwrap();
-    assert_eq!(record.expires_at_ms, Some(START + 5_000), "a lowered maximum leaves records alone");
+    assert_eq!(
+        record.expires_at_ms,
+        Some(START + 5_000),
+        "a lowered maximum does not affect existing records"
+    );
 }
 
 #[test]
@@ -56,7 +60,7 @@ fn expired_record_is_absent_before_any_sweep() {
     shard.advance(1_999);
     assert_eq!((shard.value("a").is_some(), shard.usage()), (true, (4, 2)));
     shard.advance(1);
-    assert_eq!(shard.value("a"), None, "from the very moment on, although the log has not moved");
+    assert_eq!(shard.value("a"), None, "absent from its expiry on, even without a new log entry");
     assert_eq!(shard.usage(), (4, 1), "its key is not counted, its bytes are until the sweep");
     let (found, _) = page(&shard.view(), ACME, &ScanRange::default(), max_items(10), shard.now_ms).unwrap();
     assert_eq!(found.len(), 1);
@@ -65,7 +69,7 @@ fn expired_record_is_absent_before_any_sweep() {
     let status = shard.view().tenant_status("acme").unwrap();
     assert_eq!((status.usage.storage, status.usage.keys), (4, 1));
     let shard = shard.reopen();
-    assert_eq!(shard.usage(), (4, 1), "the count of expired rows is found again after a restart");
+    assert_eq!(shard.usage(), (4, 1), "the count of expired rows survives a restart");
 }
 
 #[test]
@@ -106,7 +110,8 @@ fn sweep_frees_earliest_first_with_one_revision_per_record() {
     assert_eq!(shard.sweep(2), swept(1, false), "the cursor did not run ahead");
 }
 
-/// Without the cursor each sweep would walk the tombstones of all earlier ones: after a million, 24 to 171 ms to find the first row.
+/// Without the cursor, each sweep would iterate over the LSM tombstones of all earlier sweeps. With a million of them, finding the first
+/// row takes 24 to 171 ms.
 #[test]
 fn sweep_stores_its_cursor() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());

@@ -1,4 +1,4 @@
-//! Operations that depend on what is there: changes of a record, and counters.
+//! Tests of operations that depend on the stored record: updates, counters and transactions.
 
 use super::*;
 
@@ -65,7 +65,7 @@ fn update_keeps_omitted_fields() {
         [("c".to_owned(), "2".to_owned()), ("d".to_owned(), "3".to_owned())]
     );
     assert_eq!((record.expires_at_ms, record.create_revision), (None, 2));
-    // The new value lies in the header, so the old one goes.
+    // The new value is inline in the header, so the row of the old value is removed.
     shard.run(update("a", Some("small"), &[], Ttl::Default));
     assert_eq!(shard.value("a").as_deref(), Some("small"));
     assert_eq!(shard.usage(), (1 + 5 + 4, 1));

@@ -1,4 +1,4 @@
-//! Large values lie beside their headers, and come and go with them.
+//! Tests of large values, which are stored separately from their headers and written and removed with them.
 
 use super::*;
 use crate::state::snapshot::{SnapshotError, SnapshotStream};
@@ -7,7 +7,7 @@ fn large(fill: &str) -> String {
     fill.repeat(MAX_INLINE_BYTES + 1)
 }
 
-/// The keys of the values that lie apart.
+/// Returns the keys whose values are stored separately.
 fn separate_keys(shard: &TestShard) -> Vec<String> {
     let rows = shard.view().rows(Keyspace::Values).map(Result::unwrap);
     rows.map(|(key, _)| keys::parse_record(&key).unwrap().1.to_owned()).collect()
@@ -28,7 +28,7 @@ fn values_above_the_inline_limit_are_stored_separately() {
     shard.view().scrub().unwrap();
 }
 
-/// Whatever takes a record away or replaces it, no value is left behind and none is lost.
+/// Removing or replacing a record never leaks or loses a value.
 #[test]
 fn value_is_removed_with_its_record() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -69,7 +69,7 @@ fn old_view_keeps_its_value() {
     let (now_ms, before) = (shard.now_ms, shard.view());
     let value = |view: &View| view.get(ACME, "k", now_ms).unwrap().map(|record| record.value);
     let cached = |view: &View| view.get_cached(ACME, "k", now_ms).unwrap().flatten().map(|record| record.value);
-    assert_eq!(cached(&before), Some(Bytes::from(large("a"))), "written lately: from memory");
+    assert_eq!(cached(&before), Some(Bytes::from(large("a"))), "a recent write is cached");
     shard.put("k", &large("b"));
     assert_eq!(cached(&before), None);
     assert_eq!(value(&before), Some(Bytes::from(large("a"))));
@@ -83,14 +83,14 @@ fn old_view_keeps_its_value() {
     assert_eq!(
         shard.view().get_cached(ACME, "k", now_ms).unwrap(),
         None,
-        "too large to be kept: the store is asked"
+        "too large to cache, so it is read from the store"
     );
     assert_eq!(value(&shard.view()), Some(Bytes::from(very_large)));
     shard.run(delete("k"));
     assert_eq!(value(&shard.view()), None);
 }
 
-/// A page reads a large value only when it takes it, and counts what it has read.
+/// A page reads a large value only if it includes the record, and counts those bytes against its limit.
 #[test]
 fn page_of_large_values_ends_at_its_byte_limit() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -108,14 +108,14 @@ fn page_of_large_values_ends_at_its_byte_limit() {
     assert_eq!(next.as_deref(), Some("k2"));
 }
 
-/// The digest is of headers. Whether a value is the one that was written is seen when it is read: it is not shown and not passed on.
+/// The digest covers only headers. A damaged value is detected when it is read, and is neither returned nor sent in a snapshot.
 #[test]
 fn damaged_value_is_neither_served_nor_streamed() {
     let mut damaged = large("v").into_bytes();
     damaged[700] ^= 1;
     for (change, reason) in [
-        (Some(damaged), "a value is not the one that was written"),
-        (Some(b"short".to_vec()), "a value of 5 bytes was written with 1025"),
+        (Some(damaged), "a value does not match its hash"),
+        (Some(b"short".to_vec()), "a value has 5 bytes, expected 1025"),
         (None, "the value of a record is missing"),
     ] {
         let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -125,16 +125,16 @@ fn damaged_value_is_neither_served_nor_streamed() {
         let view = shard.view();
         let error = view.get(ACME, "b", START).unwrap_err();
         assert!(error.is_damage() && error.to_string().contains(reason), "{error}");
-        // Rows that were read are in memory now.
+        // The rows are cached after the first read.
         assert_eq!(view.get_cached(ACME, "b", START).unwrap(), None);
         assert!(view.get(ACME, "b", START).unwrap_err().is_damage());
-        assert!(view.get(ACME, "a", START).unwrap().is_some(), "the others are as they were");
+        assert!(view.get(ACME, "a", START).unwrap().is_some(), "other records are unaffected");
         assert!(page(&view, ACME, &ScanRange::default(), max_items(9), START).is_err());
         view.scrub().unwrap();
         assert_eq!(view.digest(), digest);
         let sent: Vec<_> = SnapshotStream::new(view, ORIGIN).unwrap().collect();
         let Some(Err(SnapshotError::Store(error))) = sent.last() else {
-            panic!("it has an end")
+            panic!("the stream did not fail")
         };
         assert!(
             error.to_string().contains(reason) || error.to_string().contains("is missing"),
@@ -143,7 +143,7 @@ fn damaged_value_is_neither_served_nor_streamed() {
     }
 }
 
-/// Members with other values have other digests, although no value is part of the sum.
+/// Different values yield different digests, even though the digest does not cover the value rows.
 #[test]
 fn digest_depends_on_large_values() {
     let digest = |value: &str| {
@@ -155,7 +155,7 @@ fn digest_depends_on_large_values() {
     assert_ne!(digest(&large("a")), digest(&large("b")));
 }
 
-/// Every change of a record is told once, with its revision; what changes nothing is not told.
+/// Every change of a record is reported once, with its revision. No-ops are not reported.
 #[test]
 fn changes_are_counted_by_kind() {
     let mut shard = TestShard::with_tenant(limits(|limits| limits.quota_keys = 4));
@@ -178,6 +178,6 @@ fn changes_are_counted_by_kind() {
     shard.put("b", "v");
     shard.run(delete_tenant("acme", "uid-1"));
     shard.reap(100);
-    assert_eq!(counts(&shard), [6, 1, 3, 0], "no reader sees how the rows of a deleted tenant go");
-    assert_eq!(counts(&shard.reopen()), [0; 4], "since the start");
+    assert_eq!(counts(&shard), [6, 1, 3, 0], "reaping a deleted tenant reports no changes");
+    assert_eq!(counts(&shard.reopen()), [0; 4], "counts start at zero after a restart");
 }

@@ -1,5 +1,5 @@
-//! Records that a full cache may lose. In: a view. Out: how large a tenant's records are and when they were written, and how much room a write
-//! lacks. Absent: when they were read, and the choice (`recency`). Every look is bounded, and blocks.
+//! Queries that support cache eviction: the size and revision of records, and the capacity that a write lacks. `raft::lru` tracks reads and
+//! chooses the victims. Every scan is bounded and blocks.
 
 use super::View;
 use crate::{
@@ -10,34 +10,28 @@ use crate::{
     storage::StoreError,
 };
 
-/// Bytes of rows that one look reads: small values lie with their headers.
+/// Limit on the bytes read by one scan. Inline values are read with their headers.
 const MAX_READ_BYTES: u64 = 16 << 20;
 
-/// A record, as far as its header tells.
+/// The attributes of a record that matter for eviction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordStat {
-    /// Its key.
     pub key: String,
-    /// When it was written last.
+    /// The revision of the last write.
     pub revision: u64,
-    /// What it takes of the quota.
+    /// The quota charge.
     pub bytes: u64,
 }
 
-/// Room in a tenant's quotas.
+/// An amount of key and storage quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Capacity {
-    /// So many records.
     pub records: u64,
-    /// So many bytes.
     pub bytes: u64,
 }
 
 impl View {
-    /// A tenant's records from this key on, up to 10,000 of them, and where the next one is.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Returns up to 10,000 of a tenant's records starting at `from`, and the key to resume from.
     pub fn record_stats(&self, tenant: TenantId, from: &str) -> Result<(Vec<RecordStat>, Option<String>), StoreError> {
         let (mut records, mut read_bytes) = (Vec::new(), 0);
         let next = self.walk(tenant, ("", from), |key, header| {
@@ -56,16 +50,13 @@ impl View {
         Ok((records, next))
     }
 
-    /// When the record at this key was written; none when there is none.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Returns the revision of the record at `key`, if it exists.
     pub fn record_revision(&self, tenant: TenantId, key: &str) -> Result<Option<u64>, StoreError> {
         Ok(self.raw_header(tenant, key)?.map(|header| header.revision))
     }
 
-    /// The next cache behind this one, and then from the first on, that has more than its quota: it was lowered. What a range delete hides goes
-    /// first. From memory.
+    /// Returns the next cache tenant after `last`, wrapping around, that exceeds a lowered quota. Skips tenants with pending range deletes,
+    /// which are reaped first. No I/O.
     pub fn shrink_due(&self, last: Option<TenantId>) -> Option<TenantId> {
         let is_due = |tenant: &Tenant| {
             let (limits, usage) = (&tenant.config.limits, self.quota_usage(tenant.id));
@@ -75,13 +66,13 @@ impl View {
         due.min_by_key(|tenant| (Some(*tenant) <= last, *tenant))
     }
 
-    /// What must go before a tenant has this room; nothing when it has. What a write replaces is not known here. From memory.
+    /// Returns the capacity to free before `needed` fits, or zero if it already fits. Ignores records that the write replaces. No I/O.
     pub fn shortfall(&self, tenant: TenantId, needed: Capacity) -> Capacity {
         let Some(limits) = self.tables.tenants.by_id(tenant).map(|tenant| &tenant.config.limits) else {
             return Capacity::default();
         };
         let usage = self.quota_usage(tenant);
-        // At least as much as is wanted: others write at the same time, and take the room that there is.
+        // Free at least the needed amount, because concurrent writes consume the remaining capacity.
         let missing = |usage: u64, needed: u64, quota: u64| match usage.saturating_add(needed).saturating_sub(quota) {
             0 => 0,
             over => over.max(needed),

@@ -1,5 +1,4 @@
-//! What readers see of records that have expired and are still there. In: a view, and a moment. Out: what a tenant uses, its records that wait
-//! for a sweep, and when one is due. Absent: the sweeps. Every look is bounded: the expired records of all tenants lie mixed.
+//! Queries about expired records that have not been swept. Every scan is bounded, because the expiry index interleaves all tenants.
 
 use super::View;
 use crate::{
@@ -7,35 +6,31 @@ use crate::{
     storage::{Direction, Keyspace, StoreError},
 };
 
-/// How many expired records are looked at for one tenant's usage: some 10 ms.
+/// Limit on rows scanned to compute a tenant's usage: about 10 ms.
 const MAX_USAGE_ROWS: usize = 10_000;
-/// How many are searched for those of one tenant: some 100 ms.
+/// Limit on rows scanned to find a tenant's expired records: about 100 ms.
 const MAX_SEARCH_ROWS: usize = 100_000;
 /// Rows of other tenants that a search for an unrecorded expiry skips before it assumes one.
 const MAX_SKIPPED_ROWS: usize = 256;
-/// Keys for one sweep together, about.
+/// Approximate limit on the total size of the keys in one sweep.
 const MAX_KEY_BYTES: usize = 64 << 10;
 
-/// Records of one tenant that wait for a sweep.
+/// Expired records of one tenant that await a sweep.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpiredKeys {
-    /// Their keys.
     pub keys: Vec<String>,
-    /// Whether there are no others.
+    /// Whether these are all of them.
     pub complete: bool,
 }
 
 impl View {
-    /// Whether any record may have expired after this view's stamp and by `now_ms`. From memory.
+    /// Whether any record may have expired between the view's clock and `now_ms`. No I/O.
     pub fn may_have_unrecorded_expiry(&self, now_ms: u64) -> bool {
         now_ms > self.tables.clock_ms && self.tables.next_expiry_ms <= now_ms
     }
 
-    /// Whether a record of this tenant has expired after this view's stamp and by `now_ms`; also true when more than 256 records of other
+    /// Whether a record of this tenant has expired between the view's clock and `now_ms`. Also true if more than 256 records of other
     /// tenants have. Blocks.
-    ///
-    /// # Errors
-    /// Those of the store.
     pub fn has_unrecorded_expiry(&self, tenant: TenantId, now_ms: u64) -> Result<bool, StoreError> {
         let unrecorded = keys::ttl_until(keys::ttl_end(self.tables.clock_ms), self.effective_time(now_ms));
         for (skipped, row) in self.reader.range(Keyspace::Ttl, unrecorded, Direction::Ascending).enumerate() {
@@ -46,13 +41,10 @@ impl View {
         Ok(false)
     }
 
-    /// What the tenant has at this moment, for its quotas.
+    /// Returns a tenant's quota usage at `now_ms`.
     ///
-    /// From memory, unless expired records are left uncounted: then up to 10,000 of them, of all tenants, are read, and it blocks on
-    /// the store.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Needs no I/O unless uncounted records may have expired. In that case it blocks while scanning up to 10,000 of them, across all
+    /// tenants.
     pub(crate) fn quota_usage_at(&self, tenant: TenantId, now_ms: u64) -> Result<QuotaUsage, StoreError> {
         let mut usage = QuotaUsage {
             has_uncounted: false,
@@ -77,17 +69,14 @@ impl View {
         Ok(usage)
     }
 
-    /// The same as far as it has been counted, from memory: records that have expired in the last moments, or together with very many
-    /// others, may be among the keys.
+    /// Returns a tenant's quota usage as counted so far. The keys may include records that expired very recently or in a large burst. No
+    /// I/O.
     pub(crate) fn quota_usage(&self, tenant: TenantId) -> QuotaUsage {
         self.tables.quota_usage(tenant)
     }
 
-    /// Keys of a tenant's records that are expired and not swept, earliest first: as many as one `SweepTenant` takes. Looks at up to
-    /// 100,000 expired records of all tenants, which lie mixed. Blocks.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Returns the keys of a tenant's expired, unswept records, earliest first, up to the limit of one `SweepTenant`. Scans at most 100,000
+    /// expired records of all tenants. Blocks.
     pub fn expired_keys(&self, tenant: TenantId, now_ms: u64) -> Result<ExpiredKeys, StoreError> {
         let mut expired = ExpiredKeys {
             keys: Vec::new(),
@@ -110,11 +99,8 @@ impl View {
         Ok(expired)
     }
 
-    /// When a sweep is due, Unix milliseconds: a moment that has passed means now; none when nothing expires until `until_ms`. What expires
-    /// up to `looked_ms` is left out, if it is not counted. Blocks.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Returns the time of the next sweep in Unix milliseconds, or `None` if nothing expires by `until_ms`. A past time means now.
+    /// Uncounted records that expire at or before `scanned_ms` are ignored. Blocks.
     pub fn sweep_due(&self, scanned_ms: u64, until_ms: u64) -> Result<Option<u64>, StoreError> {
         if self.tables.expired > 0 || self.tables.has_uncounted() {
             return Ok(Some(self.tables.clock_ms));

@@ -1,4 +1,4 @@
-//! Reads records by their keys, all in one view.
+//! Reads multiple records by key from one view.
 
 use super::{
     View,
@@ -10,11 +10,8 @@ use crate::{
 };
 
 impl View {
-    /// Gives the records of these keys that are there to `page`, in the order of the keys, until it has no more room. How many keys were
-    /// looked at is where it ended. `is_wanted` is asked before each row. Blocks on the store: keep it off the async threads.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Adds the existing records of `keys` to `page` in order, until it is full. A partial page ends with the number of keys processed.
+    /// `is_needed` is polled before each row. Blocks, so keep it off the async threads.
     pub fn get_many(
         &self,
         tenant: TenantId,

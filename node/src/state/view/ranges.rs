@@ -1,5 +1,4 @@
-//! What range deletes have left to remove. In: a view. Out: which records one hides, how many, and whose turn it is to have some removed.
-//! Absent: the removal (`maintenance::range`). Every look is bounded, and blocks.
+//! Finds the records that pending range deletes hide, for `maintenance::range` to remove. Every scan is bounded and blocks.
 
 use super::View;
 use crate::{
@@ -7,41 +6,37 @@ use crate::{
     storage::{Direction, Keyspace, StoreError},
 };
 
-/// How many records one look passes: some 10 ms.
+/// Limit on records per scan: about 10 ms.
 const MAX_SCAN_ROWS: usize = 10_000;
 
-/// Records that a range delete hides: as many as one `ReapRange` takes.
+/// Records hidden by a range delete, up to the limit of one `ReapRange`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HiddenKeys {
-    /// The revision that the range delete took.
+    /// The revision of the range delete.
     pub revision: u64,
-    /// Their keys.
     pub keys: Vec<String>,
-    /// From where on there may be others; none when there are none.
+    /// The key to resume from, or `None` if no hidden records remain.
     pub next: Option<String>,
 }
 
 impl HiddenKeys {
-    /// How long the keys are together.
+    /// Returns the total size of the keys.
     pub fn bytes(&self) -> u64 {
         self.keys.iter().map(|key| key.len() as u64).sum()
     }
 }
 
-/// What a range delete has left to remove.
+/// The records that a range delete has yet to remove.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RangeBacklog {
-    /// Records that are hidden and there.
     pub records: u64,
-    /// Whether there may be more than these.
+    /// Whether there may be more than `records`.
     pub more: bool,
 }
 
 impl View {
-    /// Up to so many records that a range delete of this tenant hides: the one that took this revision, or the oldest. None when it is finished.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Returns up to `max_keys` records hidden by the range delete at `revision`, or by the tenant's oldest one. Returns `None` if it has
+    /// finished.
     pub fn hidden_keys(&self, tenant: TenantId, revision: Option<u64>, max_keys: usize) -> Result<Option<HiddenKeys>, StoreError> {
         let ranges = &self.tables.ranges;
         let range = revision.map_or_else(|| ranges.of(tenant).first(), |revision| ranges.get(tenant, revision));
@@ -59,10 +54,8 @@ impl View {
         Ok(Some(HiddenKeys { revision, keys, next }))
     }
 
-    /// What the range delete that took this revision has left to remove: nothing once it is finished, or if there was none. Counts up to 10,000.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Counts up to 10,000 records that the range delete at `revision` has yet to remove. The count is 0 if it has finished or never
+    /// existed.
     pub fn range_backlog(&self, tenant: TenantId, revision: u64) -> Result<RangeBacklog, StoreError> {
         let mut records = 0;
         let Some(range) = self.tables.ranges.get(tenant, revision) else {
@@ -76,17 +69,15 @@ impl View {
         Ok(RangeBacklog { records, more })
     }
 
-    /// Whether readers see a record whose key begins so; also true when that is not known after 10,000 that they do not see.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Whether a visible record has this prefix. Also true if the scan gives up after 10,000 invisible records.
     pub fn may_have_prefix(&self, tenant: TenantId, prefix: &str, now_ms: u64) -> Result<bool, StoreError> {
         let now_ms = self.effective_time(now_ms);
         let absent = |key: &str, header: &Header| header.is_expired(now_ms) || self.is_hidden(tenant, key, header);
         Ok(self.walk(tenant, (prefix, prefix), absent)?.is_some())
     }
 
-    /// Passes the records whose keys begin with a prefix, from a key on, while `goes_on` says so. Answers at which it stopped; none at the end.
+    /// Visits the records with `prefix`, starting at `from`, until `visit` returns `false` or the scan limit is reached. Returns the key at
+    /// which it stopped, or `None` at the end.
     pub(super) fn walk(
         &self,
         tenant: TenantId,
@@ -105,12 +96,12 @@ impl View {
         Ok(None)
     }
 
-    /// Whether range deletes of this tenant hide records that take room still. From memory.
+    /// Whether the tenant has pending range deletes, whose records still use quota. No I/O.
     pub fn hides_records(&self, tenant: TenantId) -> bool {
         !self.tables.ranges.of(tenant).is_empty()
     }
 
-    /// The next tenant behind this one whose range deletes of this moment or before are not finished. From memory.
+    /// Returns the next tenant after `last` with a pending range delete at or before `until_ms`. No I/O.
     pub fn reap_range_due(&self, last: Option<TenantId>, until_ms: u64) -> Option<TenantId> {
         self.tables.ranges.tenant_after(last, until_ms)
     }

@@ -1,4 +1,4 @@
-//! Requests that are remembered, as a reader finds them. In: the id of a request. Out: its answer. Absent: what remembers them (`request_id`).
+//! Looks up idempotency records in a view.
 
 use super::View;
 use crate::state::keys;
@@ -9,10 +9,7 @@ use crate::state::tenants::TenantId;
 use crate::storage::{Keyspace, StoreError};
 
 impl View {
-    /// What the state machine would answer to a request that was done before; none when it was not. Blocks.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Returns the response that the state machine would give to a retry, or `None` if the request has not been applied. Blocks.
     pub fn cached_response(&self, tenant: TenantId, request: &RequestId) -> Result<Option<Result<Response, Refusal>>, StoreError> {
         let row = self.reader.get(Keyspace::Requests, &keys::request(tenant, request.key))?;
         let cached = row.map(|row| request_id::decode_cached(&row, self.tables.clock_ms)).transpose()?;

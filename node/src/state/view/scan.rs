@@ -14,36 +14,34 @@ use crate::{
     storage::{Direction, KeyRange, Keyspace, StoreError},
 };
 
-/// Which keys, and from which end. Everything that is set must hold; the order is bytewise.
+/// The keys to scan and the direction. All set bounds apply, and keys are ordered bytewise.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScanRange {
-    /// Keys that begin with it.
     pub prefix: Option<String>,
-    /// Keys from it on, itself included.
+    /// Inclusive lower bound.
     pub start: Option<String>,
-    /// Keys below it, itself excluded; also with `reverse`.
+    /// Exclusive upper bound, also with `reverse`.
     pub end: Option<String>,
-    /// Keys that come after it in the order of the scan: where the last page ended.
+    /// The last key of the previous page. The scan resumes after it, in scan order.
     pub start_after: Option<String>,
-    /// Largest first.
+    /// Scans in descending order.
     pub reverse: bool,
-    /// Keys that have it somewhere after the prefix are told as one, by what they share up to its first place and with it. Not empty.
+    /// Groups keys that contain the delimiter after the prefix by their common prefix, up to and including its first occurrence. Not empty.
     pub delimiter: Option<String>,
-    /// Keys that begin with it were told as one already: neither they nor what comes before them in the order of the scan.
+    /// The common prefix that ended the previous page. The scan resumes after all keys that start with it, in scan order.
     pub skip_prefix: Option<String>,
 }
 
-/// What a page looked at last: the next one goes on after it ([`ScanRange::after`]).
+/// The last position that a page visited. The next page resumes after it ([`ScanRange::after`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScanPosition {
-    /// A key.
     Key(String),
-    /// All keys that begin with it, told as one.
+    /// A common prefix, which stands for all keys that start with it.
     Prefix(String),
 }
 
 impl ScanRange {
-    /// What is left of it after a page that ended so.
+    /// Returns the rest of the range after `position`.
     pub fn after(mut self, position: ScanPosition) -> Self {
         match position {
             ScanPosition::Key(key) => self.start_after = Some(key),
@@ -52,7 +50,7 @@ impl ScanRange {
         self
     }
 
-    /// By what a key of this range is told, if not by itself.
+    /// Returns the common prefix under which `key` is grouped, if any.
     fn common_prefix<'k>(&self, key: &'k str) -> Option<&'k str> {
         let delimiter = self.delimiter.as_deref()?;
         let begin = self.prefix.as_ref().map_or(0, String::len);
@@ -61,58 +59,55 @@ impl ScanRange {
     }
 }
 
-/// How much one page may hold, and what it may cost. What it may cost counts what is not shown as well: records that are expired or
-/// hidden by a range delete, and small values that are read with their headers for a page of keys.
+/// Limits on the size and cost of a page. The cost includes data that is not returned: expired and hidden records, and inline values in a
+/// keys-only page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScanLimits {
-    /// Records, at least 1.
+    /// Maximum records returned, at least 1.
     pub items: usize,
-    /// Rows that are looked at, at least 1.
+    /// Maximum rows scanned, at least 1.
     pub rows: usize,
-    /// Bytes of rows that are read, large values with them. The record that reaches it is the last one: it is exceeded by one at most.
+    /// Maximum bytes read, including large values. The last record may exceed it.
     pub read_bytes: u64,
 }
 
-/// Takes the records of a page, in the order of the scan.
+/// Receives the records of a page in scan order.
 pub trait PageSink {
-    /// Whether it takes values. For a page without them records come with an empty value where it is large, and no large one is read.
+    /// Whether the page includes values. If not, large values are not read and are passed as empty.
     fn needs_values(&self) -> bool {
         true
     }
 
-    /// Whether there may be room for a record with this header: asked before a large value is read.
+    /// Whether a record with this header may fit. Called before a large value is read.
     fn may_fit(&self, _header: &Header) -> bool {
         true
     }
 
-    /// Adds a record; false when there is no room for it.
+    /// Adds a record. Returns `false` if it does not fit.
     fn add(&mut self, key: &str, record: &Record) -> bool;
 
-    /// Adds a prefix that stands for all keys that begin with it; false when there is no room for it. Only for a scan with a delimiter.
+    /// Adds a common prefix. Returns `false` if it does not fit. Only called for a scan with a delimiter.
     fn add_prefix(&mut self, _prefix: &str) -> bool {
         false
     }
 }
 
-/// How a page ended. `L` says what was looked at last.
+/// The reason why a page ended. `L` is the position to resume from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PageEnd<L = ScanPosition> {
-    /// Everything that was asked for has been looked at.
+    /// No more records remain.
     Complete,
-    /// There may be more after this.
+    /// More records may follow this position.
     After(L),
-    /// There was no room for the first record.
+    /// The first record did not fit.
     NoSpace,
-    /// No request waits for the page any more.
+    /// The request was cancelled.
     Cancelled,
 }
 
 impl View {
-    /// Gives the records of a range that a reader may see to `page`, until it has no more room or a limit is reached. `is_wanted` is asked
-    /// before each row. Blocks on the store: keep it off the async threads.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Adds the visible records of a range to `page` until it is full or a limit is reached. `is_needed` is polled before each row. Blocks,
+    /// so keep it off the async threads.
     pub fn scan(
         &self,
         tenant: TenantId,
@@ -155,7 +150,7 @@ impl View {
             let key = key_of(&row)?;
             if !header.is_expired(now_ms) && !deletes.iter().any(|delete| delete.hides(key, header.revision)) {
                 group = range.common_prefix(key).map(str::to_owned);
-                // Only now it is certain that there are more.
+                // Check the item limit only here, where another visible record is known to exist.
                 let mut added = budget.items > 0 && (group.is_some() || page.may_fit(&header));
                 if added && let Some(prefix) = &group {
                     added = page.add_prefix(prefix);
@@ -176,7 +171,7 @@ impl View {
             last = Some(match group {
                 None => LastVisited::Row(row),
                 Some(prefix) => {
-                    // However many rows the prefix stands for, no other of them is read.
+                    // Seek past all remaining rows with this prefix instead of reading them.
                     let rest = range.clone().after(ScanPosition::Prefix(prefix.clone()));
                     rows = self.reader.range(Keyspace::Records, key_range(tenant, &rest), direction);
                     LastVisited::Prefix(prefix)
@@ -186,7 +181,7 @@ impl View {
     }
 }
 
-/// What was looked at last. A row is taken apart only when the page ends there.
+/// The last visited position. A row key is parsed only if the page ends there.
 enum LastVisited {
     Row(Bytes),
     Prefix(String),
@@ -205,7 +200,7 @@ fn key_of(row: &Bytes) -> Result<&str, StoreError> {
     keys::parse_record(row).map(|(_, key)| key)
 }
 
-/// The interval of rows, as an inclusive start and an exclusive end: the key right after `k` in bytewise order is `k` and a zero byte.
+/// Returns the row range with an inclusive start and an exclusive end. The bytewise successor of `k` is `k` plus a zero byte.
 fn key_range(tenant: TenantId, range: &ScanRange) -> KeyRange {
     let ScanRange {
         prefix,

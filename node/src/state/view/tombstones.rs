@@ -1,5 +1,4 @@
-//! Which tombstones are to go. In: a view. Out: whose turn it is, and the oldest of them, as many as one command removes. Absent: the removal
-//! (`maintenance::tombstones`).
+//! Selects the tombstones for `maintenance::tombstones` to remove.
 
 use super::View;
 use crate::state::keys;
@@ -10,24 +9,23 @@ use crate::storage::Direction;
 use crate::storage::Keyspace;
 use crate::storage::StoreError;
 
-/// Tombstones that are to go: as many as one `ReapTombstones` takes.
+/// Tombstones to remove, up to the limit of one `ReapTombstones`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OldTombstones {
-    /// Of which records.
     pub keys: Vec<String>,
-    /// They are kept since this moment or before, Unix milliseconds.
+    /// All were created at or before this time. Unix milliseconds.
     pub until_ms: u64,
-    /// No other is kept since before this moment, Unix milliseconds.
+    /// No other tombstone was created before this time. Unix milliseconds.
     pub next_ms: u64,
 }
 
 impl View {
-    /// What the tombstones of a tenant take, bytes. From memory.
+    /// Returns the size of a tenant's tombstones. No I/O.
     pub fn tombstone_bytes(&self, tenant: TenantId) -> u64 {
         self.tables.usage.get(tenant).tombstones
     }
 
-    /// The next tenant behind this one, and then from the first on, that has tombstones to remove. From memory.
+    /// Returns the next tenant after `last`, wrapping around, that has tombstones to reap. No I/O.
     pub fn reap_tombstones_due(&self, last: Option<TenantId>) -> Option<TenantId> {
         let after = |last: Option<TenantId>| {
             let mut tenants = self.tables.usage.with_tombstones(last).map(|(tenant, _)| tenant);
@@ -36,15 +34,12 @@ impl View {
         after(last).or_else(|| last.and_then(|_| after(None)))
     }
 
-    /// The oldest tombstones of this tenant that are to go, as many as the limit allows. Blocks.
-    ///
-    /// # Errors
-    /// Those of the store.
+    /// Returns the tenant's oldest tombstones that are due for removal, up to `limit`. Blocks.
     pub fn old_tombstones(&self, tenant: TenantId, limit: WorkLimit) -> Result<OldTombstones, StoreError> {
         let cutoff = self.tables.tombstone_cutoff(tenant);
         let from = keys::tombstones_from(tenant, self.tables.usage.get(tenant).tombstones_from_ms);
         let (mut record_keys, mut bytes, mut until_ms) = (Vec::new(), 0, 0);
-        // What is left later is not older than the view.
+        // Tombstones created after this view cannot be older than its clock.
         let mut next_ms = self.tables.clock_ms;
         for row in self.reader.range(Keyspace::Tombstones, from, Direction::Ascending) {
             let (row, _) = row?;

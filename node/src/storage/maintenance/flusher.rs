@@ -1,5 +1,5 @@
-//! Flushes that fjall does not start by itself: of memtables that are too large for the volume, of memtables that keep a full journal
-//! file alive, and the one that deletes obsolete files.
+//! Triggers the flushes that fjall does not start by itself: for memtables that are too large for the volume, for memtables that keep a
+//! full journal file alive, and to delete obsolete files.
 
 use std::{
     sync::atomic::Ordering,
@@ -10,13 +10,13 @@ use crate::storage::budget::VolumeBudget;
 use crate::storage::engine::Engine;
 use crate::storage::keyspace::{Keyspace, MEMTABLE_BYTES};
 
-/// Above this write rate, bytes per second, the engine's own flushes are frequent enough for a large volume.
+/// Above this write rate, the engine's own flushes are frequent enough for a large volume.
 const BUSY_BYTES_PER_SECOND: f64 = 1_000_000.0;
-/// The engine keeps at most three journal files while it works as it should.
+/// A healthy engine keeps at most three journal files.
 const MAX_JOURNAL_FILES: usize = 4;
 /// Time for the engine to delete a journal file after a flush.
 const JOURNAL_RETRY: Duration = Duration::from_millis(250);
-/// A full journal file that survives flushes for this long waits for a keyspace with an empty memtable.
+/// A full journal file that survives flushes for this long is blocked by a keyspace with an empty memtable.
 const JOURNAL_STUCK_AFTER: Duration = Duration::from_secs(5);
 /// Bounds of the pause between two attempts to delete obsolete files. It doubles while a reader needs them.
 const MIN_DELETION_BACKOFF: Duration = Duration::from_secs(1);

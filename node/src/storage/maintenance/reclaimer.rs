@@ -12,13 +12,13 @@ use crate::storage::tree_usage::TreeUsage;
 
 /// A large deletion takes many batches. It counts as finished after this long without one.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
-/// Blobs of overwritten values are left to the engine's own compactions, until those have stopped for this long.
+/// Blobs of overwritten values are left to the engine's own compactions, until those have been idle for this long.
 const BLOB_QUIET_PERIOD: Duration = Duration::from_secs(10);
 /// Longest wait for deletions to finish.
 const MAX_DELAY: Duration = Duration::from_secs(20);
-/// After a pass the keyspace rests this many times as long. A pass sleeps half of its time, so it compacts a tenth of the time at most.
+/// Cooldown after a pass, as a multiple of its duration. A pass sleeps half of the time, so compaction runs at most 10% of the time.
 const COOLDOWN_FACTOR: u32 = 4;
-/// Bounds of the least rest. It doubles after each pass that a reader or a lack of space has prevented.
+/// Bounds of the minimum cooldown. It doubles after each pass that was prevented by a reader or by a lack of space.
 const MIN_BACKOFF: Duration = Duration::from_secs(2);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
@@ -27,14 +27,14 @@ struct Schedule {
     deleted_bytes: u64,
     /// Time of the last deletion.
     changed: Instant,
-    /// Time at which enough was deleted.
+    /// Time at which the deleted bytes first justified a compaction.
     due_since: Option<Instant>,
     not_before: Instant,
     backoff: Duration,
     /// Bytes of blobs that the engine knows to be unused, and the time of their last change.
     stale_bytes: u64,
     stale_changed: Instant,
-    /// Whether a pass has followed that change.
+    /// Whether a pass has run since that change.
     is_collected: bool,
 }
 
@@ -99,7 +99,7 @@ impl Schedule {
         if deleted > std::mem::replace(&mut self.deleted_bytes, deleted) {
             self.changed = now;
         }
-        // While this number moves, the engine's own compactions are at work on the blob files.
+        // While this number changes, the engine's own compactions are processing the blob files.
         if std::mem::replace(&mut self.stale_bytes, stale) != stale {
             (self.stale_changed, self.is_collected) = (now, false);
         }

@@ -1,4 +1,4 @@
-//! Maintenance of a real database, driven by a simulated clock.
+//! Tests of maintenance on a real database, with a simulated clock.
 
 use std::{ops::Range, path::Path};
 

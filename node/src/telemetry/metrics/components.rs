@@ -1,4 +1,4 @@
-//! The figures of the member's parts. In: what a part says of itself, read for this scrape. Out: its figures. A new one is a line here.
+//! The metrics of each component of a member. Add new metrics here.
 
 use kvfleet_api::admin::Role;
 
@@ -11,16 +11,20 @@ use crate::{
     storage::FlushStats,
 };
 
-/// A sample is a float with 53 bits: so much of the digest it can carry. All of it is in `GET /admin/stats`.
+/// A sample is a float, which holds 53 bits of the digest exactly. `GET /admin/stats` has the whole digest.
 const DIGEST_MASK: u128 = (1 << 53) - 1;
 
-/// The member's place in its group.
+/// Metrics of Raft and snapshots.
 pub(crate) fn raft(status: &GroupStatus, snapshots: &SnapshotCounters) -> Vec<MetricSample> {
     let is_leader = status.role == Some(Role::Primary);
     vec![
         MetricSample::gauge("raft_term", "The current Raft term", status.term),
-        MetricSample::gauge("raft_is_leader", "1 on the member that leads its shard", is_leader),
-        MetricSample::gauge("raft_has_leader", "1 while the member knows a leader", status.leader.is_some()),
+        MetricSample::gauge("raft_is_leader", "1 if this member is the leader of its shard", is_leader),
+        MetricSample::gauge(
+            "raft_has_leader",
+            "1 if this member knows the current leader",
+            status.leader.is_some(),
+        ),
         MetricSample::gauge(
             "raft_last_log_index",
             "The last log index on disk",
@@ -28,22 +32,22 @@ pub(crate) fn raft(status: &GroupStatus, snapshots: &SnapshotCounters) -> Vec<Me
         ),
         MetricSample::gauge(
             "raft_purged_index",
-            "The last log index that was dropped",
+            "The last log index that was purged",
             snapshots.purged_index.unwrap_or(0),
         ),
         MetricSample::gauge(
             "raft_durable_index",
-            "The last log index that the state machine was flushed at",
+            "The log index of the last state machine flush",
             snapshots.durable_index.unwrap_or(0),
         ),
         MetricSample::gauge(
             "raft_replication_lag",
-            "On the leader: entries that the furthest-behind member lacks",
+            "On the leader: log entries that the slowest member is behind",
             snapshots.replication_lag.unwrap_or(0),
         ),
         MetricSample::counter(
             "snapshots_made",
-            "Flushes of the state machine that let the log drop entries",
+            "State machine flushes that allowed the log to be purged",
             snapshots.made,
         ),
         MetricSample::counter("snapshots_sent", "Snapshots sent to other members", snapshots.sent),
@@ -51,7 +55,7 @@ pub(crate) fn raft(status: &GroupStatus, snapshots: &SnapshotCounters) -> Vec<Me
     ]
 }
 
-/// What the state machine has applied.
+/// Metrics of the state machine.
 pub(crate) fn state(view: &View) -> Vec<MetricSample> {
     let applied = view.applied().map_or(0, |applied| applied.index);
     let changes = view.change_counts();
@@ -62,10 +66,10 @@ pub(crate) fn state(view: &View) -> Vec<MetricSample> {
             "The low 53 bits of the digest of all records and tenants: equal on members with the same state_digest_index",
             truncate_digest(view.digest().as_u128()),
         ),
-        MetricSample::gauge("state_digest_index", "The log index after which state_digest was taken", applied),
+        MetricSample::gauge("state_digest_index", "The log index at which state_digest was taken", applied),
         MetricSample::info(
             "state_digest_info",
-            "The whole digest and its log index as labels; state_digest and state_digest_index need no new series per write",
+            "The whole digest and its log index as labels. Each write starts a new series; state_digest and state_digest_index do not",
             vec![
                 ("applied_index", applied.to_string()),
                 ("digest", format!("{:032x}", view.digest().as_u128())),
@@ -74,12 +78,12 @@ pub(crate) fn state(view: &View) -> Vec<MetricSample> {
         MetricSample::gauge("revision", "The last applied revision of the shard", view.revision()),
         MetricSample::gauge(
             "tenants",
-            "Tenants that are served",
+            "Active tenants on this shard",
             u64::try_from(view.active_tenants()).unwrap_or(u64::MAX),
         ),
         MetricSample::counters(
             "changes",
-            "Changes of records that the member has applied since it started",
+            "Record changes applied since the member started",
             "kind",
             ChangeKind::ALL.map(|kind| (kind.name(), changes.get(kind))).into(),
         ),
@@ -90,45 +94,45 @@ fn truncate_digest(digest: u128) -> u64 {
     u64::try_from(digest & DIGEST_MASK).unwrap_or(u64::MAX)
 }
 
-/// The write-ahead log.
+/// Metrics of the write-ahead log.
 pub(crate) fn log(log: &log::WalMetrics) -> Vec<MetricSample> {
     vec![
         MetricSample::gauge(
             "log_held_bytes",
-            "Bytes of the entries that the write-ahead log holds; its files have up to some segments more",
+            "Bytes of the entries in the write-ahead log. Its files can be a few segments larger",
             log.size.bytes,
         ),
-        MetricSample::counter("log_groups", "Groups that the write-ahead log has written", log.groups),
-        MetricSample::counter("log_fsyncs", "Flushes of the write-ahead log", log.fsyncs),
-        MetricSample::counter("log_bytes", "Bytes that the write-ahead log has written", log.bytes),
+        MetricSample::counter("log_groups", "Group commits of the write-ahead log", log.groups),
+        MetricSample::counter("log_fsyncs", "Fsyncs of the write-ahead log", log.fsyncs),
+        MetricSample::counter("log_bytes", "Bytes written to the write-ahead log", log.bytes),
         MetricSample::counter("log_entries", "Entries appended to the write-ahead log", log.entries),
     ]
 }
 
-/// The changes of records that are kept.
+/// Metrics of the change history and feeds.
 pub(crate) fn history(history: changefeed::FeedStats) -> Vec<MetricSample> {
     vec![
-        MetricSample::gauge("history_bytes", "Bytes of the changes that are kept for feeds", history.bytes),
+        MetricSample::gauge("history_bytes", "Size of the change history in bytes", history.bytes),
         MetricSample::gauge(
             "history_oldest_revision",
-            "The revision after which all changes are kept on this member",
+            "The revision after which this member's change history is complete",
             history.oldest,
         ),
         MetricSample::counter(
             "history_losses",
-            "Times that changes were dropped because they could not be written or read",
+            "Times that change history was dropped because it could not be written or read",
             history.lost,
         ),
-        MetricSample::gauge("feeds", "Open feeds of changes", history.subscribers),
+        MetricSample::gauge("feeds", "Open change feeds", history.subscribers),
     ]
 }
 
-/// The storage engine.
+/// Metrics of the storage engine.
 pub(crate) fn storage(flushes: FlushStats) -> Vec<MetricSample> {
     vec![
         MetricSample::gauge(
             "storage_memtable_bytes",
-            "Bytes in the storage engine's memtables that are written to",
+            "Bytes in the storage engine's active memtables",
             flushes.memtable_bytes,
         ),
         MetricSample::gauge(
@@ -138,30 +142,30 @@ pub(crate) fn storage(flushes: FlushStats) -> Vec<MetricSample> {
         ),
         MetricSample::gauge(
             "storage_flushes_stalled",
-            "1 while the storage engine does not flush and its memory grows; restart the member",
+            "1 if the storage engine has stopped flushing and its memory is growing; restart the member",
             flushes.stalled,
         ),
     ]
 }
 
-/// What went to the other members and came from them, before TLS.
+/// Metrics of peer traffic, excluding TLS overhead.
 pub(crate) fn peers(traffic: Traffic, hellos_refused: u64) -> Vec<MetricSample> {
     vec![
         MetricSample::counter("peer_sent_bytes", "Bytes sent to the other members", traffic.sent),
         MetricSample::counter(
             "peer_sent_uncompressed_bytes",
-            "What the bytes sent to the other members were before compression",
+            "Bytes sent to the other members, before compression",
             traffic.sent_raw,
         ),
         MetricSample::counter("peer_received_bytes", "Bytes received from the other members", traffic.received),
         MetricSample::counter(
             "peer_received_uncompressed_bytes",
-            "What the bytes received from the other members are without compression",
+            "Bytes received from the other members, after decompression",
             traffic.received_raw,
         ),
         MetricSample::counter(
             "peer_hellos_refused",
-            "Connections between members that were refused because no common wire format is known, or no hello came",
+            "Peer connections rejected because there was no common wire format or no hello was received",
             hellos_refused,
         ),
     ]

@@ -1,4 +1,4 @@
-//! The figures of the member: whatever state it is in, it says what a scrape shows.
+//! A collector whose source of metrics changes with the member's lifecycle.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -8,12 +8,12 @@ use super::sample::MetricSample;
 
 type Source = Arc<dyn Fn() -> Vec<MetricSample> + Send + Sync>;
 
-/// Asked at each scrape; shows nothing before the member has opened its data directory. A clone is the same.
+/// The member's metrics, read at each scrape. Empty until the data directory is open. Clones share the source.
 #[derive(Clone, Default)]
 pub struct MemberMetrics(Arc<Mutex<Option<Source>>>);
 
 impl MemberMetrics {
-    /// From now on scrapes ask this.
+    /// Sets the function that later scrapes call.
     pub fn set_source(&self, read: impl Fn() -> Vec<MetricSample> + Send + Sync + 'static) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(read));
     }
@@ -26,7 +26,7 @@ impl MemberMetrics {
 
 impl std::fmt::Debug for MemberMetrics {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("MemberFigures")
+        formatter.write_str("MemberMetrics")
     }
 }
 

@@ -1,4 +1,4 @@
-//! The connections of each port, and what the log has lost.
+//! Metrics of each port's connections, and of dropped log lines.
 
 use std::sync::Arc;
 
@@ -12,22 +12,22 @@ pub(super) fn metrics(ports: &[Arc<ConnectionLimiter>]) -> Vec<MetricSample> {
     let ports: Vec<ConnectionStats> = ports.iter().map(|limiter| limiter.stats()).collect();
     let per_port = |read: fn(&ConnectionStats) -> u64| ports.iter().map(|port| (port.port, read(port))).collect::<Vec<_>>();
     vec![
-        MetricSample::gauges("connections", "Connections of a port", "port", per_port(|port| port.open)),
+        MetricSample::gauges("connections", "Open connections of a port", "port", per_port(|port| port.open)),
         MetricSample::gauges(
             "connections_limit",
-            "The most connections that a port takes at a time",
+            "Maximum concurrent connections of a port",
             "port",
             per_port(|port| port.limit),
         ),
         MetricSample::counters(
             "connections_shed",
-            "Connections of a full port that were let go to make room for new ones",
+            "Connections closed to admit new ones on a full port",
             "port",
             per_port(|port| port.shed),
         ),
         MetricSample::counter(
             "logging_lost_lines",
-            "Lines of the process's log that were lost because standard error was not read fast enough",
+            "Log lines dropped because standard error was not read fast enough",
             logging::lost_lines(),
         ),
     ]

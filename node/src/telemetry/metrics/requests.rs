@@ -1,4 +1,4 @@
-//! Requests of the data port, by route, method and outcome.
+//! Request metrics of the data port, by route, method and outcome.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,35 +16,34 @@ use prometheus_client::{
 
 use crate::logging::LogSampler;
 
-const REQUESTS_HELP: &str = "Requests answered on the data port";
-const DURATION_HELP: &str = "Time from a request's head to its answer's head on the data port";
+const REQUESTS_HELP: &str = "Requests completed on the data port";
+const DURATION_HELP: &str = "Time from the request headers to the response headers on the data port";
 
-/// One answered request.
+/// One completed request.
 #[derive(Clone, Copy, Debug)]
 pub struct Observation {
-    /// The route as a template (`/keys/{key}`), never the path that was asked for.
+    /// The route template (`/keys/{key}`), never the actual path.
     pub route: &'static str,
-    /// The method; anything that HTTP does not define goes as `OTHER`.
+    /// The method, or `OTHER` for an unknown one.
     pub method: &'static str,
-    /// The status of the answer.
     pub status: u16,
-    /// The code of the problem, none for an answer below 400.
+    /// The error code, or `None` for a status below 400.
     pub code: Option<Code>,
-    /// From the request's head to the answer's head.
+    /// Time from the request head to the response head.
     pub elapsed: Duration,
 }
 
-/// Counts requests. A clone counts into the same figures; recording allocates only the first time that a combination is seen.
+/// Request counter and latency histogram. Clones share them. Recording allocates only for a new combination of labels.
 #[derive(Clone, Debug)]
 pub struct RequestMetrics {
     total: Family<CountLabels, Counter>,
     latency: Family<LatencyLabels, Histogram, fn() -> Histogram>,
-    /// In the order of [`Code::ALL`].
+    /// One per error code, in the order of [`Code::ALL`].
     log_samplers: Arc<[LogSampler]>,
     otlp: Option<OtlpInstruments>,
 }
 
-/// The same two metrics in the OpenTelemetry SDK, which cannot observe a histogram that is kept elsewhere.
+/// Copies of both metrics for the OpenTelemetry SDK, which cannot observe an external histogram.
 #[derive(Clone, Debug)]
 struct OtlpInstruments {
     total: otel::Counter<u64>,
@@ -66,7 +65,6 @@ struct LatencyLabels {
 }
 
 impl Default for RequestMetrics {
-    /// Counters that stand at zero.
     fn default() -> Self {
         RequestMetrics {
             total: Family::default(),
@@ -78,7 +76,7 @@ impl Default for RequestMetrics {
 }
 
 impl RequestMetrics {
-    /// Counts one request.
+    /// Records one request.
     pub fn observe(&self, observation: Observation) {
         let Observation { route, method, .. } = observation;
         let labels = CountLabels {
@@ -110,14 +108,14 @@ impl RequestMetrics {
         });
     }
 
-    /// Whether a failure with this code is to be logged, and how many were not since the last that was. All of them are counted; but a client
-    /// without a token can cause as many as it likes, and a line of the log costs more than a refusal.
+    /// Decides whether to log a failure with this code, and if so returns the number suppressed since the last one. Failures are sampled
+    /// because an unauthenticated client can cause any number of them, and a log line costs more than a rejection.
     pub fn sample_log(&self, code: Code) -> Option<u64> {
-        // The enumeration's order is that of the catalogue.
+        // The discriminant is the index in `Code::ALL`.
         self.log_samplers.get(code as usize).and_then(LogSampler::sample)
     }
 
-    /// The name under which a method is counted: a client cannot make a new time series by inventing one.
+    /// Returns the label for a method. Unknown methods share one, so that a client cannot create time series.
     pub fn method_label(method: &axum::http::Method) -> &'static str {
         let known = ["GET", "HEAD", "PUT", "POST", "PATCH", "DELETE", "OPTIONS"];
         known.into_iter().find(|known| method == known).unwrap_or("OTHER")
@@ -129,7 +127,7 @@ impl RequestMetrics {
     }
 }
 
-/// 0.25 ms to 8.2 s in powers of two: a hot read is in the first bucket, the default deadline of 5 s in the last but one.
+/// 0.25 ms to 8.2 s in powers of two. A cached read falls in the first bucket, and the default timeout of 5 s in the last finite one.
 fn latency_buckets() -> impl Iterator<Item = f64> {
     exponential_buckets(0.000_25, 2.0, 16)
 }

@@ -1,11 +1,11 @@
-//! One figure of a scrape, as the part of the member that it is of gives it.
+//! A gauge or counter with its value at scrape time.
 
 use prometheus_client::{
     encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder},
     metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
 };
 
-/// A name (without `kvfleet_`), what it says, and the value now.
+/// A metric's name (without `kvfleet_`), help text and current value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetricSample {
     name: &'static str,
@@ -17,20 +17,20 @@ pub struct MetricSample {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Value {
     Single(u64),
-    /// One for each value of a label. Those are known when the program is built: each is a time series.
+    /// A label name, and a value for each label value. The label values are fixed at build time, because each is a time series.
     Labeled(&'static str, Vec<(&'static str, u64)>),
     /// The constant 1, with the information in its labels.
     Info(Vec<(&'static str, String)>),
 }
 
 impl MetricSample {
-    /// What goes up and down; a `bool` is 1 or 0.
+    /// A gauge. A `bool` becomes 1 or 0.
     pub fn gauge(name: &'static str, help: &'static str, value: impl Into<u64>) -> Self {
         let (kind, value) = (MetricType::Gauge, Value::Single(value.into()));
         MetricSample { name, help, kind, value }
     }
 
-    /// What only grows while the process lives; `_total` is added to its name.
+    /// A counter, which only increases while the process runs. `_total` is appended to its name.
     pub fn counter(name: &'static str, help: &'static str, value: u64) -> Self {
         let (kind, value) = (MetricType::Counter, Value::Single(value));
         MetricSample { name, help, kind, value }
@@ -59,7 +59,6 @@ impl MetricSample {
         self.name
     }
 
-    /// The metric's description.
     pub fn help(&self) -> &'static str {
         self.help
     }

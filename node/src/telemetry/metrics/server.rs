@@ -1,4 +1,4 @@
-//! The registry and the metrics port.
+//! Builds the Prometheus registry and serves the metrics port.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ use crate::{
     },
 };
 
-/// Everything that a scrape shows; names begin with `kvfleet_`, but for the process's own, which have names that every dashboard knows.
+/// Builds the registry. Names start with `kvfleet_`, except for the standard `process_*` metrics.
 pub fn registry(requests: &RequestMetrics, ports: Vec<Arc<ConnectionLimiter>>, member: &MemberMetrics) -> Registry {
     let connections = MemberMetrics::default();
     connections.set_source(move || ports::metrics(&ports));
@@ -38,7 +38,7 @@ pub fn registry(requests: &RequestMetrics, ports: Vec<Arc<ConnectionLimiter>>, m
     let prefixed = registry.sub_registry_with_prefix("kvfleet");
     prefixed.register(
         "build",
-        "The version of the program",
+        "The version of kvnode",
         Info::new([("version", env!("CARGO_PKG_VERSION"))]),
     );
     requests.register(prefixed);
@@ -47,17 +47,13 @@ pub fn registry(requests: &RequestMetrics, ports: Vec<Arc<ConnectionLimiter>>, m
     registry
 }
 
-/// The text of one scrape, in OpenMetrics.
-///
-/// # Errors
-/// Never with the collectors of this module: writing into a `String` does not fail.
+/// Encodes one scrape as OpenMetrics. This never fails with the collectors of this module.
 pub fn exposition(registry: &Registry) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
     open_metrics::encode(&mut text, registry)?;
     Ok(text)
 }
 
-/// `GET /metrics` and nothing else.
 pub fn router(registry: Arc<Registry>) -> Router {
     Router::new()
         .route("/metrics", get(scrape))
@@ -103,7 +99,7 @@ mod tests {
         telemetry::metrics::{MetricSample, Observation, components},
     };
 
-    /// The figures of a member in this term, whose log has flushed so often.
+    /// Returns the metrics of a member with this term and fsync count.
     fn member(term: u64, fsyncs: u64) -> MemberMetrics {
         let status = GroupStatus {
             state: MemberState::Member,
@@ -204,7 +200,7 @@ mod tests {
         }
     }
 
-    /// Each new series costs the reader memory. Only `state_digest_info` has labels that change, with the applied index.
+    /// Each new series costs Prometheus memory. Only `state_digest_info` has labels that change, with the applied index.
     #[test]
     fn series_do_not_depend_on_values() {
         let series = |metrics: MemberMetrics| {

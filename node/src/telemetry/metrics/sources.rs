@@ -1,4 +1,4 @@
-//! The metrics that are read on demand, as values for exporters other than the Prometheus registry.
+//! Gives exporters other than the Prometheus registry access to the metrics that are read on demand.
 
 use std::sync::Arc;
 
@@ -9,12 +9,12 @@ use crate::net::connections::ConnectionLimiter;
 pub struct MetricSources {
     /// The connections of each port.
     pub ports: Vec<Arc<ConnectionLimiter>>,
-    /// The metrics of the member's parts.
+    /// The metrics of the member's components.
     pub member: MemberMetrics,
 }
 
 impl MetricSources {
-    /// Reads their current values.
+    /// Reads the current values.
     pub fn read(&self) -> Vec<MetricSample> {
         [ports::metrics(&self.ports), self.member.read()].concat()
     }

@@ -54,7 +54,7 @@ impl Instruments {
         let meter = provider.meter(scope);
         meter
             .u64_observable_gauge("kvfleet_build")
-            .with_description("The version of the program")
+            .with_description("The version of kvnode")
             .with_callback(|observer| observer.observe(1, &[KeyValue::new("version", env!("CARGO_PKG_VERSION"))]))
             .build();
         Instruments {
@@ -244,13 +244,13 @@ mod tests {
             ("kvfleet_http_requests", "code= method=GET route=/keys/{key} status=200", 3),
         ] {
             let AggregatedMetrics::U64(MetricData::Sum(sum)) = metrics[name].data() else {
-                panic!("{name} is no sum");
+                panic!("{name} is not a sum");
             };
             let points: Vec<_> = sum.data_points().map(|point| (labels(point.attributes()), point.value())).collect();
             assert_eq!(points, [(expected.to_owned(), value)]);
         }
         let AggregatedMetrics::F64(MetricData::Histogram(latency)) = metrics["kvfleet_http_request_duration_seconds"].data() else {
-            panic!("the latency is no histogram");
+            panic!("the latency is not a histogram");
         };
         let point = latency.data_points().next().expect("one series");
         assert_eq!(labels(point.attributes()), "method=GET route=/keys/{key}");

@@ -15,41 +15,38 @@ use opentelemetry::{
 use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanExporter, SpanLinks};
 use tokio::{sync::mpsc, time::MissedTickBehavior};
 
-/// Spans in the queue: less than 2 MiB. As many again can be in the middle of an export.
+/// Maximum queued spans, which take less than 2 MiB. An export in progress can hold as many again.
 const CAPACITY: usize = 4_096;
-/// Spans in one message.
+/// Maximum spans per export request.
 const BATCH_SIZE: usize = 512;
 const EXPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// No tenant has a longer name; a path may.
+/// Maximum length of a tenant name. The segment in a request path may be longer.
 const MAX_TENANT_LEN: usize = 63;
 
 /// The span ids of a request whose caller samples its trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpanIds {
-    /// Its own span.
+    /// The caller's span.
     pub parent: u64,
-    /// The span of the request that it sent.
+    /// The span of this request.
     pub span: u64,
 }
 
-/// One request.
+/// The span of one request.
 #[derive(Clone, Debug)]
 pub struct RequestSpan {
-    /// Thirty-two hexadecimal digits.
+    /// The trace id, as 32 hexadecimal digits.
     pub trace: String,
-    /// The ids of this span and of its parent.
     pub ids: SpanIds,
-    /// GET, PUT, …
     pub method: &'static str,
-    /// The path as a template.
+    /// The route template.
     pub route: &'static str,
-    /// As the path says.
+    /// The tenant as written in the path.
     pub tenant: String,
-    /// Of the answer.
     pub status: u16,
-    /// Of the problem, if it was one.
+    /// The error code, if the request failed.
     pub code: Option<&'static str>,
-    /// From the request's head to the answer's.
+    /// Time from the request head to the response head.
     pub elapsed: Duration,
 }
 

@@ -16,7 +16,7 @@ use reqwest::{Certificate, Client, redirect};
 
 use crate::config::OtlpConfig;
 
-/// Limit for one attempt.
+/// Timeout of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const CA_FILE: &str = "otlpCaFile";
 const HEADERS_FILE: &str = "otlpHeadersFile";
@@ -135,7 +135,7 @@ fn parse_headers(text: &str) -> Result<HeaderMap, String> {
     let mut headers = HeaderMap::new();
     for (line, number) in text.lines().zip(1..) {
         if !line.trim().is_empty() && !line.starts_with('#') {
-            let (name, value) = parse(line).ok_or_else(|| format!("has no header in line {number}: write Name: value"))?;
+            let (name, value) = parse(line).ok_or_else(|| format!("has an invalid header in line {number}: write Name: value"))?;
             let appended = headers.try_append(name, value);
             appended.map_err(|_| "has too many headers: keep those that the collector needs")?;
         }
@@ -154,6 +154,6 @@ mod tests {
         assert_eq!(headers["authorization"], "Basic YTpi==");
         assert_eq!(headers["x-scope-orgid"], "a:b");
         let problem = parse_headers("A: b\napi-key=secret\n").expect_err("no colon");
-        assert_eq!(problem, "has no header in line 2: write Name: value");
+        assert_eq!(problem, "has an invalid header in line 2: write Name: value");
     }
 }

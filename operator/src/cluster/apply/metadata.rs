@@ -1,4 +1,4 @@
-//! Metadata for other tools, added after an object exists: prune protection on volume claims, and [`LABEL_ADMITTED`] on the StatefulSet.
+//! Adds metadata for other tools to existing objects: prune protection on PVCs, and [`LABEL_ADMITTED`] on the StatefulSet.
 //!
 //! The annotations are not in the claim template, because that is immutable.
 
@@ -22,16 +22,13 @@ use crate::{
     runtime::{adoption::controller, apply::Object, context::Context},
 };
 
-/// With label tracking, Argo CD takes an object without an owner for part of the application that `app.kubernetes.io/instance` names.
+/// With label tracking, Argo CD treats an object without an owner as part of the application that `app.kubernetes.io/instance` names.
 const PRUNE_PROTECTION: [(&str, &str); 2] = [
     ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
     ("argocd.argoproj.io/compare-options", "IgnoreExtraneous"),
 ];
 
-/// Adds the missing marks. An annotation that a user has set keeps its value.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Adds the missing annotations and the label. An annotation that a user has set keeps its value.
 pub async fn ensure(context: &Context, validated: &Validated, observed: &Observed) -> Result<(), Error> {
     let inherited = &validated.spec.inherited_metadata.annotations;
     for claim in &observed.claims {

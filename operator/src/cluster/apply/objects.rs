@@ -1,6 +1,4 @@
-//! The objects, as built, to the API server.
-//!
-//! In: [`Objects`]. Out: nothing but what the API server then holds. Absent: Secrets and members.
+//! Applies a shard's built [`Objects`], and prunes unused ConfigMaps.
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, ResourceExt, api::DeleteParams};
@@ -17,10 +15,8 @@ use crate::{
     },
 };
 
-/// Applies what pods need, and what guards them. The StatefulSet follows as a step of the plan, and then [`apply_services`].
-///
-/// # Errors
-/// The first refusal; what comes after it is left for the next time.
+/// Applies the objects that pods depend on or are protected by, and stops at the first error. The StatefulSet follows as a step of the
+/// plan, and then [`apply_services`].
 pub async fn apply(context: &Context, shard: u32, objects: &Objects) -> Result<(), Error> {
     let Objects {
         service_account,
@@ -33,17 +29,17 @@ pub async fn apply(context: &Context, shard: u32, objects: &Objects) -> Result<(
         stateful_set,
         spec_hash: _,
     } = objects;
-    // The chart's policies refuse every other write to a StatefulSet without an owner.
+    // The chart's admission policies reject any other write to a StatefulSet without an owner.
     let set = context.caches.stateful_set(&key(stateful_set));
     if set.is_some_and(|set| controller(&set.metadata).is_none()) {
         Box::pin(adopt_if_orphan(context, stateful_set)).await?;
     }
-    // What the whole cluster shares is applied with its first shard.
+    // Cluster-wide objects are applied with shard 0.
     if let (0, Some(service_account)) = (shard, service_account) {
         apply_object(context, service_account.clone()).await?;
     }
     apply_object(context, config_map.clone()).await?;
-    // The first policy comes before the pods. A later one that is refused leaves it in force, and holds up no step.
+    // The policy is created before the pods. Updates are applied last: a rejected one leaves the old policy in force and blocks no step.
     if let (0, Some(network_policy)) = (shard, network_policy)
         && context.caches.version("NetworkPolicy", &key(network_policy)).is_none()
     {
@@ -56,10 +52,8 @@ pub async fn apply(context: &Context, shard: u32, objects: &Objects) -> Result<(
     Ok(())
 }
 
-/// Applies what leads to the pods. It comes last: a load balancer that is refused keeps no member from running or being replaced.
-///
-/// # Errors
-/// The first refusal.
+/// Applies the NetworkPolicy and the client-facing Services. Runs last, so that a rejected load balancer cannot keep members from running
+/// or being replaced.
 pub async fn apply_services(context: &Context, objects: &Objects) -> Result<(), Error> {
     let policy_result = match &objects.network_policy {
         Some(policy) => apply_object(context, policy.clone()).await,
@@ -69,10 +63,7 @@ pub async fn apply_services(context: &Context, objects: &Objects) -> Result<(), 
     apply_object(context, objects.primary_service.clone()).await.and(policy_result)
 }
 
-/// The objects that are not as wanted, each as `Kind name`. Nothing is written.
-///
-/// # Errors
-/// [`Error::Kubernetes`]; [`Error::NotOwned`].
+/// Returns the objects that differ from the desired state, each as `Kind name`. Writes nothing.
 pub async fn drifted(context: &Context, objects: &Objects) -> Result<Vec<String>, Error> {
     let Objects {
         service_account,
@@ -101,7 +92,7 @@ pub async fn drifted(context: &Context, objects: &Objects) -> Result<Vec<String>
     Ok(drifted)
 }
 
-/// Files of earlier specs go when the last pod that was made from them has gone.
+/// Deletes the ConfigMaps of earlier specs that no pod mounts.
 pub(super) async fn prune(context: &Context, validated: &Validated, observed: &Observed, current: &str) -> Result<(), Error> {
     let pods = observed.members.iter().filter_map(|member| member.pod_info.as_ref());
     let used: Vec<&String> = pods.flat_map(|pod| &pod.config_maps).collect();

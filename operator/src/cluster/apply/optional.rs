@@ -1,7 +1,6 @@
-//! What members can run without: inherited metadata on objects that exist, the PodMonitor, and the removal of what was switched off.
+//! Applies optional features: inherited metadata on existing objects, the PodMonitor, and the removal of disabled objects.
 //!
-//! In: the spec and the caches. Out: the objects that differed, as `Kind name`; in a pause they are only named. It runs after the plan's
-//! step, so a refusal here holds up no replacement and no rollout. Absent: objects that are not this cluster's.
+//! Runs after the plan's step, so an error here blocks no replacement or rollout. Only this cluster's objects are changed.
 
 use std::time::{Duration, Instant};
 
@@ -35,10 +34,10 @@ use crate::{
     },
 };
 
-/// How often what is not watched is read again, in a cluster that uses it.
+/// Interval between reads of unwatched objects, in a cluster that uses `inheritedMetadata` or a PodMonitor.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// When Secrets and the PodMonitor, which are not watched, were found as this generation wants them.
+/// The last check that found the Secrets and the PodMonitor up to date. They are not watched here.
 pub struct LastCheck {
     generation: Option<i64>,
     at: Instant,
@@ -51,8 +50,10 @@ struct Applier<'a> {
     drifted: Vec<String>,
 }
 
+/// Returns the objects that differed, each as `Kind name`. While the cluster is paused, they are not written.
+///
 /// # Errors
-/// [`Error::Kubernetes`]; [`Error::NotOwned`]; [`Error::InvalidSpec`] for a PodMonitor where there is no such kind.
+/// [`Error::InvalidSpec`] if a PodMonitor is requested but its CRD is not installed.
 pub async fn ensure(
     context: &Context,
     validated: &Validated,
@@ -86,7 +87,7 @@ pub async fn ensure(
 }
 
 impl Applier<'_> {
-    /// In place: a pod is not made again for a label, and the template of claims cannot change.
+    /// Patches pods and PVCs in place: a label must not restart a pod, and the PVC template is immutable.
     async fn patch_shard_metadata(&mut self) -> Result<(), Error> {
         let Applier {
             context,
@@ -124,13 +125,14 @@ impl Applier<'_> {
         let params = ListParams::default().labels(&validated.names.selector_text());
         let listed = self.api::<Secret>().list_metadata(&params).await;
         let secrets = match listed.map_err(Error::kubernetes(format!("list the Secrets of {}", validated.namespace))) {
-            // A cluster that was made paused has no Secrets yet, and no right to them.
+            // A cluster that was created paused has no Secrets yet, and the operator has no permission to list them.
             Err(error) if error.is_rbac_denied() && validated.spec.maintenance.paused => return Ok(()),
             listed => listed?,
         };
         for secret in secrets {
             if is_owned(&secret.metadata, validated) {
-                self.patch_inherited::<Secret>(&secret.metadata, &validated.spec.inherited_metadata).await?;
+                self.patch_inherited::<Secret>(&secret.metadata, &validated.spec.inherited_metadata)
+                    .await?;
             }
         }
         Ok(())
@@ -151,7 +153,7 @@ impl Applier<'_> {
         let account = validated.names.service_account();
         let is_replaced = validated.spec.service_account_name.as_ref().is_some_and(|named| *named != account);
         if is_replaced && exists("ServiceAccount", &account) {
-            // A rollout that fails goes back to the template before it, whose pods cannot be made without their account.
+            // A failed rollout falls back to the previous template, whose pods cannot be created without their ServiceAccount.
             let pods = context.caches.pods(&observed.key());
             let is_rolled_out = pods
                 .iter()
@@ -166,12 +168,12 @@ impl Applier<'_> {
     async fn ensure_pod_monitor(&mut self) -> Result<(), Error> {
         let Some(monitor) = pod_monitor::build(self.validated) else {
             return match self.remove::<PodMonitor>(&self.validated.names.pod_monitor()).await {
-                // Roles that were written by hand need not name a kind that is not used.
+                // Custom Roles need not grant access to an unused kind.
                 Err(error) if error.is_rbac_denied() => Ok(()),
                 removed => removed,
             };
         };
-        // Only a list tells a missing kind from a missing object.
+        // Only a list distinguishes a missing kind from a missing object.
         let listed = self.api::<PodMonitor>().list_metadata(&ListParams::default().limit(1)).await;
         if ignore_not_found(listed).map_err(Error::kubernetes("list PodMonitors"))?.is_none() {
             return Err(Error::InvalidSpec {
@@ -214,12 +216,12 @@ impl Applier<'_> {
                 resource_version: live.metadata.resource_version,
             });
             ignore_not_found(api.delete(name, &params).await).map_err(self.failed::<K>("delete", name))?;
-            tracing::info!(kind = %K::kind(&()), namespace = self.validated.namespace, name, "deleted what was switched off");
+            tracing::info!(kind = %K::kind(&()), namespace = self.validated.namespace, name, "deleted the object of a disabled feature");
         }
         Ok(())
     }
 
-    /// Notes that an object differs, and answers whether it may be written.
+    /// Records that an object differs, and returns whether it may be written.
     fn record_drift<K: Object>(&mut self, name: &str) -> bool {
         self.drifted.push(format!("{} {name}", K::kind(&())));
         !self.validated.spec.maintenance.paused
@@ -239,7 +241,7 @@ fn is_owned(object: &ObjectMeta, validated: &Validated) -> bool {
     owners.any(|owner| owner.uid == validated.owner.uid && owner.controller == Some(true))
 }
 
-/// By the code alone: for a kind that does not exist the API server answers in plain text.
+/// Maps a 404 to `None`. Checks only the code, because the API server responds in plain text for an unknown kind.
 fn ignore_not_found<T>(result: kube::Result<T>) -> kube::Result<Option<T>> {
     match result {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),

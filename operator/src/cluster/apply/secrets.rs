@@ -1,9 +1,9 @@
-//! The Secrets of a cluster: made once and kept, unlike everything else that is built.
+//! Manages a cluster's Secrets: `<cluster>-ca`, `-jwt`, `-peer-tls` and `-operator-tls`.
 //!
-//! In: a [`Validated`] and the volume claims. Out: `<cluster>-ca`, `-jwt`, `-peer-tls` and `-operator-tls`, the last two renewed in time
-//! and put right when they are spoilt. With `whenDeleted: Retain` the authority and the key that signs tokens are owned by the claims too:
-//! they outlive the KvCluster and go with the last volume of their data. Absent: replacing the signing key of a running cluster, and
-//! any use of another cluster's Secret: those are reported.
+//! Unlike other objects, they are generated once and then kept. The last two are renewed before they expire, and repaired if they are
+//! invalid. With `whenDeleted: Retain`, the PVCs co-own the CA and the token signing key, which therefore outlive the KvCluster and are
+//! deleted with the last volume. The signing key of a running cluster is never replaced, and another cluster's Secret is never used: both
+//! cases are reported as errors.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -23,12 +23,12 @@ use kvfleet_identity::{Authority, Certificate, Pair, Role, Signer};
 use crate::{
     cluster::{
         execute::{
-            manual_edits, fence,
-            trust::{TrustState, track_rotation, loaded_by_pods},
+            fence, manual_edits,
+            trust::{TrustState, loaded_by_pods, track_rotation},
         },
         objects::inherited,
         observe::{Claim, Observed, claims},
-        plan::trust::{self, Action, TrustInput, Leaf},
+        plan::trust::{self, Action, Leaf, TrustInput},
         validate::Validated,
     },
     error::{Error, chain},
@@ -40,27 +40,25 @@ use crate::{
     },
 };
 
-const REMEDY: &str = "restore it from a backup; or, to have a new one made and keep the data, delete the KvCluster while \
-                      storage.retention.whenDeleted is Retain, then this Secret, and apply the KvCluster again: tokens issued before are \
-                      refused from then on, and every Tenant gets a new one";
+const REMEDY: &str = "restore it from a backup; or, to generate a new one and keep the data, delete the KvCluster while storage.retention.whenDeleted is \
+     Retain, then this Secret, and apply the KvCluster again: existing tokens become invalid, and every Tenant gets a new one";
 
-/// An authority outlives everything but a rotation.
+/// Ten years: in practice only a rotation replaces the CA.
 const CA_VALIDITY: Duration = Duration::from_secs(86_400 * 3_650);
-/// What the authority signs lives this long and is renewed after a third: an operator that is down for weeks kills no fleet.
+/// Leaf certificates are renewed after a third of this, so that an operator outage of several weeks breaks no cluster.
 const LEAF_VALIDITY: Duration = Duration::from_secs(86_400 * 90);
-/// Without pods nothing is waited for: the rest of one rotation and the whole of the next fit into so many steps.
+/// Bounds the rotation loop. Without pods to wait for, this covers the rest of one rotation and all of the next.
 const MAX_ROTATION_STEPS: usize = 8;
 
-/// Whether a Secret that is missing may be made.
+/// Whether members already use the Secrets, which decides if a missing one may be generated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// No pod has been started with these Secrets.
     New,
-    /// Members run with them.
+    /// Members are running with these Secrets.
     Running,
 }
 
-/// What all of them have in common.
 struct SecretManager<'a> {
     context: &'a Context,
     validated: &'a Validated,
@@ -68,12 +66,15 @@ struct SecretManager<'a> {
     origin: Origin,
 }
 
-/// Makes what is missing, renews what is due, and puts right what is spoilt and can be made again.
-///
-/// # Errors
-/// [`Error::SecretLost`]; [`Error::NotOwned`]; [`Error::Kubernetes`].
-pub async fn ensure(context: &Context, validated: &Validated, observed: &Observed, origin: Origin, trust_state: &mut TrustState) -> Result<(), Error> {
-    // With named namespaces the chart has made the bindings.
+/// Creates missing Secrets, renews certificates that are due, and repairs invalid content that can be regenerated.
+pub async fn ensure(
+    context: &Context,
+    validated: &Validated,
+    observed: &Observed,
+    origin: Origin,
+    trust_state: &mut TrustState,
+) -> Result<(), Error> {
+    // With `watchNamespaces`, the chart creates the RoleBindings.
     if context.config.watch_namespaces.is_empty() {
         apply_role_binding(context, validated).await?;
     }
@@ -84,19 +85,23 @@ pub async fn ensure(context: &Context, validated: &Validated, observed: &Observe
         observed,
         origin,
     };
-    // What is to live as long as the data is bound to it first, both of them: whatever is wrong with one, the next step may be to delete
+    // Set the owners of both long-lived Secrets before checking either: whatever is wrong with one, the user's next step may be to delete
     // the KvCluster.
-    let authority = manager.read_and_own(&validated.names.authority_secret(), &["tls.crt", "tls.key"]).await;
-    let signing_key = manager.read_and_own(&validated.names.jwt_secret(), &["signing-key.pem", "jwks.json"]).await;
-    // Before an authority that is spoilt can stop the rest.
+    let authority = manager
+        .read_and_own(&validated.names.authority_secret(), &["tls.crt", "tls.key"])
+        .await;
+    let signing_key = manager
+        .read_and_own(&validated.names.jwt_secret(), &["signing-key.pem", "jwks.json"])
+        .await;
+    // Runs before the CA check, so that an invalid CA cannot skip it.
     Box::pin(manager.repair_fences()).await?;
     let authority = manager.ensure_authority(authority?).await?;
     Box::pin(manager.ensure_certificates(authority, trust_state)).await?;
-    // Last: a key that is lost ends no certificate.
+    // Runs last, so that a lost signing key does not stop certificate renewal.
     manager.ensure_signing_key(signing_key?).await
 }
 
-/// What the Secrets take from the claims, for a comparison: their owners, and the fences.
+/// The inputs that the Secrets take from the PVCs, for change detection: owner UIDs and fence files.
 pub type ClaimInputs = (Vec<String>, fence::FenceFiles);
 
 pub fn claim_inputs(validated: &Validated, observed: &Observed) -> ClaimInputs {
@@ -106,7 +111,7 @@ pub fn claim_inputs(validated: &Validated, observed: &Observed) -> ClaimInputs {
 }
 
 impl SecretManager<'_> {
-    /// Puts back a fence that was removed from the members' Secret, or spoilt.
+    /// Restores a fence that was removed from the members' Secret or corrupted.
     async fn repair_fences(&self) -> Result<(), Error> {
         let claims = self.observed.all_claims();
         let recorded = fence::files(self.validated, &claims);
@@ -121,7 +126,7 @@ impl SecretManager<'_> {
         Ok(())
     }
 
-    /// A Secret as it is stored, good or not, once its owners are written down.
+    /// Reads a Secret without validating it, and updates its owner references.
     async fn read_and_own(&self, name: &str, keys: &[&str]) -> Result<Option<StoredSecret>, Error> {
         let Some(stored) = read(self.context, self.validated, name).await? else {
             return Ok(None);
@@ -138,9 +143,9 @@ impl SecretManager<'_> {
     async fn ensure_authority(&self, stored: Option<StoredSecret>) -> Result<Authority, Error> {
         let name = self.validated.names.authority_secret();
         let Some(stored) = stored else {
-            // Told first: twice is better than never.
+            // Publish the event before the write: a duplicate is better than a lost event.
             if self.origin == Origin::Running {
-                let note = format!("the Secret {name} is gone: the members are moved to a new certificate authority, without a restart");
+                let note = format!("the Secret {name} is missing: the members are moved to a new certificate authority, without a restart");
                 self.context
                     .event(
                         self.observed.cluster.as_ref(),
@@ -168,13 +173,13 @@ impl SecretManager<'_> {
         vec![self.validated.names.peer_wildcard(&self.validated.namespace)]
     }
 
-    /// Refuses to start a rotation to a certificate that is no valid CA. One that members already trust stays, and is replaced by age.
+    /// Rejects a rotation to a certificate that is not a valid CA. A CA that members already trust stays until it is due for replacement.
     fn check_new_authority(&self, input: &TrustInput) -> Result<(), Error> {
         let (authority, trusted) = (&input.authority, Certificate::all_in(&input.peer.bundle).collect::<Vec<_>>());
         if trusted.is_empty() || trusted.contains(authority) {
             Ok(())
         } else if !authority.may_sign() {
-            Err(self.invalid_authority("the certificate is no CA: it needs CA:TRUE and the key usage keyCertSign"))
+            Err(self.invalid_authority("the certificate is not a CA: it needs CA:TRUE and the key usage keyCertSign"))
         } else if authority.expires <= input.now {
             Err(self.invalid_authority("the certificate has expired"))
         } else {
@@ -206,7 +211,7 @@ impl SecretManager<'_> {
         }
     }
 
-    /// Carries out the steps of [`trust::next`] until one has to wait for the members.
+    /// Executes the steps of [`trust::next`] until one has to wait for the members.
     async fn ensure_certificates(&self, mut authority: Authority, trust_state: &mut TrustState) -> Result<(), Error> {
         let names = &self.validated.names;
         let certificate_of = |authority: &Authority| {
@@ -246,7 +251,7 @@ impl SecretManager<'_> {
                         if reissue {
                             leaf.pair = authority.issue(&leaf.identity, &hosts, Some(LEAF_VALIDITY))?;
                             if !leaf.is_signed_by(&input.authority) {
-                                return Err(self.invalid_authority("what it signs cannot be verified"));
+                                return Err(self.invalid_authority("the certificates that it signs cannot be verified"));
                             }
                         }
                         if reissue || leaf.bundle != bundle {
@@ -274,7 +279,7 @@ impl SecretManager<'_> {
             let key = Signer::generate()?;
             let keys = Signer::from_pem(&key)?.published();
             self.write_signing_key(key, &keys).await?;
-            let effect = "tokens issued before are refused, and every Tenant gets a new one";
+            let effect = "existing tokens are invalid, and every Tenant gets a new one";
             self.report_regenerated(&name, effect).await;
             return Ok(());
         };
@@ -286,14 +291,14 @@ impl SecretManager<'_> {
             .published();
         let published = stored.text("jwks.json").and_then(|text| serde_json::from_str::<JwkSet>(&text).ok());
         match published {
-            // There may be more keys in the set: of a rotation.
+            // The set may hold additional keys from a rotation.
             Some(published) if own.keys.iter().all(|key| published.keys.contains(key)) => Ok(()),
             Some(published) if !published.keys.is_empty() => Err(secret_lost(
                 &name,
                 "holds a signing-key.pem that none of the keys in its jwks.json belongs to, so one of the two is not this cluster's"
                     .to_owned(),
             )),
-            // Nothing else is known of what members verify with, and the set follows from the key.
+            // There is no other record of the members' verification keys, so derive the set from the signing key.
             _ => {
                 self.write_signing_key(key, &own).await?;
                 self.report_repair(&name).await;
@@ -303,7 +308,7 @@ impl SecretManager<'_> {
     }
 
     async fn write_signing_key(&self, key: String, keys: &JwkSet) -> Result<(), Error> {
-        let keys = serde_json::to_string(keys).expect("a struct of texts is always JSON");
+        let keys = serde_json::to_string(keys).expect("a struct of strings always serializes to JSON");
         let content = [("signing-key.pem", key), ("jwks.json", keys)];
         let name = self.validated.names.jwt_secret();
         self.write(name, content, self.data_owners()).await
@@ -323,7 +328,7 @@ impl SecretManager<'_> {
         let content = [("ca.crt", leaf.bundle.clone()), ("tls.crt", certificate), ("tls.key", key)];
         let mut data = bytes(content);
         if name == self.validated.names.peer_tls_secret() {
-            // In the same write: a pod mounts the Secret as soon as it exists.
+            // Write the fences together with the certificates: a pod mounts the Secret as soon as it exists.
             data.extend(fence::uncached_files(self.context, self.validated, &self.observed.all_claims()).await?);
         }
         self.write_data(name, data, vec![self.validated.owner.clone()]).await?;
@@ -338,12 +343,12 @@ impl SecretManager<'_> {
         }
     }
 
-    /// A new one beside old data is what was asked for, and nothing to be silent about.
+    /// Publishes a warning if a Secret was regenerated for existing data.
     async fn report_regenerated(&self, name: &str, effect: &str) {
         if !self.observed.all_claims().iter().any(claims::is_formed) {
             return;
         }
-        let note = format!("the Secret {name} of the data that was found is gone, so a new one was made: {effect}");
+        let note = format!("the Secret {name} of the existing data is missing, so a new one was generated: {effect}");
         let cluster = self.observed.cluster.as_ref();
         self.context
             .event(cluster, EventType::Warning, "KeysMadeAnew", "Reconcile", note)
@@ -391,8 +396,8 @@ fn secret_lost(name: &str, problem: String) -> Error {
     }
 }
 
-/// The claims of this cluster's data as further owners: the garbage collector removes an object when the last of its owners is gone. None
-/// where the data goes with the KvCluster.
+/// Returns this cluster's PVCs as additional owners, because the garbage collector keeps an object until its last owner is deleted. Empty
+/// with `whenDeleted: Delete`.
 fn claim_owners(validated: &Validated, claims: &[Claim]) -> Vec<OwnerReference> {
     if validated.when_deleted == WhenDeleted::Delete {
         return Vec::new();
@@ -413,7 +418,7 @@ fn claim_owners(validated: &Validated, claims: &[Claim]) -> Vec<OwnerReference> 
     owners
 }
 
-/// A Secret that may be used.
+/// The content of a Secret that passed `check_usable`.
 #[derive(Default)]
 struct StoredSecret {
     data: BTreeMap<String, ByteString>,
@@ -433,7 +438,7 @@ impl StoredSecret {
     }
 }
 
-/// None where there is none.
+/// Reads a Secret, and adopts it if it has no controller.
 async fn read(context: &Context, validated: &Validated, name: &str) -> Result<Option<StoredSecret>, Error> {
     let api: Api<Secret> = Api::namespaced(context.client.clone(), &validated.namespace);
     let secret = api
@@ -451,7 +456,7 @@ async fn read(context: &Context, validated: &Validated, name: &str) -> Result<Op
     }))
 }
 
-/// It is this KvCluster's, or one that an earlier KvCluster left with the data that this one has.
+/// Checks that the Secret belongs to this KvCluster, or was left with the same data by an earlier one.
 fn check_usable(secret: &Secret, validated: &Validated) -> Result<(), Error> {
     let owner = secret.owner_references().iter().find(|owner| owner.controller == Some(true));
     if owner.is_some_and(|owner| owner.uid == validated.owner.uid) {
@@ -463,7 +468,7 @@ fn check_usable(secret: &Secret, validated: &Validated) -> Result<(), Error> {
     if secret.labels().get(LABEL_MANAGED_BY).map(String::as_str) != Some(MANAGER) || (owner.is_some() && !owner_has_our_name) {
         return Err(Error::NotOwned { kind: kind(), name });
     }
-    // Another owner, a volume claim, keeps it from going with the KvCluster that it was made for.
+    // Unless a PVC also owns it, the Secret is deleted together with the previous KvCluster.
     if owner_has_our_name && secret.owner_references().len() == 1 {
         return Err(Error::BeingCollected {
             kind: kind(),
@@ -480,20 +485,20 @@ fn check_usable(secret: &Secret, validated: &Validated) -> Result<(), Error> {
                 validated.cluster_id
             ),
             name,
-            remedy: "restore the one of this cluster from a backup, or delete it if the data of the other one is gone for good",
+            remedy: "restore this cluster's Secret from a backup, or delete this one if the other cluster's data is permanently lost",
         }),
     }
 }
 
-/// The operator's own rights on Secrets in this namespace. They go with the last KvCluster.
+/// Grants the operator access to Secrets in this namespace. The RoleBinding is deleted with the last KvCluster.
 async fn apply_role_binding(context: &Context, validated: &Validated) -> Result<(), Error> {
     let owners = binding_owners(context, validated);
     let binding = role_binding(NAMESPACE_BINDING_CLUSTERS, &validated.namespace, Some(owners), &context.config);
     apply_binding(context, binding).await
 }
 
-/// The cache may have gone back to before this KvCluster during the look, and a binding without an owner would never go. Another KvCluster
-/// that it lacks binds again when it is denied.
+/// Always includes this KvCluster: the cache may have regressed to before its creation, and a binding without an owner would never be
+/// deleted. Another KvCluster that is missing from the cache adds itself when it is denied access.
 fn binding_owners(context: &Context, validated: &Validated) -> Vec<OwnerReference> {
     let clusters = context.caches.clusters(&validated.namespace);
     let own = OwnerReference {

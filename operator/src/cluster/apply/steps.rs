@@ -1,7 +1,6 @@
-//! The steps of one look, taken in order.
+//! Executes the steps that [`decide`] chose for one reconcile, in order.
 //!
-//! In: what was seen and built. Out: status records the decision, and then it is carried out, so the next operator continues where this one
-//! stopped. Absent: the decision ([`decide`]).
+//! A decision is recorded in status before it is executed, so that a restarted operator resumes where the previous one stopped.
 
 use kvfleet_crds::cluster::Formation;
 
@@ -9,12 +8,12 @@ use super::objects;
 use crate::{
     cluster::{
         decide,
-        execute::{manual_edits, execute, stateful_set, settings},
-        reconcile_state::ReconcileState,
+        execute::{execute, manual_edits, settings, stateful_set},
         objects::{Objects, build},
         observe::Observed,
         outcome::Outcome,
         plan::{Step, input::Drift, membership::ChangeCause},
+        reconcile_state::ReconcileState,
         status::write::write,
         validate::Validated,
     },
@@ -22,7 +21,8 @@ use crate::{
     runtime::context::Context,
 };
 
-/// `going` is what came of the Secrets. What stops one part stops those that need it: the settings need none, and no step needs a Service.
+/// `result` is the result of reconciling the Secrets. An error skips only the steps that depend on the failed part: the settings depend on
+/// nothing, and no step depends on a client-facing Service.
 pub async fn run(
     context: &Context,
     validated: &Validated,
@@ -49,7 +49,12 @@ pub async fn run(
         result = Box::pin(objects::apply(context, observed.shard, &objects)).await;
     }
     if result.is_ok() {
-        let differs = Box::pin(stateful_set::differs(context, &objects.stateful_set, observed.stateful_set.as_ref())).await;
+        let differs = Box::pin(stateful_set::differs(
+            context,
+            &objects.stateful_set,
+            observed.stateful_set.as_ref(),
+        ))
+        .await;
         result = differs.map(|differs| drift.stateful_set = differs);
     }
     let is_prepared = result.is_ok();
@@ -62,7 +67,13 @@ pub async fn run(
             Step::Settings => outcome.settings_error = settings::put(validated, observed, &mut state.settings).await.err(),
             _ if result.as_ref().is_err_and(|error| !may_continue(step, error.kind())) => {}
             Step::StatefulSet => {
-                result = Box::pin(stateful_set::write(context, observed, &objects.stateful_set, &mut state.stateful_set)).await;
+                result = Box::pin(stateful_set::write(
+                    context,
+                    observed,
+                    &objects.stateful_set,
+                    &mut state.stateful_set,
+                ))
+                .await;
                 state.infra.recreating_set &= result.is_err() || observed.stateful_set.is_some();
             }
             step => result = result.and(Box::pin(execute(context, validated, observed, state, step)).await),
@@ -71,7 +82,7 @@ pub async fn run(
     if is_formed && outcome.settings_error.is_none() {
         outcome.settings_error = settings::check_applied(observed, &state.settings).err();
     }
-    // This look decided nothing about a group that runs, so it must not end in Ready.
+    // This reconcile has not evaluated the rules for a formed group, so it must not report Ready.
     if steps.contains(&Step::MarkFormed) {
         outcome.settings_error = Some(Error::Pending("the group is formed, and gets its settings next".to_owned()));
     }
@@ -79,7 +90,8 @@ pub async fn run(
         result = result.and(Box::pin(objects::apply_services(context, &objects)).await);
     }
     Box::pin(manual_edits::report(context, observed, edited)).await;
-    // The set's controller may lag, and make a pod from the template before: its file stays while any pod is to come.
+    // The StatefulSet controller may lag and create a pod from the previous template, so keep its ConfigMap while any pod is yet to be
+    // created.
     if result.is_ok()
         && !drift.stateful_set
         && observed
@@ -99,7 +111,8 @@ pub async fn run(
     outcome
 }
 
-/// A refusal may last for days, and a replacement is only calls to members. Scaling waits: it needs the StatefulSet and the budget.
+/// A rejected write may persist for days, and a replacement needs only requests to members. Scaling waits, because it needs the StatefulSet
+/// and the PodDisruptionBudget.
 fn may_continue(step: &Step, error_kind: ErrorKind) -> bool {
     error_kind == ErrorKind::Permanent && matches!(step, Step::Change(change) if change.cause == ChangeCause::Replacing)
 }

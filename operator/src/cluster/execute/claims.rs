@@ -1,6 +1,4 @@
-//! What the operator writes on volume claims: that their group was formed, and whose they are.
-//!
-//! In: the claims as seen. Out: an annotation and an owner on those of this cluster. Absent: any other claim, whatever its labels say.
+//! Marks this cluster's PVCs as formed, and sets their owner. Other PVCs are never changed, whatever their labels.
 
 use k8s_openapi::{api::core::v1::PersistentVolumeClaim, apimachinery::pkg::apis::meta::v1::OwnerReference};
 use kube::{
@@ -22,16 +20,16 @@ use crate::{
     runtime::{adoption::confirm_owner, context::Context},
 };
 
-/// Says on each claim of this cluster that the shard has been formed, and who owns it: no object, unless the data is to go with the
-/// KvCluster. The fence of a rebuild comes first: it is written under the version that was seen.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Marks each PVC of this cluster as formed. The KvCluster owns it only with `whenDeleted: Delete`. The rebuild fence is propagated first,
+/// because that write is conditional on the observed resource version.
 pub async fn mark_formed(context: &Context, validated: &Validated, claims: &[Claim]) -> Result<(), Error> {
     Box::pin(super::fence::propagate(context, validated, claims)).await?;
     let should_own = validated.when_deleted == WhenDeleted::Delete;
     let owner = Some(&validated.owner).filter(|_| should_own);
-    for claim in claims.iter().filter(|claim| belongs_to_cluster(&validated.names, &validated.cluster_id, claim)) {
+    for claim in claims
+        .iter()
+        .filter(|claim| belongs_to_cluster(&validated.names, &validated.cluster_id, claim))
+    {
         let is_live = claim.metadata.deletion_timestamp.is_none();
         if is_live && (!claims::is_formed(claim) || is_owned(&validated.owner.uid, claim) != should_own) {
             mark(context, &validated.namespace, claim, true, owner).await?;
@@ -40,12 +38,10 @@ pub async fn mark_formed(context: &Context, validated: &Validated, claims: &[Cla
     Ok(())
 }
 
-/// Lets go of claims that are to stay. Before everything else of a pass, in a pause and whatever is wrong with the spec: a person who is
-/// told to delete the KvCluster and to keep the data sets `whenDeleted: Retain` first, and what stands in the way then must not keep the
-/// data bound to the object.
+/// Removes the KvCluster as the owner of PVCs that are to be retained.
 ///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Runs first in a reconcile, even if the cluster is paused or the spec is invalid. A user who wants to delete the KvCluster and keep the
+/// data sets `whenDeleted: Retain`, and no other error may leave the data owned by the KvCluster.
 pub async fn release_retained(context: &Context, observed: &Observed) -> Result<(), Error> {
     let cluster = observed.cluster.as_ref();
     let (Some(namespace), Some(uid)) = (cluster.namespace(), cluster.uid()) else {
@@ -54,7 +50,7 @@ pub async fn release_retained(context: &Context, observed: &Observed) -> Result<
     if cluster.spec.storage.retention.when_deleted == WhenDeleted::Delete {
         return Ok(());
     }
-    // Status comes first: what the claims say together may be what is wrong.
+    // Prefer the id in status, because the PVCs may disagree with each other.
     let from_claims = || claims::cluster_id(observed).ok();
     let Some(id) = observed.status.cluster_id.clone().or_else(from_claims) else {
         return Ok(());
@@ -82,7 +78,7 @@ async fn mark(context: &Context, namespace: &str, claim: &Claim, formed: bool, o
     if let Some(owner) = owner {
         confirm_owner(context, namespace, owner).await?;
     }
-    // No controller reference: the StatefulSet's own controller would take a claim with another controller for a stranger's.
+    // Not a controller reference: the StatefulSet controller would treat a PVC with another controller as foreign.
     let owners = owner.map(|owner| {
         let mut owner = owner.clone();
         owner.controller = None;
@@ -95,7 +91,7 @@ async fn mark(context: &Context, namespace: &str, claim: &Claim, formed: bool, o
         "kind": "PersistentVolumeClaim",
         "metadata": {
             "name": name,
-            // A claim that was made in the meantime is another claim.
+            // Fails if the PVC has been recreated in the meantime.
             "uid": claim.metadata.uid,
             "annotations": annotations.unwrap_or_else(|| json!({})),
             "ownerReferences": owners.unwrap_or_default(),

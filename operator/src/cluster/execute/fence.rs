@@ -1,7 +1,6 @@
-//! The fence of a rebuild. It is recorded on every volume claim of its shard, so it lives as long as the data. Members read a copy in
-//! `<cluster>-peer-tls`, which is made from the claims.
+//! Stores the fence of a rebuild. It is recorded on every PVC of its shard, so it lives as long as the data.
 //!
-//! In: claims. Out: an annotation on them, and the files of the Secret. Absent: when a fence is due (`plan::rebuild`).
+//! Members read a copy in `<cluster>-peer-tls`, which is derived from the PVCs. `plan::rebuild` decides when a fence is needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,12 +33,12 @@ use crate::{
 
 const ANNOTATION_FENCE: &str = "kvfleet.dev/fence";
 
-/// Keys of the members' Secret.
+/// Fence files, by key in the members' Secret.
 pub type FenceFiles = BTreeMap<String, ByteString>;
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct FenceRecord {
-    /// Where claims differ, the highest counts. The term cannot tell: it falls when a fence is taken back.
+    /// If PVCs disagree, the highest serial wins. The term cannot be used for this, because it decreases when a fence is reverted.
     serial: u64,
     order: Rebuild,
 }
@@ -60,18 +59,18 @@ impl FenceRecord {
         (Rebuild::fence_file(shard), ByteString(json!(self.order).to_string().into_bytes()))
     }
 
-    /// With the mark that keeps a new group from being formed, which would begin below the fence.
+    /// Includes the `formed` annotation, which prevents the formation of a new group: its term would start below the fence.
     fn annotations(&self) -> Value {
         json!({ ANNOTATION_FENCE: json!(self).to_string(), ANNOTATION_FORMED: "true" })
     }
 }
 
-/// None for a claim that is not this cluster's.
+/// Returns `None` for a PVC that does not belong to this cluster.
 fn own_shard(validated: &Validated, claim: &Claim) -> Option<u32> {
     shard_of(&validated.names, &claim.name_any()).filter(|_| cluster_of(claim) == Some(validated.cluster_id.as_str()))
 }
 
-/// By shard.
+/// Returns the latest record of each shard.
 fn latest(validated: &Validated, claims: &[Claim]) -> BTreeMap<u32, FenceRecord> {
     let with_shard = |claim| FenceRecord::from_claim(claim).and_then(|record| Some((own_shard(validated, claim)?, record)));
     let mut records: Vec<(u32, FenceRecord)> = claims.iter().filter_map(with_shard).collect();
@@ -79,7 +78,7 @@ fn latest(validated: &Validated, claims: &[Claim]) -> BTreeMap<u32, FenceRecord>
     records.into_iter().collect()
 }
 
-/// The fences that these claims record.
+/// Returns the fences that these PVCs record.
 pub fn files(validated: &Validated, claims: &[Claim]) -> FenceFiles {
     latest(validated, claims)
         .iter()
@@ -87,10 +86,7 @@ pub fn files(validated: &Validated, claims: &[Claim]) -> FenceFiles {
         .collect()
 }
 
-/// The fences of the shards of these claims, past the cache: one that lags would bring back the fence before.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Reads the fences of these PVCs' shards from the API server. A stale cache would restore the previous fence.
 pub async fn uncached_files(context: &Context, validated: &Validated, observed: &[Claim]) -> Result<FenceFiles, Error> {
     let shards: BTreeSet<u32> = observed.iter().filter_map(|claim| own_shard(validated, claim)).collect();
     let mut claims = Vec::new();
@@ -101,10 +97,7 @@ pub async fn uncached_files(context: &Context, validated: &Validated, observed: 
     Ok(files(validated, &claims))
 }
 
-/// Makes this the fence of the shard: on the claims first, so that no pod reads one that could be forgotten.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Sets the fence of the shard. The PVCs are written first, so that no pod reads a fence that could still be lost.
 pub async fn write(context: &Context, validated: &Validated, order: &Rebuild) -> Result<(), Error> {
     let claims = uncached::claims(context, validated).await?;
     let record = FenceRecord::next(latest(validated, &claims).remove(&validated.shard), order);
@@ -114,17 +107,14 @@ pub async fn write(context: &Context, validated: &Validated, order: &Rebuild) ->
     publish(context, validated, &FenceFiles::from([record.file(validated.shard)])).await
 }
 
-/// Copies the fence to claims that are new or have lost it: those that have it may all be replaced one day.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Copies the fence to PVCs that are new or have lost it, because all those that have it may eventually be replaced.
 pub async fn propagate(context: &Context, validated: &Validated, claims: &[Claim]) -> Result<(), Error> {
     let Some(record) = latest(validated, claims).remove(&validated.shard) else {
         return Ok(());
     };
     for claim in outdated_claims(validated, claims, &record) {
         match annotate(context, validated, claim, &record).await {
-            // Its event causes the next look.
+            // The PVC's watch event triggers another reconcile.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
             written => written.map_err(write_error(claim))?,
         }
@@ -132,10 +122,7 @@ pub async fn propagate(context: &Context, validated: &Validated, claims: &[Claim
     Ok(())
 }
 
-/// Writes these files to the members' Secret, and leaves the rest of it.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Writes these files to the members' Secret, and keeps its other keys.
 pub async fn publish(context: &Context, validated: &Validated, files: &FenceFiles) -> Result<(), Error> {
     let (namespace, name) = (&validated.namespace, validated.names.peer_tls_secret());
     let api: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
@@ -149,10 +136,11 @@ pub async fn publish(context: &Context, validated: &Validated, files: &FenceFile
 
 fn outdated_claims<'a>(validated: &Validated, claims: &'a [Claim], record: &FenceRecord) -> Vec<&'a Claim> {
     let own = claims.iter().filter(|claim| own_shard(validated, claim) == Some(validated.shard));
-    own.filter(|claim| FenceRecord::from_claim(claim).as_ref() != Some(record)).collect()
+    own.filter(|claim| FenceRecord::from_claim(claim).as_ref() != Some(record))
+        .collect()
 }
 
-/// Under the claim's version: it may have a later record than was seen.
+/// The write is conditional on the resource version, because the PVC may have a newer record than the observed one.
 async fn annotate(context: &Context, validated: &Validated, claim: &Claim, record: &FenceRecord) -> kube::Result<()> {
     let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &validated.namespace);
     let patch = json!({ "metadata": { "resourceVersion": claim.resource_version(), "annotations": record.annotations() } });
@@ -184,11 +172,12 @@ mod tests {
     }
 
     fn claim(name: &str, id: &str, record: Option<&FenceRecord>) -> Claim {
-        let metadata = json!({ "name": name, "labels": { "kvfleet.dev/cluster-id": id }, "annotations": record.map(FenceRecord::annotations) });
+        let metadata =
+            json!({ "name": name, "labels": { "kvfleet.dev/cluster-id": id }, "annotations": record.map(FenceRecord::annotations) });
         Arc::new(serde_json::from_value(json!({ "metadata": metadata })).unwrap())
     }
 
-    /// A KvCluster without status, which has found the data of an earlier one.
+    /// A KvCluster without status that has found the data of an earlier one.
     fn recreated() -> Validated {
         let mut observed = observed("{storage: {size: 1Gi}}");
         observed.claims = vec![claim("data-prod-s0-0", "ours", None)];
@@ -231,7 +220,11 @@ mod tests {
             assert_eq!(read(&claims)[0].1, order(next));
             claims.reverse();
             assert_eq!(read(&claims)[0].1, order(next));
-            assert_eq!(FenceRecord::next(Some(old()), &order(before)), old(), "a repeated step writes nothing");
+            assert_eq!(
+                FenceRecord::next(Some(old()), &order(before)),
+                old(),
+                "a repeated step writes nothing"
+            );
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Publishes an event for each hand edit that a reconcile reverts.
+//! Publishes an event for each manual edit that a reconcile reverts.
 //!
-//! An object is read before and after the writes, and only if it differs from what is wanted. A difference that admission causes survives
-//! the write, so it is not reported.
+//! An object is read before and after the writes, and only if it differs from the desired state. A difference that admission causes
+//! survives the write, so it is not reported.
 
 use kube::{
     Api, ResourceExt,
@@ -22,14 +22,14 @@ use crate::{
     },
 };
 
-/// The number of fields that an event names at most.
+/// The maximum number of fields that an event lists.
 const MAX_FIELDS: usize = 5;
 
-/// An object that was changed or deleted by hand.
+/// An object that was changed or deleted manually.
 pub struct ManualEdit {
     resource: ApiResource,
     name: String,
-    /// None if it was deleted.
+    /// `None` if the object was deleted.
     content: Option<Value>,
 }
 
@@ -52,7 +52,7 @@ pub async fn find(context: &Context, observed: &Observed, objects: &Objects, rec
         edits: Vec::new(),
     };
     match &observed.stateful_set {
-        // Fields that were added are no difference to an apply.
+        // Server-side apply does not see added fields as a difference.
         Some(set) if set.edited => finder.read(&objects.stateful_set).await,
         None if recreating_set => {}
         _ => finder.check(&objects.stateful_set).await,
@@ -91,7 +91,7 @@ impl Finder<'_> {
         let api: Api<K> = Api::namespaced(self.context.client.clone(), &desired.namespace().unwrap_or_default());
         let name = desired.name_any();
         let Ok(live) = Box::pin(api.get_opt(&name)).await else { return };
-        // Without annotations it has lost the record of what was applied.
+        // An object without annotations has lost the record of the last apply.
         let is_edited = |live: &K| was_applied(live, desired) || live.annotations().is_empty();
         if live.as_ref().map_or(self.is_settled, is_edited) {
             self.edits.push(ManualEdit {
@@ -129,7 +129,7 @@ pub async fn report_reverted(context: &Context, observed: &Observed, note: Strin
     context.event(cluster, EventType::Warning, "EditReverted", "Reconcile", note).await;
 }
 
-/// The parts of an object that an edit can change. A requested restart is obeyed, so it is left out.
+/// The parts of an object that an edit can change. The restart annotation is excluded, because it is honored and not reverted.
 fn content(object: &Value) -> Value {
     let metadata = json!({ "labels": object.pointer("/metadata/labels"), "annotations": object.pointer("/metadata/annotations") });
     let mut content = json!({

@@ -1,6 +1,4 @@
-//! The calls that change the members of a group that runs.
-//!
-//! In: a [`MemberChange`] of the plan. Out: one call of the leader, or the refusal that still stands. Absent: the decision.
+//! Executes a [`MemberChange`] with one admin request.
 
 use std::time::Instant;
 
@@ -18,12 +16,16 @@ use crate::{
     error::Error,
 };
 
-/// Calls the leader, and no more often than its refusals allow. What it refuses for now is waited for; what time alone cannot alter is
-/// told.
+/// Sends the request, unless the backoff after an earlier rejection is still active.
 ///
 /// # Errors
-/// [`Error::Pending`]; [`Error::Halted`].
-pub async fn execute(validated: &Validated, observed: &Observed, rejections: &mut RejectionBackoff, change: &MemberChange) -> Result<(), Error> {
+/// [`Error::Pending`] for a temporary rejection, and [`Error::Halted`] for one that waiting does not resolve.
+pub async fn execute(
+    validated: &Validated,
+    observed: &Observed,
+    rejections: &mut RejectionBackoff,
+    change: &MemberChange,
+) -> Result<(), Error> {
     match &change.action {
         Action::Wait(_) => return Ok(()),
         Action::Halt(message) => {
@@ -35,7 +37,7 @@ pub async fn execute(validated: &Validated, observed: &Observed, rejections: &mu
         Action::AddLearner { .. } | Action::Promote { .. } | Action::Remove { .. } | Action::Release { .. } | Action::Replace { .. } => {}
     }
     let Some((leader, _)) = primary(observed) else {
-        return Err(Error::Pending("the change of members waits for a primary".to_owned()));
+        return Err(Error::Pending("the membership change waits for a primary".to_owned()));
     };
     if let Some(rejection) = rejections.active(&change.action, &leader.pod, Instant::now()) {
         return Err(rejection);
@@ -47,7 +49,7 @@ pub async fn execute(validated: &Validated, observed: &Observed, rejections: &mu
                 namespace = validated.namespace,
                 cluster = validated.names.cluster(),
                 change = %change.action,
-                "changed the members of the group"
+                "changed the group's membership"
             );
             Ok(())
         }
@@ -57,14 +59,19 @@ pub async fn execute(validated: &Validated, observed: &Observed, rejections: &mu
                 cluster = validated.names.cluster(),
                 change = %change.action,
                 error = %crate::error::chain(&error),
-                "the group does not change its members"
+                "the membership change was rejected"
             );
             Err(rejections.record(&change.action, &leader.pod, &error, Instant::now()))
         }
     }
 }
 
-async fn send_request(validated: &Validated, observed: &Observed, leader: &Member, action: &Action) -> Result<Result<(), admin::Error>, Error> {
+async fn send_request(
+    validated: &Validated,
+    observed: &Observed,
+    leader: &Member,
+    action: &Action,
+) -> Result<Result<(), admin::Error>, Error> {
     let target = match action {
         Action::Release { pod } => observed.members.iter().find(|member| member.pod == *pod).unwrap_or(leader),
         _ => leader,

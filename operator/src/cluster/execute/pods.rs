@@ -1,6 +1,4 @@
-//! A pod that goes, so that its StatefulSet makes it again.
-//!
-//! In: a member as seen. Out: the deletion, on the condition that it is the pod that was seen. Absent: the decision.
+//! Deletes or evicts a member's pod, so that the StatefulSet recreates it. Preconditions ensure that only the observed pod is affected.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
@@ -10,22 +8,16 @@ use kube::{
 
 use crate::{cluster::observe::Member, error::Error, runtime::context::Context};
 
-/// Deletes the pod of a member, if it is as it was seen.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Deletes a member's pod, unless it has changed since it was observed.
 pub async fn recreate(context: &Context, namespace: &str, member: &Member, reason: &str) -> Result<(), Error> {
     let Some(params) = if_unchanged(member) else { return Ok(()) };
     if delete(context, namespace, &member.pod, &params).await? {
-        tracing::info!(namespace, pod = member.pod, reason, "a pod is made again");
+        tracing::info!(namespace, pod = member.pod, reason, "deleted a pod to recreate it");
     }
     Ok(())
 }
 
-/// Removes the pod of a member from the API server without waiting for its kubelet, if it is as it was seen. Returns whether it did.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Deletes a member's pod without waiting for its kubelet, unless it has changed since it was observed. Returns whether it was deleted.
 pub async fn force_delete(context: &Context, namespace: &str, member: &Member) -> Result<bool, Error> {
     let Some(params) = if_unchanged(member) else { return Ok(false) };
     delete(context, namespace, &member.pod, &params.grace_period(0)).await
@@ -40,21 +32,21 @@ async fn delete(context: &Context, namespace: &str, pod: &str, params: &DeletePa
     }
 }
 
-/// Has the pod of a member evicted, if it is the pod that was seen and no other member is away.
+/// Evicts a member's pod, unless it has been replaced since it was observed.
 ///
 /// # Errors
-/// [`Error::Pending`]; [`Error::Kubernetes`]
+/// [`Error::Pending`] if the PodDisruptionBudget forbids the eviction.
 pub async fn evict(context: &Context, namespace: &str, member: &Member) -> Result<(), Error> {
     let Some(info) = &member.pod_info else { return Ok(()) };
     let (api, pod): (Api<Pod>, _) = (Api::namespaced(context.client.clone(), namespace), &member.pod);
-    // An eviction that fails on its precondition has used the budget already, for two minutes. So the pod is read first, and its version,
-    // which any label changes, is no condition.
+    // An eviction that fails its precondition still consumes the disruption budget for two minutes. So read the pod first, and do not
+    // require its resource version, which any label change increments.
     let live = api
         .get_metadata_opt(pod)
         .await
         .map_err(Error::kubernetes(format!("read Pod {namespace}/{pod}")))?;
     if live.is_none_or(|live| live.metadata.uid != info.uid) {
-        tracing::info!(namespace, pod, "a pod is not evicted: the one that was seen is gone");
+        tracing::info!(namespace, pod, "skipped an eviction: the observed pod no longer exists");
         return Ok(());
     }
     let same_pod = Preconditions {
@@ -67,18 +59,18 @@ pub async fn evict(context: &Context, namespace: &str, member: &Member) -> Resul
     };
     match api.evict(pod, &params).await {
         Ok(_) => {
-            tracing::info!(namespace, pod, "a member's pod is evicted");
+            tracing::info!(namespace, pod, "evicted a member's pod");
             Ok(())
         }
         Err(kube::Error::Api(status)) if status.code == 429 => Err(Error::Pending(format!(
-            "the PodDisruptionBudget does not let {pod} go now: another member is away, or was a moment ago"
+            "the PodDisruptionBudget does not allow evicting {pod} now: another member is unavailable, or was recently"
         ))),
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
         Err(error) => Err(Error::kubernetes(format!("evict Pod {namespace}/{pod}"))(error)),
     }
 }
 
-/// On the condition that it is the pod that was seen, as it was seen: one that has become ready in the meantime has another version.
+/// Preconditions on the observed UID and resource version. They spare a pod that has become ready in the meantime.
 fn if_unchanged(member: &Member) -> Option<DeleteParams> {
     let info = member.pod_info.as_ref()?;
     Some(DeleteParams::default().preconditions(Preconditions {

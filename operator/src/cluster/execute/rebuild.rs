@@ -1,4 +1,4 @@
-//! One step of a rebuild, carried out. Each may be repeated, and status moves on only after it is done. Absent: the decision.
+//! Executes one step of a rebuild. Each step is idempotent, and status advances only after it has succeeded.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, api::DeleteParams, runtime::events::EventType};
@@ -7,9 +7,9 @@ use kvfleet_crds::cluster::{RebuildPhase, RebuildSource};
 
 use crate::{
     cluster::{
-        reconcile_state::ReconcileState,
         observe::{Member, Observed},
         plan::rebuild::Action,
+        reconcile_state::ReconcileState,
         shard::shard,
         status::write::write,
         validate::Validated,
@@ -18,11 +18,13 @@ use crate::{
     runtime::context::Context,
 };
 
-/// Carries the step out.
-///
-/// # Errors
-/// [`Error::Pending`]; [`Error::Kubernetes`]; [`Error::Member`].
-pub async fn execute(context: &Context, validated: &Validated, observed: &Observed, state: &mut ReconcileState, action: &Action) -> Result<(), Error> {
+pub async fn execute(
+    context: &Context,
+    validated: &Validated,
+    observed: &Observed,
+    state: &mut ReconcileState,
+    action: &Action,
+) -> Result<(), Error> {
     let record = shard(&observed.status).and_then(|shard| shard.rebuild.as_ref());
     let request = |source: &RebuildSource| Rebuild {
         cluster_id: validated.cluster_id.clone(),
@@ -35,7 +37,7 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
         Action::Choose(_) => RebuildPhase::Fencing,
         Action::Refuse(_) => {
             if let Some(source) = record.and_then(|record| record.source.as_ref()) {
-                // Back to the fence of the rebuild before, which at term 0 stops no member.
+                // Revert to the fence of the previous rebuild. At term 0 it stops no member.
                 let earlier = Rebuild {
                     term: source.term.saturating_sub(Rebuild::TERM_STEP),
                     ..request(source)
@@ -61,17 +63,23 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
         Action::Start(source) => {
             let survivor = observed.members.iter().find(|member| member.pod == source.pod);
             let (Some(admin), Some(address)) = (&observed.admin, survivor.and_then(|member| member.pod_info.as_ref()?.address)) else {
-                return Err(Error::Pending(format!("waiting to hear from {}", source.pod)));
+                return Err(Error::Pending(format!("waiting for a response from {}", source.pod)));
             };
             let result = admin.rebuild(address, &request(source)).await;
             return result.map_err(Error::member(format!("rebuild the group at {}", source.pod)));
         }
         Action::Complete { .. } => {
-            // The survivor may lack the last settings, and their revision means nothing in its log.
+            // The survivor may lack the latest settings, and their revision means nothing in its log.
             state.settings = None;
             state.rejections.reset();
             context
-                .event(observed.cluster.as_ref(), EventType::Warning, "Rebuilt", "Rebuild", action.to_string())
+                .event(
+                    observed.cluster.as_ref(),
+                    EventType::Warning,
+                    "Rebuilt",
+                    "Rebuild",
+                    action.to_string(),
+                )
                 .await;
             RebuildPhase::Completed
         }
@@ -82,7 +90,7 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
         (record.phase, record.message) = (phase, action.to_string());
         match action {
             Action::Choose(source) => record.source = Some(source.clone()),
-            // By this the Tenants' controller knows that what it has put may be gone.
+            // A new bootstrap id signals to the Tenant controller that its writes may be lost.
             Action::Complete { founder } => shard.bootstrap_id = Some(founder.to_string()),
             _ => {}
         }
@@ -90,17 +98,18 @@ pub async fn execute(context: &Context, validated: &Validated, observed: &Observ
     write(context, &observed.cluster, &mut state.written, status).await
 }
 
-/// The file first: every pod that starts afterwards reads it. Pods go by name, because one made since the look may be older than the file.
+/// Writes the fence first, so that every pod that starts later reads it. Pods are deleted by name, without preconditions, because one that
+/// was created since the observation may predate the fence.
 async fn fence(context: &Context, validated: &Validated, request: &Rebuild, pods: &[String]) -> Result<(), Error> {
     let namespace = &validated.namespace;
-    // Data in memory goes with its pod, and a group that is formed again begins below any fence.
+    // In-memory data is lost with its pod, and a newly formed group would start below any fence.
     if !validated.spec.storage.is_in_memory() {
         Box::pin(super::fence::write(context, validated, request)).await?;
     }
     let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
     for pod in pods {
         match api.delete(pod, &DeleteParams::default()).await {
-            Ok(_) => tracing::warn!(namespace, pod, term = request.term, "a pod is restarted to read the fence"),
+            Ok(_) => tracing::warn!(namespace, pod, term = request.term, "restarting a pod so that it reads the fence"),
             Err(kube::Error::Api(status)) if status.code == 404 => {}
             Err(error) => return Err(Error::kubernetes(format!("delete Pod {namespace}/{pod}"))(error)),
         }

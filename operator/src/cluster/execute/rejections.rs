@@ -1,8 +1,7 @@
-//! What the leader refused, and when it is asked again.
+//! Exponential backoff for membership changes that the leader rejects. Only the last rejection of a shard is kept.
 //!
-//! In: refusals. Out: the same words, without a call, until the next one is due. A call costs the leader a ping of every member, a release
-//! a read barrier and up to an election time, and what it says holds figures that move: so the pause doubles from one refusal to the next.
-//! One refusal per cluster is kept. Absent: the calls.
+//! Retries are expensive: the leader pings every member, and a release costs a read barrier and up to one election timeout. The rejection
+//! message also contains changing numbers. So the same error is returned, without a request, until the next retry is due.
 
 use std::time::{Duration, Instant};
 
@@ -14,24 +13,23 @@ use crate::{
     error::{Error, chain},
 };
 
-/// What time can alter is asked for again after this, and then after twice as long …
+/// Initial delay after a retryable rejection.
 const SHORT_BACKOFF: Duration = Duration::from_millis(500);
-/// … up to this.
 const MAX_SHORT_BACKOFF: Duration = Duration::from_secs(10);
-/// The same for a release, and for what only a person or another member can alter.
+/// Initial delay after a rejected release, or a rejection that only a user or another member can resolve.
 const LONG_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_LONG_BACKOFF: Duration = Duration::from_secs(30);
 
-/// What the leader refused last.
+/// The leader's last rejection, if any.
 #[derive(Debug, Default)]
 pub struct RejectionBackoff(Option<Rejection>);
 
 #[derive(Debug)]
 struct Rejection {
     action: Action,
-    /// Another leader may see it differently.
+    /// Another leader may decide differently.
     leader: String,
-    /// Whether time alone cannot alter it.
+    /// Whether waiting alone cannot resolve it.
     is_permanent: bool,
     message: String,
     retries: u32,
@@ -39,15 +37,15 @@ struct Rejection {
 }
 
 impl RejectionBackoff {
-    /// The refusal of this act, while it is too early to ask again.
+    /// Returns the last rejection of this action while its backoff is active.
     pub fn active(&self, action: &Action, leader: &str, now: Instant) -> Option<Error> {
         let rejection = self.0.as_ref().filter(|rejection| rejection.matches(action, leader))?;
         (now < rejection.retry_at).then(|| rejection.error())
     }
 
-    /// Keeps a refusal; its words are what a person must see while it lasts.
+    /// Records a rejection, and returns the error to report while it lasts.
     pub fn record(&mut self, action: &Action, leader: &str, error: &admin::Error, now: Instant) -> Error {
-        // The leader may say "not now" to a release for as long as it likes.
+        // The leader may defer a release indefinitely.
         let is_release = matches!(action, Action::Release { .. });
         let is_permanent = !is_release && !error.is_retryable();
         let previous = self.0.take().filter(|rejection| rejection.matches(action, leader));
@@ -67,7 +65,7 @@ impl RejectionBackoff {
         rejection.error()
     }
 
-    /// The last call was carried out.
+    /// Clears the backoff.
     pub fn reset(&mut self) {
         self.0 = None;
     }
@@ -109,7 +107,7 @@ mod tests {
         }
     }
 
-    /// The pauses in which the act is not asked for again, as often as it is refused.
+    /// The delays after eight consecutive rejections.
     fn delays(action: &Action, retryable: bool) -> Vec<Duration> {
         let (mut backoff, mut now) = (RejectionBackoff::default(), Instant::now());
         let mut delays = Vec::new();
@@ -143,16 +141,16 @@ mod tests {
         let error = backoff.record(&remove(), "p0", &rejection(false), now);
         assert_eq!(error.kind(), ErrorKind::Permanent);
         assert!(
-            error.to_string().contains("taking p1 out of the group: the name is taken"),
+            error.to_string().contains("removing p1 from the group: the name is taken"),
             "{error}"
         );
         assert!(matches!(error, Error::Halted { reason, .. } if reason == Reason::CHANGE_REFUSED));
-        // The same words while it is not asked again.
+        // The message stays the same during the backoff.
         assert_eq!(backoff.active(&remove(), "p0", now).unwrap().to_string(), error.to_string());
 
         let error = backoff.record(&remove(), "p0", &rejection(true), now);
         assert_eq!(error.kind(), ErrorKind::Pending);
-        // The leader's "not now" to a release is not final.
+        // A rejected release is never permanent.
         let release = Action::Release { pod: "p1".to_owned() };
         assert_eq!(backoff.record(&release, "p0", &rejection(false), now).kind(), ErrorKind::Pending);
     }

@@ -1,7 +1,4 @@
-//! A member's pod is restarted.
-//!
-//! In: a [`Restart`] of the plan. Out: the pod's eviction, which Kubernetes refuses while a drain takes another member away. Absent: the
-//! decision.
+//! Executes a [`Restart`] step. Kubernetes rejects the eviction while a node drain disrupts another member.
 
 use std::net::SocketAddr;
 
@@ -18,17 +15,15 @@ use crate::{
     runtime::context::Context,
 };
 
-/// Does what is due.
-///
-/// # Errors
-/// [`Error::Pending`]; [`Error::Kubernetes`].
 pub async fn execute(context: &Context, observed: &Observed, restart: &Restart) -> Result<(), Error> {
     let namespace = observed.namespace();
     for member in &observed.members {
         match &restart.action {
             Action::TransferLeadership(pod) if *pod == member.pod => transfer_leadership(observed, pod).await?,
             Action::Evict(pod) if *pod == member.pod => evict(context, &namespace, member).await?,
-            Action::Delete(pod) if *pod == member.pod => recreate(context, &namespace, member, "it is down under an earlier spec").await?,
+            Action::Delete(pod) if *pod == member.pod => {
+                recreate(context, &namespace, member, "it is down and has an outdated spec").await?
+            }
             Action::Recreate(pods) if pods.contains(&member.pod) => recreate(context, &namespace, member, "it did not come up").await?,
             _ => {}
         }
@@ -36,24 +31,18 @@ pub async fn execute(context: &Context, observed: &Observed, restart: &Restart) 
     Ok(())
 }
 
-/// Asks the primary in this pod to let another member lead.
-///
-/// # Errors
-/// [`Error::Pending`]; [`Error::Member`].
+/// Requests a leadership transfer from the primary in this pod.
 pub async fn transfer_leadership(observed: &Observed, pod: &str) -> Result<(), Error> {
     let (admin, address) = admin_endpoint(observed, pod)?;
     admin
         .transfer_leadership(address)
         .await
-        .map_err(Error::member(format!("hand over the leadership of {pod}")))?;
-    tracing::info!(namespace = observed.namespace(), pod, "the primary has handed over");
+        .map_err(Error::member(format!("transfer leadership from {pod}")))?;
+    tracing::info!(namespace = observed.namespace(), pod, "the primary has transferred leadership");
     Ok(())
 }
 
-/// Tells the member in this pod whether it is fenced.
-///
-/// # Errors
-/// [`Error::Pending`]; [`Error::Member`].
+/// Fences or unfences the member in this pod.
 pub async fn set_fenced(observed: &Observed, pod: &str, fenced: Fenced) -> Result<(), Error> {
     let (admin, address) = admin_endpoint(observed, pod)?;
     admin
@@ -64,6 +53,9 @@ pub async fn set_fenced(observed: &Observed, pod: &str, fenced: Fenced) -> Resul
 
 fn admin_endpoint<'a>(observed: &'a Observed, pod: &str) -> Result<(&'a AdminClient, SocketAddr), Error> {
     let member = observed.members.iter().find(|member| member.pod == pod);
-    let endpoint = observed.admin.as_ref().zip(member.and_then(|member| member.pod_info.as_ref()?.address));
+    let endpoint = observed
+        .admin
+        .as_ref()
+        .zip(member.and_then(|member| member.pod_info.as_ref()?.address));
     endpoint.ok_or_else(|| Error::Pending(format!("waiting until {pod} has an address")))
 }

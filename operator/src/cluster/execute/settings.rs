@@ -1,6 +1,4 @@
-//! What travels through the log: the settings that are in force without a restart.
-//!
-//! In: the wanted [`Settings`] and the members' reports. Out: whether every member has them. Absent: what they do.
+//! Manages the [`Settings`] that are replicated through the Raft log, and take effect without a restart.
 
 use kvfleet_api::admin::{MemberReport, Role, Settings};
 
@@ -12,23 +10,23 @@ use crate::{
     error::Error,
 };
 
-/// The settings put last, and the revision they took.
+/// The last applied settings and their revision.
 pub type AppliedSettings = Option<(Settings, u64)>;
 
-/// Whether the group is not known to have them.
+/// Whether the desired settings differ from the last applied ones, or those are unknown.
 pub fn differ(validated: &Validated, applied: &AppliedSettings) -> bool {
     !applied.as_ref().is_some_and(|(last, _)| is_same(last, &validated.settings))
 }
 
-/// Whether those that were put last have reached every member.
+/// Checks that the last applied settings have reached every member.
 ///
 /// # Errors
-/// [`Error::Pending`] while they have not.
+/// [`Error::Pending`] if a member lags.
 pub fn check_applied(observed: &Observed, applied: &AppliedSettings) -> Result<(), Error> {
     let revision = applied.as_ref().map_or(0, |(_, revision)| *revision);
     let lagging = observed.members.iter().filter(|member| {
         let report = member.report.as_ref();
-        // A learner answers no client, and a blank member has nothing.
+        // A learner serves no clients, and a blank member has no state.
         let serves = |report: &&MemberReport| matches!(report.role, Some(Role::Primary | Role::Follower));
         report.filter(serves).is_some_and(|report| report.applied_revision < revision)
     });
@@ -42,10 +40,10 @@ pub fn check_applied(observed: &Observed, applied: &AppliedSettings) -> Result<(
     )))
 }
 
-/// Whether the members have them, without putting any: a pause lets nothing through.
+/// Checks that the group has the desired settings, without writing them. Used while the cluster is paused.
 ///
 /// # Errors
-/// [`Error::Pending`] when they have others, or cannot be asked; [`Error::Member`].
+/// [`Error::Pending`] if they differ, or if there is no primary.
 pub async fn compare(validated: &Validated, observed: &Observed, applied: &AppliedSettings) -> Result<(), Error> {
     let desired = &validated.settings;
     if applied.as_ref().is_some_and(|(last, _)| is_same(last, desired)) {
@@ -62,10 +60,7 @@ pub async fn compare(validated: &Validated, observed: &Observed, applied: &Appli
     }
 }
 
-/// Puts them, unless the group has them.
-///
-/// # Errors
-/// [`Error::Pending`]; [`Error::Member`].
+/// Writes the desired settings, unless the group already has them.
 pub async fn put(validated: &Validated, observed: &Observed, applied: &mut AppliedSettings) -> Result<(), Error> {
     let address = primary(observed).and_then(|(member, _)| member.pod_info.as_ref()?.address);
     let (Some(admin), Some(address)) = (&observed.admin, address) else {
@@ -76,19 +71,19 @@ pub async fn put(validated: &Validated, observed: &Observed, applied: &mut Appli
     let status = if is_same(&stored.settings, &desired) {
         stored
     } else {
-        // A KvCluster that was deleted and made again begins at generation 1, below what its data remembers.
+        // A recreated KvCluster starts at generation 1, which may be below the generation stored in its data.
         desired.generation = desired.generation.max(stored.settings.generation);
         admin
             .put_settings(address, &desired)
             .await
             .map_err(Error::member("put the settings"))?
     };
-    // What is in force: a group of an earlier feature level takes some settings only once it has been raised, and then they are put again.
+    // Remember the effective settings. A group at an older feature level ignores some, so they are written again after the level is raised.
     *applied = Some((status.settings, status.revision));
     Ok(())
 }
 
-/// Whether both say the same, whichever generation they are of.
+/// Compares settings, ignoring their generation.
 fn is_same(one: &Settings, other: &Settings) -> bool {
     let mut one = one.clone();
     one.generation = other.generation;

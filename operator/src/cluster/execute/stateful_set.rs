@@ -1,6 +1,4 @@
-//! The one writer of the StatefulSet.
-//!
-//! In: the set as it is to be, and as it was seen. Out: the API server holds it, without what was added by hand. Absent: the decision.
+//! Writes the StatefulSet, and reverts fields that were added manually. No other module applies it.
 
 use k8s_openapi::{
     api::{
@@ -31,7 +29,7 @@ use crate::{
     },
 };
 
-/// The claim template of a set cannot be changed: another size has to wait until the set is made again.
+/// Keeps the current size in the PVC template, which is immutable. A new size has to wait until the StatefulSet is recreated.
 pub fn keep_claim_size(desired: &mut StatefulSet, info: Option<&StatefulSetInfo>) {
     let claim = desired
         .spec
@@ -43,30 +41,28 @@ pub fn keep_claim_size(desired: &mut StatefulSet, info: Option<&StatefulSetInfo>
     }
 }
 
-/// Whether it has to be written.
+/// Whether the StatefulSet has to be written.
 ///
 /// # Errors
-/// [`Error::NotOwned`]; [`Error::Kubernetes`].
+/// [`Error::NotOwned`] if it has another owner.
 pub async fn differs(context: &Context, desired: &StatefulSet, info: Option<&StatefulSetInfo>) -> Result<bool, Error> {
     Ok(difference(context, desired).await?.is_some() || info.is_none_or(|info| info.edited))
 }
 
-/// Writes a set that [`differs`] has found to be ours. A `kubectl rollout restart` moves from the template to the pods, where it outlasts
-/// the set and the operator.
-///
-/// # Errors
-/// [`Error::NotOwned`]; [`Error::Kubernetes`].
+/// Writes the StatefulSet, whose ownership [`differs`] has checked. A `kubectl rollout restart` request is moved from the template to the
+/// pods, where it outlives the StatefulSet and the operator process.
 pub async fn write(context: &Context, observed: &Observed, desired: &StatefulSet, info: &mut Option<StatefulSetInfo>) -> Result<(), Error> {
-    // Only where another manager owns fields: a webhook that has changed since the last write is no edit, and restarts nothing.
+    // Revert only if another field manager owns fields. A webhook that has changed since the last write is not an edit, and restarts
+    // nothing.
     if let Some(info) = info.as_mut().filter(|info| info.edited) {
         let (namespace, name) = (desired.namespace().unwrap_or_default(), desired.name_any());
-        let failed = || Error::kubernetes(format!("put back StatefulSet {namespace}/{name}"));
+        let failed = || Error::kubernetes(format!("revert StatefulSet {namespace}/{name}"));
         let api: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
         let live = api.get(&name).await.map_err(failed())?;
         if live.uid() != info.uid {
             return Err(Error::Stale);
         }
-        // The marks come first: afterwards nothing tells that the template was edited.
+        // Mark the pods first: after the revert, nothing shows that the template was edited.
         Box::pin(mark_edited_pods(context, desired, &live)).await?;
         // `podAnnotations` may have the same key.
         let from_spec = desired
@@ -107,18 +103,18 @@ fn revert_patch(desired: &StatefulSet, live: &StatefulSet) -> Value {
     json!({"metadata": {"uid": live.uid()}, "spec": spec})
 }
 
-/// Pods of an edited template bear the spec's hash like any other. The mark makes them outdated, and a rollout restarts them.
+/// Marks the pods of an edited template as outdated, so that a rollout restarts them. Their spec hash alone would look current.
 async fn mark_edited_pods(context: &Context, desired: &StatefulSet, live: &StatefulSet) -> Result<(), Error> {
-    // What the operator itself renders differently restarts nothing.
+    // A difference in the operator's own rendering must not restart pods.
     if !was_applied(live, desired) {
         return Ok(());
     }
     let (namespace, name) = (desired.namespace().unwrap_or_default(), desired.name_any());
     let sets: Api<StatefulSet> = Api::namespaced(context.client.clone(), &namespace);
-    // A dry run fills in the defaults, and what webhooks add.
+    // A dry run fills in the defaults and the changes of webhooks.
     let patch = Patch::Strategic(revert_patch(desired, live));
     let reverted = sets.patch(&name, &PatchParams::apply(MANAGER).dry_run(), &patch).await;
-    let reverted = reverted.map_err(Error::kubernetes(format!("put back StatefulSet {namespace}/{name}")))?;
+    let reverted = reverted.map_err(Error::kubernetes(format!("revert StatefulSet {namespace}/{name}")))?;
     let Some(revision) = edited_revision(live, &reverted) else {
         return Ok(());
     };
@@ -156,7 +152,8 @@ fn template(set: &StatefulSet) -> Option<PodTemplateSpec> {
     Some(template)
 }
 
-/// The label of the pods of a template that is not the sound one. Until Kubernetes has seen the edit, status names that of the sound pods.
+/// Returns the revision label of the pods of an edited template. `None` until the StatefulSet controller has observed the edit, because
+/// until then status has the revision of the unedited pods.
 fn edited_revision(live: &StatefulSet, reverted: &StatefulSet) -> Option<String> {
     let status = live
         .status

@@ -1,6 +1,6 @@
-//! The members' side of a rotation: what they have loaded, what is waited for, and the nudge that makes the kubelet refresh their files.
+//! Tracks which certificates the members have loaded during a rotation, and makes the kubelet refresh the files of lagging pods.
 //!
-//! In: the rule's evidence and its last act. Out: [`TrustStatus`], and an annotation on pods that lag. Absent: the Secrets (`apply::secrets`).
+//! Produces the [`TrustStatus`]. `apply::secrets` writes the Secrets.
 
 use std::time::{Duration, Instant};
 
@@ -16,29 +16,30 @@ use serde_json::json;
 use crate::{
     cluster::{
         observe::{Member, Observed},
-        plan::trust::{Action, TrustInput, LoadedTls},
+        plan::trust::{Action, LoadedTls, TrustInput},
     },
     runtime::context::Context,
 };
 
 /// The kubelet refreshes a mounted Secret when its pod changes, and otherwise only every 60 to 90 s.
 const ANNOTATION_REFRESH: &str = "kvfleet.dev/tls-refresh";
-/// It may see the pod's change before the Secret's, so a nudge is repeated: so often, so far apart.
+/// Maximum number of refresh attempts, and the delay between them. One is not enough: the kubelet may see the pod change before the
+/// Secret's.
 const REFRESH_RETRIES: (u8, Duration) = (3, Duration::from_secs(5));
 
-/// What is remembered of the certificates between looks.
+/// Certificate state that is kept between reconciles.
 #[derive(Default)]
 pub struct TrustState {
-    /// As found last.
+    /// The result of the last check.
     pub status: Option<TrustStatus>,
-    /// What the spec asked for at that time.
+    /// The value of `rotation_request` at the last check.
     request: (Option<i64>, bool),
-    /// The files that pods were nudged for, how often, and when last.
+    /// The files of the last refresh, the number of attempts, and the time of the last attempt.
     last_refresh: Option<(Trust, u8, Instant)>,
 }
 
 impl TrustState {
-    /// Whether the Secrets need no look before their usual one.
+    /// Whether the Secrets can wait for their next regular check.
     pub fn is_settled(&self, observed: &Observed) -> bool {
         self.request == rotation_request(observed) && !self.is_rotating(observed)
     }
@@ -49,13 +50,16 @@ impl TrustState {
     }
 }
 
-/// The generation, and whether the moment of `maintenance.trustRotatedAt` has come.
+/// The generation, and whether the time in `maintenance.trustRotatedAt` has been reached.
 fn rotation_request(observed: &Observed) -> (Option<i64>, bool) {
     let rotated_at = observed.cluster.spec.maintenance.trust_rotated_at.as_ref();
-    (observed.cluster.metadata.generation, rotated_at.is_some_and(|time| time.0 <= observed.now))
+    (
+        observed.cluster.metadata.generation,
+        rotated_at.is_some_and(|time| time.0 <= observed.now),
+    )
 }
 
-/// What the pods of all shards have loaded. One without a node has mounted nothing.
+/// Returns the TLS files that the pods of all shards have loaded. Unscheduled pods are skipped, because they have mounted nothing.
 pub fn loaded_by_pods(observed: &Observed) -> Vec<(String, LoadedTls)> {
     let to_entry = |member: &Member| {
         member.pod_info.as_ref().filter(|pod| pod.node.is_some() || pod.address.is_some())?;
@@ -68,12 +72,12 @@ pub fn loaded_by_pods(observed: &Observed) -> Vec<(String, LoadedTls)> {
     observed.all_members().filter_map(to_entry).collect()
 }
 
-/// Notes how far the certificates are, and nudges the pods that a rotation waits for.
+/// Updates the trust status, and triggers a refresh of the pods that a rotation waits for.
 pub async fn track_rotation(context: &Context, observed: &Observed, input: &TrustInput, action: &Action, state: &mut TrustState) {
     let is_awaited = |(_, loaded): &(String, LoadedTls)| *loaded != LoadedTls::Unreported;
     let step = match action {
         Action::Wait(step) => Some(*step),
-        // The old authority is accepted until the last member has loaded the last step.
+        // The old CA is accepted until every member has loaded the last step.
         _ if state.is_rotating(observed) && input.lagging().any(is_awaited) => Some("step 3 of 3, dropping the old authority"),
         _ => None,
     };
@@ -92,11 +96,11 @@ pub async fn track_rotation(context: &Context, observed: &Observed, input: &Trus
     }
 }
 
-/// The first few, so that the message stays short with many shards.
+/// Lists only the first seven pods, so that the message stays short with many shards.
 fn lagging_pods(input: &TrustInput) -> String {
     let pods = input.lagging().take(7).map(|(pod, loaded)| match loaded {
         LoadedTls::Files(_) => pod.clone(),
-        LoadedTls::NoResponse => format!("{pod} (does not answer)"),
+        LoadedTls::NoResponse => format!("{pod} (does not respond)"),
         LoadedTls::Unreported => format!("{pod} (too old to report its certificates: set a newer spec.image)"),
     });
     pods.collect::<Vec<_>>().join(", ")
@@ -113,7 +117,7 @@ async fn trigger_refresh(context: &Context, observed: &Observed, input: &TrustIn
     let api: Api<Pod> = Api::namespaced(context.client.clone(), &observed.namespace());
     let patch = Patch::Merge(json!({ "metadata": { "annotations": { ANNOTATION_REFRESH: Timestamp::now().to_string() } } }));
     for (pod, _) in input.lagging() {
-        // It only saves time, so a refusal holds nothing up.
+        // The annotation only speeds up the refresh, so a failure blocks nothing.
         if let Err(error) = api.patch_metadata(pod, &PatchParams::default(), &patch).await {
             tracing::warn!(pod, %error, "the pod could not be annotated: it gets its certificates within 90 s");
         }

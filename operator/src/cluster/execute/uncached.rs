@@ -1,4 +1,4 @@
-//! The claims of a shard, read past the cache: for steps that cannot be taken back.
+//! Reads a shard's PVCs from the API server, bypassing the cache, for irreversible steps.
 
 use crate::{
     cluster::{
@@ -9,7 +9,7 @@ use crate::{
     runtime::context::Context,
 };
 
-/// All of this cluster: also one of a pod that there is not may say that the group was formed.
+/// Returns all PVCs of the shard that belong to this cluster. Even one without a pod may be marked as formed.
 pub(super) async fn claims(context: &Context, validated: &Validated) -> Result<Vec<Claim>, Error> {
     if validated.spec.storage.is_in_memory() {
         return Ok(Vec::new());

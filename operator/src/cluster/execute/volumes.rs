@@ -1,7 +1,6 @@
-//! Volumes grow and go, and a primary leaves a cordoned node.
+//! Executes a volume [`Action`]: resizes or deletes PVCs, and moves leadership off a cordoned node.
 //!
-//! In: an [`Action`] of the plan. Out: writes, each on the condition that the object is the one that was seen. Before a claim is deleted,
-//! what the decision rests on is read again from the API server itself. Absent: the decision.
+//! Writes are conditional on the observed object. Before a PVC is deleted, the inputs of that decision are read again from the API server.
 
 use std::time::{Duration, Instant};
 
@@ -35,24 +34,20 @@ use crate::{
     runtime::context::Context,
 };
 
-/// When a resize that was refused is tried again: a StorageClass or a quota may have been changed.
+/// Retry delay after a rejected resize. The StorageClass or a quota may have changed by then.
 const REJECTED_RESIZE_DELAY: Duration = Duration::from_secs(20);
-/// When one that failed otherwise is. In between the rest of the plan has its turn.
+/// Retry delay after any other failure. The rest of the plan runs in the meantime.
 const FAILED_RESIZE_DELAY: Duration = Duration::from_secs(2);
-/// A member of an earlier version chooses its successor itself, who may be on a cordoned node too. So may the one that a rollout hands
-/// over to: without this pause the two would pass leadership back and forth.
+/// Minimum time between leadership transfers. An older member chooses its successor itself, and a rollout does not consider cordons either.
+/// The successor may thus be on a cordoned node too, and without this cooldown leadership would move back and forth.
 pub const TRANSFER_COOLDOWN: Duration = Duration::from_secs(30);
 
-/// Does what is due.
-///
-/// # Errors
-/// [`Error::Pending`]; [`Error::Kubernetes`]; [`Error::Member`].
 pub async fn execute(context: &Context, observed: &Observed, tracker: &mut InfraTracker, action: &Action) -> Result<(), Error> {
     let namespace = observed.namespace();
     match action {
         Action::AwaitGrowth { .. } | Action::AwaitSet { .. } | Action::Wait(_) => Ok(()),
         Action::Grow { claims, to } | Action::Lower { claims, to } => {
-            // One that is refused does not keep the others small.
+            // A rejected resize does not stop the others.
             let mut combined = Ok(());
             for name in claims {
                 let grown = grow(context, observed, find_claim(observed, name)?, *to).await;
@@ -111,15 +106,15 @@ pub async fn execute(context: &Context, observed: &Observed, tracker: &mut Infra
 
 fn find_claim<'a>(observed: &'a Observed, name: &str) -> Result<&'a Claim, Error> {
     let found = observed.claims.iter().find(|claim| claim.name_any() == name);
-    found.ok_or_else(|| Error::Pending(format!("the volume claim {name} is not there")))
+    found.ok_or_else(|| Error::Pending(format!("the volume claim {name} does not exist")))
 }
 
 fn find_member<'a>(observed: &'a Observed, pod: &str) -> Result<&'a Member, Error> {
     let found = observed.members.iter().find(|member| member.pod == pod);
-    found.ok_or_else(|| Error::Pending(format!("{pod} is not there")))
+    found.ok_or_else(|| Error::Pending(format!("{pod} does not exist")))
 }
 
-/// A refusal is no failure of the pass: status tells it for as long as the volumes are too small.
+/// Records the result of a resize. A rejection does not fail the reconcile: status reports it for as long as the volumes are too small.
 fn track_resize(observed: &Observed, tracker: &mut InfraTracker, result: Result<(), Error>) -> Result<(), Error> {
     tracker.generation = observed.cluster.metadata.generation;
     let last_rejection = tracker.resize.take().and_then(|(_, reason)| reason);
@@ -128,14 +123,17 @@ fn track_resize(observed: &Observed, tracker: &mut InfraTracker, result: Result<
         && let kube::Error::Api(status) = source.as_ref()
         && (status.code == 403 || error.kind() == ErrorKind::Permanent)
     {
-        tracker.resize = Some((Instant::now() + REJECTED_RESIZE_DELAY, Some(format!("cannot {action}: {}", status.message))));
+        tracker.resize = Some((
+            Instant::now() + REJECTED_RESIZE_DELAY,
+            Some(format!("cannot {action}: {}", status.message)),
+        ));
         return Ok(());
     }
     tracker.resize = Some((Instant::now() + FAILED_RESIZE_DELAY, last_rejection));
     Err(error)
 }
 
-/// Whether it was written. If the object has changed or gone since it was seen, the next look decides again.
+/// Whether the write succeeded. If the object has changed or was deleted since it was observed, the next reconcile decides again.
 fn was_written<T>(result: kube::Result<T>, what: String) -> Result<bool, Error> {
     match result {
         Ok(_) => Ok(true),
@@ -144,7 +142,7 @@ fn was_written<T>(result: kube::Result<T>, what: String) -> Result<bool, Error> 
     }
 }
 
-/// Under the claim's version: a person may have asked for more in the meantime.
+/// The write is conditional on the resource version, because a user may have requested more in the meantime.
 async fn grow(context: &Context, observed: &Observed, claim: &Claim, to: u64) -> Result<(), Error> {
     let (namespace, name, size) = (observed.namespace(), claim.name_any(), quantity::format(to));
     let volumes = Volumes::of(observed);
@@ -164,8 +162,8 @@ async fn grow(context: &Context, observed: &Observed, claim: &Claim, to: u64) ->
     Ok(())
 }
 
-/// Makes the KvCluster a second owner of the set's pods, so that they go with it also while they have no StatefulSet. They are listed
-/// uncached: there is no second chance for one that the cache lacks.
+/// Adds the KvCluster as a second owner of the pods, so that they are garbage-collected with it even while they have no StatefulSet. The
+/// list bypasses the cache, because a missed pod could not be fixed later.
 async fn add_cluster_as_owner(context: &Context, observed: &Observed, set: &StatefulSetInfo) -> Result<(), Error> {
     let api: Api<Pod> = Api::namespaced(context.client.clone(), &observed.namespace());
     let members = ListParams::default().labels_from(&Selector::from_iter(observed.names().shard_labels(observed.shard)));
@@ -202,14 +200,14 @@ async fn orphan_pods(context: &Context, observed: &Observed) -> Result<(), Error
         api.delete(&name, &params).await,
         format!("delete the StatefulSet {name} without its pods"),
     )? {
-        tracing::info!(namespace, name, "the StatefulSet is made again with another volume size");
+        tracing::info!(namespace, name, "recreating the StatefulSet with another volume size");
     }
     Ok(())
 }
 
 async fn delete(context: &Context, observed: &Observed, claim: &Claim, severity: EventType, action: &Action) -> Result<(), Error> {
     let (namespace, name, cluster) = (observed.namespace(), claim.name_any(), observed.cluster.as_ref());
-    // The cache may not show yet that the cluster was paused, scaled up again, or told to retain.
+    // The cache may not show yet that the cluster was paused, scaled up again, or set to retain its PVCs.
     let clusters: Api<KvCluster> = Api::namespaced(context.client.clone(), &namespace);
     let live = clusters.get_metadata(&cluster.name_any()).await;
     let live = live.map_err(Error::kubernetes(format!("read the KvCluster before deleting {name}")))?;

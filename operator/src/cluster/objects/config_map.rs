@@ -1,7 +1,8 @@
-//! The members' file, `node.yaml`. It is immutable and named by its content: one edited in place would reach whichever pod crashes next.
+//! Builds the ConfigMap with the members' `node.yaml`. It is immutable and named by its content, because an in-place edit would reach
+//! whichever pod crashes next.
 //!
-//! The log level is not in it: it travels through the log, and a change of it makes no pod outdated. Nor are the addresses to listen
-//! on: a member's defaults are the pod's ports, in the IP families that its version can handle. An older one fails on `[::]` without IPv6.
+//! The log level is omitted: it is replicated through the Raft log, and changing it restarts no pod. The listen addresses are omitted too:
+//! a member defaults to the pod's ports, in the IP families that its version supports. An older member fails on `[::]` without IPv6.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ use super::{
 };
 use crate::{cluster::validate::Validated, hash};
 
-/// What a member reads. JSON is YAML.
+/// The member's configuration file. It is written as JSON, which is valid YAML.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct NodeConfig<'a> {
@@ -49,12 +50,12 @@ pub(super) fn build(validated: &Validated) -> ConfigMap {
         otlp_ca_file: SecretFile::ca(&validated.spec).map(|file| file.path()),
         otlp_headers_file: SecretFile::headers(&validated.spec).map(|file| file.path()),
     };
-    let text = serde_json::to_string_pretty(&file).expect("a struct of texts and numbers is always JSON");
+    let text = serde_json::to_string_pretty(&file).expect("a struct of strings and numbers always serializes to JSON");
     ConfigMap {
         metadata: metadata(
             validated,
             validated.names.config_map(&hash::short(text.as_bytes())),
-            // That of the first shard stays as earlier operators made it.
+            // Shard 0 keeps the labels that earlier operator releases set.
             match validated.shard {
                 0 => validated.names.labels(),
                 shard => validated.names.shard_labels(shard),
@@ -74,8 +75,8 @@ mod tests {
         validate::validate,
     };
 
-    /// After an upgrade of the operator a lost pod returns with this file and its old image, which ends at a key that it does not know. Leave
-    /// a new key out unless the spec sets it, or pass it as a variable.
+    /// After an operator upgrade, a lost pod is recreated with this file and its old image, which exits on an unknown key. Omit a new key
+    /// unless the spec sets it, or pass it as an environment variable.
     #[test]
     fn default_config_has_only_keys_that_previous_release_reads() {
         let supported = "clusterId shard dataDir listen healthListen metricsListen adminListen peerListen tlsDir tokenKeys heartbeatInterval \

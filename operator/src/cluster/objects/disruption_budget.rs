@@ -1,4 +1,4 @@
-//! One member of a shard may be away at a time, and only while the others are healthy.
+//! Builds a shard's PodDisruptionBudget: one member may be unavailable at a time, and only while the others are healthy.
 
 use k8s_openapi::{
     api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},

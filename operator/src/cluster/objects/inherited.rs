@@ -1,7 +1,7 @@
-//! `inheritedMetadata` on one object.
+//! Applies `inheritedMetadata` to one object.
 //!
-//! An object lists the keys that it has inherited in two annotations. So a key that leaves the spec can be taken off pods and claims, whose
-//! fields belong to the StatefulSet controller, without touching what others have put there.
+//! Each object lists its inherited keys in two annotations. A key that is removed from the spec can thus be removed from pods and PVCs,
+//! whose fields the StatefulSet controller owns, without touching keys that others have set.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kvfleet_crds::{
@@ -11,7 +11,7 @@ use kvfleet_crds::{
 };
 use serde_json::{Map, Value, json};
 
-/// What pods inherit: `podLabels` and `podAnnotations` take precedence.
+/// Returns the metadata that pods inherit. `podLabels` and `podAnnotations` take precedence.
 pub fn for_pods(spec: &KvClusterSpec) -> InheritedMetadata {
     let mut inherited = spec.inherited_metadata.clone();
     inherited.labels.retain(|key, _| !spec.pod_labels.contains_key(key));
@@ -19,7 +19,7 @@ pub fn for_pods(spec: &KvClusterSpec) -> InheritedMetadata {
     inherited
 }
 
-/// Replaces what the object has inherited so far.
+/// Replaces the object's inherited labels and annotations.
 pub fn apply_to(metadata: &mut ObjectMeta, inherited: &InheritedMetadata) {
     let mut labels = metadata.labels.take().unwrap_or_default();
     let mut annotations = metadata.annotations.take().unwrap_or_default();
@@ -34,9 +34,9 @@ pub fn apply_to(metadata: &mut ObjectMeta, inherited: &InheritedMetadata) {
     metadata.annotations = (!annotations.is_empty()).then_some(annotations);
 }
 
-/// Answers the new list of keys.
+/// Returns the new list of keys.
 fn replace(entries: &mut Labels, listed: &str, desired: &Labels) -> String {
-    // The list can be edited by hand, and must not cost a claim the marks that say whose data it holds.
+    // The list can be edited manually, and must not remove the keys that identify a PVC's cluster.
     for key in listed.split(',').filter(|key| !is_reserved(key)) {
         entries.remove(key);
     }
@@ -48,7 +48,7 @@ fn is_reserved(key: &str) -> bool {
     key.starts_with("kvfleet.dev/") || [LABEL_APPLICATION, LABEL_INSTANCE, LABEL_MANAGED_BY].contains(&key)
 }
 
-/// The merge patch that stamps this very object; none if it is as wanted.
+/// Returns the merge patch that updates the inherited metadata of `live`, or `None` if it is up to date.
 pub fn patch(live: &ObjectMeta, inherited: &InheritedMetadata) -> Option<Value> {
     let mut desired = ObjectMeta {
         labels: live.labels.clone(),
@@ -59,7 +59,7 @@ pub fn patch(live: &ObjectMeta, inherited: &InheritedMetadata) -> Option<Value> 
     let labels = changes(live.labels.as_ref(), desired.labels.unwrap_or_default());
     let annotations = changes(live.annotations.as_ref(), desired.annotations.unwrap_or_default());
     let differs = !labels.is_empty() || !annotations.is_empty();
-    // Under its version: from a stale list of keys, one would stay behind unlisted.
+    // Conditional on the resource version: a stale key list would leave an unlisted key behind.
     differs.then(|| json!({ "metadata": { "resourceVersion": live.resource_version, "labels": labels, "annotations": annotations } }))
 }
 

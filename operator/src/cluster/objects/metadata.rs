@@ -1,4 +1,4 @@
-//! The metadata that all objects of a cluster have: its namespace, its labels, its KvCluster as the owner; and how they select by labels.
+//! Metadata and label selectors that all objects of a cluster share.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use kvfleet_crds::names::Labels;
@@ -6,7 +6,7 @@ use kvfleet_crds::names::Labels;
 use super::inherited::apply_to;
 use crate::cluster::validate::Validated;
 
-/// The metadata of an object of the cluster.
+/// Builds metadata with the cluster's namespace, the KvCluster as the owner, and `inheritedMetadata`.
 pub(super) fn metadata(validated: &Validated, name: String, labels: Labels) -> ObjectMeta {
     let mut metadata = ObjectMeta {
         name: Some(name),
@@ -19,7 +19,6 @@ pub(super) fn metadata(validated: &Validated, name: String, labels: Labels) -> O
     metadata
 }
 
-/// What selects the objects with these labels.
 pub(super) fn matching(labels: Labels) -> LabelSelector {
     LabelSelector {
         match_labels: Some(labels),

@@ -1,7 +1,7 @@
-//! Who may reach which port, and what members may reach. Policies only add to each other, so this one opens nothing that was not asked
-//! for, and everything that members need in a namespace that denies by default.
+//! Builds the NetworkPolicy. Policies are additive, so it allows only the traffic that the spec requests, and all that members need in a
+//! default-deny namespace.
 //!
-//! The kubelet's probes need no rule: a pod's own node always reaches it.
+//! The kubelet's probes need no rule: a pod is always reachable from its own node.
 
 use k8s_openapi::{
     api::networking::v1::{
@@ -20,9 +20,9 @@ use crate::cluster::validate::Validated;
 
 /// The label that Kubernetes gives every namespace.
 const LABEL_NAMESPACE: &str = "kubernetes.io/metadata.name";
-/// The data port too: a member forwards requests for the tenants of another shard.
+/// Includes the data port, because a member forwards requests for the tenants of other shards.
 const MEMBER_PORTS: [u16; 3] = [PORT_PEER, PORT_ADMIN, PORT_DATA];
-/// OpenShift's DNS pods listen on the second.
+/// OpenShift's DNS pods listen on 5353.
 const DNS_PORTS: [u16; 2] = [53, 5353];
 
 pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
@@ -48,7 +48,7 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
             to: Some(members.clone()),
             ports: Some(ports("TCP", &MEMBER_PORTS)),
         },
-        // To any address: a resolver may be a pod of any namespace, or a cache on the node.
+        // Allow any address: the resolver may be a pod in any namespace, or a node-local cache.
         NetworkPolicyEgressRule {
             to: None,
             ports: Some([ports("UDP", &DNS_PORTS), ports("TCP", &DNS_PORTS)].concat()),
@@ -79,7 +79,7 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
     })
 }
 
-/// None: any address.
+/// Returns the peers that may reach the data port. `None` allows any address.
 fn clients(spec: &KvClusterSpec) -> Option<Vec<NetworkPolicyPeer>> {
     if !spec.network_policy.data_from.is_empty() {
         return Some(spec.network_policy.data_from.clone());
@@ -100,7 +100,7 @@ fn clients(spec: &KvClusterSpec) -> Option<Vec<NetworkPolicyPeer>> {
     Some([pods(LabelSelector::default())].into_iter().chain(others).collect())
 }
 
-/// Of the cluster's namespace.
+/// Selects pods in the cluster's namespace.
 fn pods(selector: LabelSelector) -> NetworkPolicyPeer {
     NetworkPolicyPeer {
         pod_selector: Some(selector),
@@ -108,7 +108,7 @@ fn pods(selector: LabelSelector) -> NetworkPolicyPeer {
     }
 }
 
-/// By number: not every network resolves the names of ports.
+/// Uses port numbers, because not every network plugin resolves named ports.
 fn ports(protocol: &str, numbers: &[u16]) -> Vec<NetworkPolicyPort> {
     let port = |number: &u16| NetworkPolicyPort {
         port: Some(IntOrString::Int(i32::from(*number))),

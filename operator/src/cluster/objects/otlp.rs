@@ -1,4 +1,4 @@
-//! The Secrets of `spec.otlp`, as files of a member's pod.
+//! Mounts the Secrets of `spec.otlp` into a member's pod.
 
 use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume, VolumeMount};
 use kvfleet_crds::KvClusterSpec;
@@ -79,7 +79,7 @@ mod tests {
         validate::validate,
     };
 
-    /// The member's file, the pod template and the egress rules.
+    /// The configuration file, the pod template and the egress rules.
     fn built(fields: &str) -> (Value, Value, Value) {
         let validated = validate(&observed(&format!("{{storage: {{size: 1Gi}}, {fields}}}")), &config()).unwrap();
         let file = serde_json::from_str(&config_map::build(&validated).data.unwrap()["node.yaml"]).unwrap();

@@ -1,4 +1,4 @@
-//! On which nodes members run: apart from the others of their shard, and only where their image can.
+//! Scheduling constraints: spreads a shard's members across nodes, and restricts them to platforms that their image supports.
 
 use k8s_openapi::api::core::v1::{
     Affinity, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm, PodAntiAffinity, TopologySpreadConstraint,
@@ -37,7 +37,9 @@ pub(super) fn affinity(validated: &Validated) -> Affinity {
         }
         Spread::Required => {
             let anti_affinity = affinity.pod_anti_affinity.get_or_insert_default();
-            let terms = anti_affinity.required_during_scheduling_ignored_during_execution.get_or_insert_default();
+            let terms = anti_affinity
+                .required_during_scheduling_ignored_during_execution
+                .get_or_insert_default();
             terms.push(same_host);
         }
     }
@@ -48,7 +50,7 @@ pub(super) fn affinity(validated: &Validated) -> Affinity {
     affinity
 }
 
-/// In every term, because a node needs to match only one of them.
+/// Adds the requirement to every term, because a node needs to match only one of them.
 fn require_architecture(affinity: &mut Affinity, architectures: &[String]) {
     let nodes = affinity.node_affinity.get_or_insert_default();
     let required = nodes.required_during_scheduling_ignored_during_execution.get_or_insert_default();
@@ -64,8 +66,8 @@ fn require_architecture(affinity: &mut Affinity, architectures: &[String]) {
     }
 }
 
-/// Zones are required only by the spec's own constraints: nodes without a zone would take no member, and while a zone is down its member
-/// could not be replaced in another.
+/// The default zone spread is only a preference. If it were required, nodes without a zone would get no member, and a member could not be
+/// replaced in another zone while its own is down.
 pub(super) fn constraints(validated: &Validated) -> Vec<TopologySpreadConstraint> {
     if !validated.spec.topology_spread_constraints.is_empty() {
         return validated.spec.topology_spread_constraints.clone();

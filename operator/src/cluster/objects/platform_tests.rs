@@ -1,4 +1,4 @@
-//! The fields that fit a cluster into its platform.
+//! Tests of the spec fields that adapt a cluster to its platform.
 
 use serde_json::{Value, json};
 
@@ -35,7 +35,7 @@ fn private_registry() -> Config {
     }
 }
 
-/// Pods that run carry this very hash: another would restart them all when the operator is upgraded.
+/// Running pods carry this exact hash. A different one would restart them all on an operator upgrade.
 #[test]
 fn new_defaults_restart_no_pod() {
     let released = "f1a40cbee6dc7d27";

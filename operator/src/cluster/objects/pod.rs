@@ -1,4 +1,4 @@
-//! The pod of a member. It meets Pod Security "restricted" with a read-only root file system.
+//! Builds a member's pod template. It meets the Pod Security Standard "restricted", and has a read-only root file system.
 
 use std::collections::BTreeSet;
 
@@ -17,13 +17,13 @@ use super::{
     placement, security,
 };
 use crate::cluster::{
+    notation,
     observe::pods::{ANNOTATION_AMOUNTS, ANNOTATION_IMAGE},
     spec_hash::{resources, spec_hash},
-    notation,
     validate::Validated,
 };
 
-/// A member that replays a long log or migrates its data is given an hour before it is restarted.
+/// Startup probe budget. A member may need this long to replay a long log or to migrate its data.
 const STARTUP_SECONDS: i32 = 3_600;
 pub(super) fn build(validated: &Validated, config_map: &str) -> PodTemplateSpec {
     let spec = &validated.spec;
@@ -61,7 +61,7 @@ pub(super) fn build(validated: &Validated, config_map: &str) -> PodTemplateSpec 
     }
 }
 
-/// Each once: server-side apply refuses a list with a name twice.
+/// Removes duplicates, because server-side apply rejects a list with a repeated name.
 fn pull_secrets(validated: &Validated) -> Option<Vec<LocalObjectReference>> {
     let own = validated.spec.image.pull_secrets.iter().map(|secret| &secret.name);
     let mut seen = BTreeSet::new();
@@ -165,7 +165,7 @@ fn volumes(validated: &Validated, config_map: &str) -> Vec<Volume> {
         }),
         ..Volume::default()
     };
-    // Where there is none, the StatefulSet adds that of the claim.
+    // With persistent storage, the StatefulSet adds the data volume from its PVC template.
     let data = validated.spec.storage.is_in_memory().then(|| Volume {
         name: ClusterNames::claim_template().to_owned(),
         empty_dir: Some(EmptyDirVolumeSource {
@@ -183,9 +183,9 @@ fn volumes(validated: &Validated, config_map: &str) -> Vec<Volume> {
             }),
             ..Volume::default()
         },
-        // Whole: a rebuild adds its fence.
+        // Mount all keys, because a rebuild adds a fence file.
         secret("peer-tls", names.peer_tls_secret(), &[]),
-        // The private key beside it is not for members.
+        // Mount only the public keys: members must not see the signing key.
         secret("jwt", names.jwt_secret(), &[JWKS]),
     ];
     files.into_iter().chain(data).chain(otlp::volumes(&validated.spec)).collect()

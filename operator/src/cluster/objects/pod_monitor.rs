@@ -1,4 +1,4 @@
-//! The PodMonitor, which tells the Prometheus Operator to scrape every member, ready or not.
+//! Builds the PodMonitor, which makes the Prometheus Operator scrape every member, ready or not.
 
 use k8s_openapi::{NamespaceResourceScope, Resource, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kvfleet_crds::names::{LABEL_INSTANCE, LABEL_SHARD};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::metadata::{matching, metadata};
 use crate::cluster::validate::Validated;
 
-/// The spec is untyped: its schema is the Prometheus Operator's, and is not read here.
+/// The Prometheus Operator's PodMonitor. Its spec is untyped, because it is only written here.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PodMonitor {
@@ -51,7 +51,7 @@ pub fn build(validated: &Validated) -> Option<PodMonitor> {
             "podTargetLabels": [LABEL_INSTANCE, LABEL_SHARD],
             "podMetricsEndpoints": [{
                 "port": "metrics",
-                // Its labels change with every write, so each scrape would start a new time series.
+                // This metric's labels change with every write, so each scrape would start a new time series.
                 "metricRelabelings": [{ "action": "drop", "sourceLabels": ["__name__"], "regex": "kvfleet_state_digest_info" }],
             }],
         }),

@@ -1,4 +1,4 @@
-//! As whom a member runs, and what it may do. What the spec leaves out meets Pod Security "restricted".
+//! Security contexts of a member. The defaults meet the Pod Security Standard "restricted".
 
 use k8s_openapi::api::core::v1::{PodSecurityContext, SeccompProfile, SecurityContext};
 use kvfleet_crds::KvClusterSpec;
@@ -6,7 +6,7 @@ use kvfleet_crds::KvClusterSpec;
 /// The user and group of the image.
 const USER: i64 = 65_532;
 
-/// No id is added to a context that the spec gives: OpenShift refuses any that it has not assigned.
+/// Adds no ids to a context from the spec, because OpenShift rejects any id that it has not assigned.
 pub(super) fn pod(spec: &KvClusterSpec) -> PodSecurityContext {
     let mut context = spec.pod_security_context.clone().unwrap_or_else(|| PodSecurityContext {
         run_as_user: Some(USER),
@@ -15,7 +15,7 @@ pub(super) fn pod(spec: &KvClusterSpec) -> PodSecurityContext {
         ..PodSecurityContext::default()
     });
     context.run_as_non_root = Some(true);
-    // A volume of ten million files is not walked at each start.
+    // Avoids a recursive ownership change of a large volume at each start.
     context.fs_group_change_policy.get_or_insert_with(|| "OnRootMismatch".to_owned());
     context.seccomp_profile.get_or_insert_with(|| SeccompProfile {
         type_: "RuntimeDefault".to_owned(),
@@ -33,7 +33,7 @@ pub(super) fn container(spec: &KvClusterSpec) -> SecurityContext {
     context
 }
 
-/// The files of a Secret belong to root and to the fsGroup. Without one, the member reads them as any user of its container does.
+/// Secret files belong to root and the `fsGroup`. Without an `fsGroup`, they must be world-readable for the member to read them.
 pub(super) fn secret_mode(spec: &KvClusterSpec) -> i32 {
     match pod(spec).fs_group {
         Some(_) => 0o440,

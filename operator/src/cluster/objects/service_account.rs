@@ -1,4 +1,4 @@
-//! The account of the members' pods. It has no rights, and its token is not mounted: members never talk to the API server.
+//! Builds the members' ServiceAccount. It has no permissions and its token is not mounted, because members never use the API server.
 
 use k8s_openapi::api::core::v1::ServiceAccount;
 

@@ -1,4 +1,4 @@
-//! The three Services: `<cluster>-peers` for members and the operator, `<cluster>` for clients, `<cluster>-primary` for the curious.
+//! Builds the three Services: `<cluster>-peers` for members and the operator, `<cluster>` for clients, and `<cluster>-primary`.
 
 use k8s_openapi::{
     api::core::v1::{Service, ServicePort, ServiceSpec},
@@ -13,7 +13,7 @@ use kvfleet_crds::{
 use super::metadata::metadata;
 use crate::cluster::validate::Validated;
 
-/// Headless, and with the addresses of members that are not ready: they become ready only by finding each other.
+/// Headless Service. It includes unready members, because they become ready only after they have found each other.
 pub(super) fn peers(validated: &Validated) -> Service {
     Service {
         metadata: metadata(validated, validated.names.peers_service(), validated.names.labels()),
@@ -21,7 +21,7 @@ pub(super) fn peers(validated: &Validated) -> Service {
             cluster_ip: Some("None".to_owned()),
             publish_not_ready_addresses: Some(true),
             selector: Some(validated.names.selector()),
-            // Members speak TLS of their own on both, which a service mesh must pass on as it is.
+            // Both ports carry the members' own TLS, which a service mesh must pass through unchanged.
             ports: Some(vec![port("peer", PORT_PEER, "tcp"), port("admin", PORT_ADMIN, "tcp")]),
             ..ServiceSpec::default()
         }),
@@ -29,7 +29,7 @@ pub(super) fn peers(validated: &Validated) -> Service {
     }
 }
 
-/// All ready members: any of them answers any request.
+/// Selects all ready members, because any member can serve any request.
 pub(super) fn client(validated: &Validated) -> Service {
     let service = &validated.spec.service;
     let mut built = data(validated, validated.names.client_service(), validated.names.selector());
@@ -50,7 +50,7 @@ pub(super) fn client(validated: &Validated) -> Service {
     built
 }
 
-/// The pod labelled as the primary: a hint, which lags behind a failover.
+/// Selects the pod that is labelled as the primary. The label is a hint that lags behind a failover.
 pub(super) fn primary(validated: &Validated) -> Service {
     data(validated, validated.names.primary_service(), validated.names.primary_selector())
 }
@@ -63,7 +63,7 @@ fn data(validated: &Validated, name: String, selector: Labels) -> Service {
             type_: Some("ClusterIP".to_owned()),
             selector: Some(selector),
             ports: Some(vec![port("data", PORT_DATA, "http")]),
-            // Always stated: left out, Kubernetes would keep the policy that the Service had.
+            // Always set: if it were omitted, Kubernetes would keep the Service's previous policy.
             ip_family_policy: Some(variant_name(&service.ip_family_policy.unwrap_or(IpFamilyPolicy::SingleStack))),
             ip_families: (!service.ip_families.is_empty()).then(|| service.ip_families.iter().map(variant_name).collect()),
             ..ServiceSpec::default()

@@ -1,7 +1,7 @@
-//! The members of a shard.
+//! Builds a shard's StatefulSet.
 //!
-//! Parallel, because a member is ready only with a quorum; OnDelete, because Kubernetes knows nothing of primaries; the claims always stay,
-//! because scaling the set down by hand would otherwise destroy a majority's data.
+//! Pod management is `Parallel`, because a member is ready only with a quorum. Updates are `OnDelete`, because Kubernetes does not know
+//! which member is the primary. PVCs are always retained, because a manual scale-down would otherwise destroy the data of a majority.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +46,7 @@ pub(super) fn build(validated: &Validated, template: PodTemplateSpec) -> Statefu
     }
 }
 
-/// The claim says whose data it holds, and outlives everything else that does.
+/// The PVC template. It carries the cluster id, because PVCs outlive every other record of it.
 fn claim(validated: &Validated) -> PersistentVolumeClaim {
     let storage = &validated.spec.storage;
     let labels = with_label(

@@ -1,7 +1,6 @@
-//! A pod template as status records it, and the way back.
+//! Records the pod-related fields of a [`Validated`] spec for status, and restores them when a rollout falls back.
 //!
-//! In: a [`Validated`]. Out: the fields that its pods are built from; and a [`Validated`] with earlier ones in their place. The rendered
-//! template is not recorded: status can bring nothing into a pod that a spec could not.
+//! The rendered template is not recorded, so that an edit of status cannot add anything to a pod that a spec could not.
 
 use std::sync::LazyLock;
 
@@ -11,7 +10,7 @@ use serde_json::{Map, Value, json};
 use crate::cluster::spec_hash::spec_hash;
 use crate::cluster::validate::Validated;
 
-/// The fields of a spec that a failed rollout does not take back. A new field is recorded unless it is named here.
+/// The spec fields that a failed rollout does not revert. A new field is recorded unless it is listed here.
 const NON_POD_FIELDS: [&str; 13] = [
     "deletionProtection",
     "expiry",
@@ -49,7 +48,7 @@ pub fn record(validated: &Validated) -> Template {
     }
 }
 
-/// None where the record does not give the pods that it names.
+/// Returns `validated` with the recorded pod fields, or `None` if they do not produce the recorded hash.
 pub fn restore(validated: &Validated, template: &Template) -> Option<Validated> {
     let mut restored: Map<String, Value> = serde_json::from_str(&template.fields).ok()?;
     restored.extend(

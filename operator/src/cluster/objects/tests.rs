@@ -46,7 +46,10 @@ fn a_cluster_with_everything_set() {
 fn tombstone_retention_is_passed_to_members() {
     let retention = |spec| validated(spec).settings.tombstone_retention_ms;
     assert_eq!(retention(SMALL), kvfleet_api::admin::Settings::default().tombstone_retention_ms);
-    assert_eq!(retention("{storage: {size: 1Gi}, expiry: {tombstoneRetention: 48h}}"), 48 * 3_600_000);
+    assert_eq!(
+        retention("{storage: {size: 1Gi}, expiry: {tombstoneRetention: 48h}}"),
+        48 * 3_600_000
+    );
 }
 
 #[test]
@@ -58,7 +61,7 @@ fn only_pod_fields_change_the_spec_hash() {
         "{storage: {size: 1Gi}, expiry: {sweepInterval: 5s, idempotencyRetention: 1h}}",
         "{storage: {size: 1Gi}, service: {type: NodePort}}",
         "{storage: {size: 1Gi}, tenancy: {ceilings: {quota: {keys: 5}}}}",
-        // Image unset and the same image named are equal.
+        // Naming the default image is the same as leaving it unset.
         "{storage: {size: 1Gi}, image: {repository: example.org/kvnode, tag: 1.0.0}}",
     ] {
         assert_eq!(hash(same), base, "{same}");
@@ -75,7 +78,7 @@ fn only_pod_fields_change_the_spec_hash() {
     }
 }
 
-/// Pods that run this image, ready or not, under a status that records `recorded`.
+/// Returns the image that validation selects when the pods run `image` and the status records `recorded`.
 fn image_for(spec: &str, recorded: Option<&str>, image: &str, ready: bool) -> String {
     let mut shard = observed(spec);
     shard.status.shards = vec![ShardStatus {
@@ -94,20 +97,20 @@ fn image_for(spec: &str, recorded: Option<&str>, image: &str, ready: bool) -> St
 fn newer_operator_keeps_the_running_image() {
     let old = "example.org/kvnode:0.9.0";
     assert_eq!(image_for(SMALL, None, old, true), old);
-    // Named, it is what is named.
+    // An explicit tag takes precedence.
     assert_eq!(
         image_for("{storage: {size: 1Gi}, image: {tag: 1.0.0}}", Some(old), old, true),
         "example.org/kvnode:1.0.0"
     );
-    // The StatefulSet and its pods were deleted by hand: still no upgrade.
+    // Deleting the StatefulSet and its pods manually does not cause an upgrade.
     assert_eq!(image_for(SMALL, Some(old), "", false), old);
-    // A mirror is named and no tag.
+    // The spec sets a repository but no tag.
     let mirrored = "{storage: {size: 1Gi}, image: {repository: mine/kvnode}}";
     assert_eq!(image_for(mirrored, None, "mine/kvnode:0.9.0", true), "mine/kvnode:0.9.0");
     assert_eq!(image_for(mirrored, None, old, true), "mine/kvnode:1.0.0");
 }
 
-/// The chart's tag was wrong at first, or the spec's was and is not set any more.
+/// The chart's tag was wrong at first, or a wrong tag has been removed from the spec.
 #[test]
 fn image_that_never_became_ready_is_not_kept() {
     assert_eq!(image_for(SMALL, None, "example.org/kvnode:nope", false), "example.org/kvnode:1.0.0");
@@ -143,7 +146,7 @@ fn memory_engine_has_no_claim_and_adds_to_the_memory_request() {
             .any(|mount| mount.name == "data" && mount.mount_path == "/var/lib/kvnode")
     );
 
-    // The volume and 512Mi, unless the spec says what the pod gets.
+    // The request is the volume size plus 512Mi, unless the spec sets the pod's memory.
     let requested = |resources: &str| {
         let requirements = built(resources).containers.remove(0).resources.unwrap();
         requirements
@@ -155,5 +158,9 @@ fn memory_engine_has_no_claim_and_adds_to_the_memory_request() {
     assert_eq!(requested("{}"), total);
     assert_eq!(requested("{requests: {cpu: 500m}}"), total);
     assert_eq!(requested("{requests: {memory: 4Gi}}").as_deref(), Some("4Gi"));
-    assert_eq!(requested("{limits: {memory: 4Gi}}"), None, "Kubernetes takes the limit");
+    assert_eq!(
+        requested("{limits: {memory: 4Gi}}"),
+        None,
+        "Kubernetes defaults the request to the limit"
+    );
 }

@@ -1,8 +1,8 @@
-//! What keeps pods from being made, scheduled or started, in the words of those who know.
+//! Finds out why pods are not created, scheduled or started, from their status or else from the latest warning events of the StatefulSet,
+//! pod or PVC.
 //!
-//! In: the pods as seen, and, where they do not tell enough, the latest warnings about the StatefulSet, a pod or its claim. Out: an
-//! [`PodBlocker`] for each pod that does not run. A cluster whose pods run costs no request; another costs at most one list of [`MAX_EVENTS`]
-//! events for its StatefulSet and two requests for each of its seven pods, every [`RECHECK_INTERVAL`]. Absent: any deed.
+//! A shard whose pods all run costs no request. Otherwise each [`RECHECK_INTERVAL`] costs at most one list of [`MAX_EVENTS`] events for the
+//! StatefulSet, and two requests for each of up to seven pods.
 
 use std::time::{Duration, Instant};
 
@@ -16,41 +16,39 @@ use kvfleet_crds::names::ClusterNames;
 use super::{Member, Observed, labels::command_to_restore, pod_state::PodState};
 use crate::{error::chain, runtime::context::Context};
 
-/// How long pods may take before it is asked what keeps them: most starts are over by then.
+/// Delay before pods are diagnosed. Most pods have started by then.
 const STARTUP_GRACE_PERIOD: Duration = Duration::from_secs(3);
-/// How often it is asked.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(4);
-/// How many warnings are read of one object: the API server counts repetitions in one.
+/// Maximum number of warnings that are read per object. Kubernetes aggregates repetitions into one event.
 const MAX_EVENTS: u32 = 20;
-/// An older warning tells of something that is over: the StatefulSet's controller tries again within 17 minutes.
+/// An older warning is obsolete, because the StatefulSet controller retries within 17 minutes.
 const MAX_EVENT_AGE_SECONDS: i64 = 20 * 60;
-/// Warnings of one cause come in a burst, one for each pod.
+/// Warnings with one cause arrive in a burst, one for each pod.
 const BURST_SECONDS: i64 = 30;
 
-/// What keeps a pod from running.
+/// The reason why a pod is not running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodBlocker {
     pub pod: String,
     pub cause: String,
 }
 
-/// What is remembered between two looks.
+/// The diagnosis that is kept between reconciles.
 #[derive(Debug, Default)]
 pub struct BlockerCache {
-    /// Since when a pod has not been running.
+    /// Start of the current period in which some pod is not running.
     since: Option<Instant>,
-    /// When it was last asked, and the answers.
+    /// The time and the result of the last diagnosis.
     cached: Option<(Instant, Vec<PodBlocker>)>,
 }
 
 impl BlockerCache {
-    /// What was found when it was last asked.
     pub fn last_found(&self) -> &[PodBlocker] {
         self.cached.as_ref().map_or(&[], |(_, blockers)| blockers)
     }
 }
 
-/// The first `wanted` pods that do not run, and why. None while that is as short as an ordinary start.
+/// Returns the blockers of the first `count` pods. Empty during the startup grace period.
 pub async fn find(context: &Context, observed: &Observed, count: u32, cache: &mut BlockerCache) -> Vec<PodBlocker> {
     let pending: Vec<&Member> = not_running(observed, count).collect();
     if pending.is_empty() {
@@ -63,7 +61,7 @@ pub async fn find(context: &Context, observed: &Observed, count: u32, cache: &mu
     }
     match &cache.cached {
         Some((at, blockers)) if at.elapsed() < RECHECK_INTERVAL => {
-            // One that runs by now is not kept any more, whatever was found a moment ago.
+            // Drop the cached blockers of pods that have started since.
             let is_pending = |blocker: &&PodBlocker| pending.iter().any(|member| member.pod == blocker.pod);
             blockers.iter().filter(is_pending).cloned().collect()
         }
@@ -75,7 +73,7 @@ pub async fn find(context: &Context, observed: &Observed, count: u32, cache: &mu
     }
 }
 
-/// Those that are not running and not on their way out.
+/// Returns the members whose pod is neither running nor terminating.
 fn not_running(observed: &Observed, count: u32) -> impl Iterator<Item = &Member> {
     let count = usize::try_from(count).unwrap_or(usize::MAX);
     observed.members.iter().take(count).filter(|member| match &member.pod_info {
@@ -92,7 +90,7 @@ async fn diagnose(context: &Context, observed: &Observed, pending: &[&Member]) -
     for member in pending {
         let cause = match member.pod_info.as_ref().map(|pod| (&pod.state, pod.uid.as_deref())) {
             None if let Some(cause) = unlabelled(context, observed, &member.pod).await => Some(cause),
-            // Its controller says why it is not made; the same for all.
+            // The StatefulSet's events explain why pods are not created. The reason is the same for all pods.
             None => {
                 if set_warning.is_none() {
                     let set = (namespace.clone(), names.stateful_set(names.shard()));
@@ -118,7 +116,7 @@ async fn diagnose(context: &Context, observed: &Observed, pending: &[&Member]) -
     found
 }
 
-/// A pod that has lost a label is in no cache, and its name keeps the StatefulSet from making another.
+/// Detects a pod that has lost a label. The cache omits it, and its name keeps the StatefulSet from creating another.
 async fn unlabelled(context: &Context, observed: &Observed, pod: &str) -> Option<String> {
     let api: Api<Pod> = Api::namespaced(context.client.clone(), &observed.namespace());
     let live = api.get_metadata_opt(pod).await.ok()??;
@@ -128,7 +126,6 @@ async fn unlabelled(context: &Context, observed: &Observed, pod: &str) -> Option
     ))
 }
 
-/// The latest warning about an object.
 async fn latest_warning(context: &Context, namespace: &str, kind: &str, name: &str, uid: Option<&str>) -> Option<String> {
     let mut selector = format!("type=Warning,involvedObject.kind={kind},involvedObject.name={name}");
     if let Some(uid) = uid {
@@ -138,14 +135,14 @@ async fn latest_warning(context: &Context, namespace: &str, kind: &str, name: &s
     match api.list(&ListParams::default().fields(&selector).limit(MAX_EVENTS)).await {
         Ok(events) => latest(&events.items, Timestamp::now()),
         Err(error) => {
-            tracing::debug!(namespace, kind, name, error = %chain(&error), "its events cannot be read");
+            tracing::debug!(namespace, kind, name, error = %chain(&error), "cannot list the object's events");
             None
         }
     }
 }
 
-/// Of those that came together with the last one, always the same, so that status does not change with each repetition. `Failed` is left out:
-/// that the kubelet cannot pull, make or start a container stands in the pod's own status a moment later, and in better words.
+/// Returns one message of the latest burst. The choice is deterministic, so that status does not change with each repetition. `Failed`
+/// events are skipped: the pod's status describes a failure to pull, create or start a container better, a moment later.
 fn latest(events: &[Event], now: Timestamp) -> Option<String> {
     let relevant: Vec<&Event> = events.iter().filter(|event| event.reason.as_deref() != Some("Failed")).collect();
     let at = |event: &Event| {
@@ -197,7 +194,7 @@ mod tests {
         assert_eq!(
             latest(&[failed, events[1].clone()], now),
             events[1].message,
-            "the pod's status tells it better"
+            "the pod's status has a better message"
         );
     }
 }

@@ -1,8 +1,7 @@
-//! The volume claims of a cluster: which are its own, what they say of it, and which of other owners stand in its way.
+//! Derives facts from PVCs: the cluster id, whether the group was formed, and whether a foreign PVC blocks scaling.
 //!
-//! In: the metadata of claims, and the status. Out: the cluster's id, the claims whose group was formed, why the cluster must not grow.
-//! A claim is this cluster's only by its exact name: copies that people, backup tools and CSI drivers make keep the labels, and belong to
-//! those who made them. Absent: reads and writes.
+//! A PVC belongs to this cluster only if its name matches exactly. Copies made by users, backup tools and CSI drivers keep the labels, but
+//! belong to whoever made them.
 
 use kube::ResourceExt;
 use kvfleet_crds::{
@@ -17,44 +16,44 @@ use crate::{
     error::Error,
 };
 
-/// A volume claim that says that its group was formed.
+/// A PVC that is marked as formed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormedClaim {
     pub name: String,
     pub pod: String,
 }
 
-/// The number of the pod that mounts the claim of this name; none for a claim that no pod of the cluster can ever mount.
+/// Returns the ordinal of the pod that mounts this PVC, or `None` if no pod of the shard can mount it.
 pub fn ordinal(names: &ClusterNames, claim: &str) -> Option<u32> {
     (0..MAX_PODS).find(|ordinal| names.claim(names.shard(), *ordinal) == claim)
 }
 
-/// The shard whose pod mounts the claim of this name.
+/// Returns the shard whose pod mounts this PVC.
 pub fn shard_of(names: &ClusterNames, claim: &str) -> Option<u32> {
     (0..MAX_SHARDS).find(|shard| ordinal(&names.clone().in_shard(*shard), claim).is_some())
 }
 
-/// Those that pods of the cluster mount, or would.
+/// Keeps the PVCs that a pod of the shard would mount.
 pub fn filter_by_name(names: &ClusterNames, claims: Vec<Claim>) -> Vec<Claim> {
     let has_member_name = |claim: &Claim| ordinal(names, &claim.name_any()).is_some();
     claims.into_iter().filter(has_member_name).collect()
 }
 
-/// The cluster whose data the claim holds.
+/// Returns the id of the cluster whose data the PVC holds.
 pub fn cluster_of(claim: &Claim) -> Option<&str> {
     claim.labels().get(LABEL_CLUSTER_ID).map(String::as_str)
 }
 
-/// Whether the claim says that its group was formed.
+/// Whether the PVC is marked as belonging to a formed group.
 pub fn is_formed(claim: &Claim) -> bool {
     claim.annotations().contains_key(ANNOTATION_FORMED)
 }
 
-/// The cluster that the claims hold data of; none where they hold none. Those that the wanted pods mount decide; where there are none, the
-/// others do, because a group may be larger than its KvCluster is now.
+/// Returns the id of the cluster whose data the PVCs hold, if any. The PVCs below `replicas` decide. If there are none, the others do,
+/// because a group may be larger than its current KvCluster.
 ///
 /// # Errors
-/// [`Error::Halted`] with `ForeignVolumes` where they do not agree.
+/// [`Error::Halted`] with `ForeignVolumes` if the PVCs disagree.
 pub fn infer_cluster_id(names: &ClusterNames, known_id: Option<&str>, claims: &[Claim], replicas: u32) -> Result<Option<String>, Error> {
     let mut id = known_id.map(str::to_owned);
     let (desired, others): (Vec<&Claim>, Vec<&Claim>) = claims
@@ -74,7 +73,7 @@ pub fn infer_cluster_id(names: &ClusterNames, known_id: Option<&str>, claims: &[
     Ok(id)
 }
 
-/// How many pods the formed claims of a cluster need: all of them may be needed for a majority.
+/// Returns the number of pods that mounts all formed PVCs of a cluster. Any of them may be needed for a majority.
 pub fn required_pods(names: &ClusterNames, id: Option<&str>, claims: &[Claim]) -> u32 {
     let formed = claims
         .iter()
@@ -83,16 +82,16 @@ pub fn required_pods(names: &ClusterNames, id: Option<&str>, claims: &[Claim]) -
     ordinals.max().map_or(0, |ordinal| ordinal + 1)
 }
 
-/// The id of an observed cluster: status is a copy that dies with the object; after it, the claims say which cluster their data is of;
-/// where there are none, the cluster is new and takes the object's uid, which is as unique, and the same however often this is asked.
+/// Returns the cluster id from status or, since status is deleted with the KvCluster, from the PVCs. A cluster without either is new, and
+/// uses the KvCluster's UID, which is unique and stable across reconciles.
 ///
 /// # Errors
-/// [`Error::Halted`] with `ForeignVolumes`; [`Error::Pending`].
+/// [`Error::Halted`] with `ForeignVolumes` if a pod would mount a foreign PVC.
 pub fn cluster_id(observed: &Observed) -> Result<String, Error> {
     let names = observed.names();
     let known_id = observed.status.cluster_id.as_deref();
     let is_formed = observed.formation() == Formation::Formed;
-    // What a group that runs would only grow into stops nothing but that: see `no_growth`.
+    // In a formed group, a foreign PVC beyond the current size blocks only the scale-up: see `scale_up_blocker`.
     let size = match is_formed {
         true => observed.size,
         false => replicas(&observed.cluster),
@@ -112,7 +111,7 @@ pub fn cluster_id(observed: &Observed) -> Result<String, Error> {
     }
 }
 
-/// Why a group that runs must not get more pods: for people. The claim of a pod to come is another owner's.
+/// Returns a message for the user if a formed group cannot scale up, because a new pod would mount a foreign PVC.
 pub fn scale_up_blocker(observed: &Observed) -> Option<String> {
     if observed.formation() != Formation::Formed {
         return None;
@@ -137,7 +136,7 @@ pub fn scale_up_blocker(observed: &Observed) -> Option<String> {
     ))
 }
 
-/// The claims of this cluster that say that its group was formed.
+/// Returns this cluster's PVCs that are marked as formed.
 pub fn formed(observed: &Observed) -> Vec<FormedClaim> {
     let names = observed.names();
     let Ok(id) = cluster_id(observed) else { return Vec::new() };
@@ -153,7 +152,7 @@ pub fn formed(observed: &Observed) -> Vec<FormedClaim> {
     .collect()
 }
 
-/// The data may be anything and any owner's, so the way out leaves it where it is.
+/// The PVC may hold anyone's data, so the suggested remedy never deletes it.
 fn foreign_error(claim: &Claim, known_id: Option<&str>) -> Error {
     let name = claim.name_any();
     let message = match (cluster_of(claim), known_id) {
@@ -163,7 +162,7 @@ fn foreign_error(claim: &Claim, known_id: Option<&str>) -> Error {
         ),
         (Some(found), known_id) => format!(
             "the volume claim {name} belongs to cluster {found}, not to {}: name the KvCluster differently; if the label {LABEL_CLUSTER_ID} was \
-             edited, put it right",
+             edited, restore it",
             known_id.unwrap_or("this one")
         ),
     };

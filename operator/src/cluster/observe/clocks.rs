@@ -1,7 +1,5 @@
-//! Voters whose clock is wrong.
-//!
-//! In: the leader's report, look after look. Out: the pods whose clock has been off for [`MIN_SKEW_DURATION`]. Absent: what follows from it: a leader
-//! with a wrong clock hands over by itself.
+//! Detects voters whose clock stays skewed, from the leader's reports. This is only for status: a leader with a skewed clock transfers
+//! leadership by itself.
 
 use std::{
     collections::BTreeMap,
@@ -14,23 +12,28 @@ use kvfleet_crds::{
     conditions::{ConditionType, Reason, find},
 };
 
-/// The largest distance from the voters' median clock, milliseconds: twice the skew at which a leader hands over.
+/// Maximum distance from the voters' median clock: twice the skew at which a leader transfers leadership.
 const MAX_SKEW_MS: u64 = 1_000;
-/// A frame that was held up makes its sender's clock look late, until the next one comes.
+/// Shorter skews are ignored: a delayed frame makes its sender's clock look late until the next one arrives.
 const MIN_SKEW_DURATION: Duration = Duration::from_secs(10);
 
-/// Since when the clock of each pod has been off.
+/// The start of the current skew, by pod.
 #[derive(Default)]
 pub struct SkewedClocks(BTreeMap<String, Instant>);
 
 impl SkewedClocks {
-    /// The pods whose clock has been off for [`MIN_SKEW_DURATION`]. If `status` already says ClockSkew, a restarted operator does not wait again.
+    /// Returns the pods whose clock has been skewed for [`MIN_SKEW_DURATION`]. If `status` already reports `ClockSkew`, a restarted
+    /// operator does not wait again.
     pub fn update(&mut self, members: &[MemberInfo], status: &KvClusterStatus, now: Instant) -> Vec<String> {
-        let is_reported = find(&status.conditions, ConditionType::DEGRADED).is_some_and(|condition| condition.reason == Reason::CLOCK_SKEW.as_str());
-        let start = now.checked_sub(MIN_SKEW_DURATION).filter(|_| is_reported && self.0.is_empty()).unwrap_or(now);
+        let is_reported =
+            find(&status.conditions, ConditionType::DEGRADED).is_some_and(|condition| condition.reason == Reason::CLOCK_SKEW.as_str());
+        let start = now
+            .checked_sub(MIN_SKEW_DURATION)
+            .filter(|_| is_reported && self.0.is_empty())
+            .unwrap_or(now);
         let since = |member: &MemberInfo| {
             let previous = self.0.get(&member.name).copied();
-            // Without a reading, as in an election, nothing is known to have changed.
+            // Without a measurement, as during an election, keep the previous state.
             let since = member
                 .clock_skew_ms
                 .map_or(previous, |_| is_skewed(member).then(|| previous.unwrap_or(start)));
@@ -42,7 +45,7 @@ impl SkewedClocks {
     }
 }
 
-/// Whether the leader finds its clock off at this moment.
+/// Whether the leader currently measures a skew above the limit.
 pub fn is_skewed(member: &MemberInfo) -> bool {
     member.clock_skew_ms.is_some_and(|skew| skew.unsigned_abs() > MAX_SKEW_MS)
 }

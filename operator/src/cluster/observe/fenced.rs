@@ -1,21 +1,21 @@
-//! `maintenance.fencedMembers`, beside what the members say of themselves.
+//! Compares `maintenance.fencedMembers` with the members' reports.
 
 use kvfleet_api::admin::MemberState;
 
 use super::{Member, Observed};
 
-/// Whether the spec names this member.
+/// Whether the spec lists this member as fenced.
 pub fn is_requested(observed: &Observed, member: &Member) -> bool {
     observed.cluster.spec.maintenance.fenced_members.contains(&member.pod)
 }
 
-/// Whether it takes part in the group, and is not ready because it is fenced.
+/// Whether the member participates in the group, and is unready only because it is fenced.
 pub fn is_participating(member: &Member) -> bool {
     let report = member.report.as_ref();
     report.is_some_and(|report| report.fenced == Some(true) && report.state == MemberState::Member && report.leader.is_some())
 }
 
-/// A member that has to be told, and whether it is to be fenced. One that returns to service comes first.
+/// Returns a pod whose fence must change, and whether it is to be fenced. Unfencing comes first.
 pub fn pending_change(observed: &Observed) -> Option<(String, bool)> {
     let pending = observed.members.iter().filter_map(|member| {
         let should_fence = is_requested(observed, member);
@@ -24,12 +24,12 @@ pub fn pending_change(observed: &Observed) -> Option<(String, bool)> {
     pending.min_by_key(|(_, should_fence)| *should_fence)
 }
 
-/// For people: what has become of each name in the field.
+/// Describes the state of each listed pod, for status.
 pub fn message(observed: &Observed) -> Option<String> {
     let messages = observed.cluster.spec.maintenance.fenced_members.iter().filter_map(|pod| {
         let Some(member) = observed.members.iter().find(|member| member.pod == *pod) else {
             let is_unknown = observed.shard == 0 && !observed.all_members().any(|member| member.pod == *pod);
-            return is_unknown.then(|| format!("{pod} is no pod of this cluster"));
+            return is_unknown.then(|| format!("{pod} is not a pod of this cluster"));
         };
         Some(match member.report.as_ref().map(|report| report.fenced) {
             Some(Some(true)) => format!("{pod} is fenced"),

@@ -1,7 +1,4 @@
-//! Step 1: everything that the following steps look at, read once.
-//!
-//! In: a KvCluster. Out: [`Observed`]: its claims, its pods, and what each member says of itself. Absent: any judgement. A member that does
-//! not answer is an observation, not an error.
+//! Step 1: reads a shard's PVCs, pods and member reports into [`Observed`]. An unresponsive member is an observation, not an error.
 
 use std::sync::Arc;
 
@@ -11,7 +8,7 @@ use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, cluster::Formation, names::ClusterNames};
 
 use super::{
-    Member, Observed, InfraState, claims, live_claims, previous_id, members::poll, nodes, pods::pod_info, release_0_1, stateful_set, sizing,
+    InfraState, Member, Observed, claims, live_claims, members::poll, nodes, pods::pod_info, previous_id, release_0_1, sizing, stateful_set,
 };
 use crate::{
     cluster::{
@@ -22,13 +19,13 @@ use crate::{
     runtime::{admin_clients::member_port, context::Context, key::key},
 };
 
-/// Reads. What cannot be read is a finding too.
+/// Observes one shard. A failed read is returned in `Observed::fetch_error`.
 pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut ReconcileState) -> Observed {
     let status = state.status(cluster);
     let key = key(&**cluster);
     let (namespace, names) = (&key.0, ClusterNames::new(&key.1).in_shard(state.shard));
     let replicas = replicas(cluster);
-    // What lies under the claims' names is another cluster's, and no pod of this one mounts it.
+    // An in-memory cluster mounts no PVCs, so any with matching names belong to another cluster.
     let in_memory = cluster.spec.storage.is_in_memory();
     let mut claims = match in_memory {
         true => Vec::new(),
@@ -36,7 +33,9 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut Reco
     };
     let set_key = (namespace.clone(), names.stateful_set(names.shard()));
     let stateful_set = context.caches.stateful_set(&set_key);
-    let mut fetch_error = Box::pin(stateful_set::refresh(context, &set_key, &mut state.stateful_set)).await.err();
+    let mut fetch_error = Box::pin(stateful_set::refresh(context, &set_key, &mut state.stateful_set))
+        .await
+        .err();
     let set_size = state.stateful_set.as_ref().map(|set| set.replicas);
     let admin = context.admins.get(cluster).await.map_err(|error| chain(&error));
     let pods = context.caches.pods(&key);
@@ -46,7 +45,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut Reco
         let confirmed = Box::pin(live_claims::confirm_surplus(context, namespace, &names, replicas, &mut claims)).await;
         fetch_error = fetch_error.or(confirmed.err());
     }
-    // A pod that goes is looked at until it is gone.
+    // A terminating pod is observed until it is deleted.
     let highest = (0..MAX_PODS).rev().find(|ordinal| {
         let name = names.pod(names.shard(), *ordinal);
         pods.iter().any(|pod| pod.name_any() == name)
@@ -99,7 +98,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut Reco
             Err(error) => observed.fetch_error = Some(error),
         }
     }
-    // Before the set makes a pod, at most seven reads tell what it would mount. Once the pods are there, none.
+    // Before the StatefulSet creates pods, at most seven reads find the PVCs that they would mount. Existing pods need no reads.
     let target = sizing::size(&observed);
     let created = set_size.unwrap_or(0).min(existing);
     let future = created..target.max(replicas);

@@ -1,7 +1,6 @@
-//! Where a shard is between running and hibernated.
+//! Derives a shard's [`HibernationPhase`] from the spec, the pods and the previous conditions.
 //!
-//! In: the spec, the pods, and the conditions before. Out: a [`HibernationPhase`]. Absent: any change of the group. To Raft a hibernation is a clean
-//! shutdown of all members, so there is nothing to record and nothing to form again.
+//! To Raft, hibernation is a clean shutdown of all members, so nothing has to be recorded or formed again.
 
 use kube::ResourceExt;
 use kvfleet_crds::{
@@ -11,23 +10,24 @@ use kvfleet_crds::{
 
 use super::{Claim, Observed, claims::ordinal, pod_state::PodState};
 
-/// Members that are not ready so many seconds after they were woken are missing like any other.
+/// Members that are still unready this long after waking count as missing.
 const WAKE_TIMEOUT_SECONDS: i64 = 120;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HibernationPhase {
-    /// The members run on: this claim is being deleted or has lost its volume, and only its pod keeps the data.
+    /// The members keep running, because this PVC is being deleted or has lost its volume, and only its pod preserves the data.
     Blocked(String),
     Stopping,
     Hibernated,
     Waking,
 }
 
-/// None for a shard that is simply running.
+/// Returns `None` for a shard that runs normally.
 pub fn phase(observed: &Observed) -> Option<HibernationPhase> {
     let maintenance = &observed.cluster.spec.maintenance;
     let pods = || observed.members.iter().filter_map(|member| member.pod_info.as_ref());
-    let with_reason = |type_, reason: Reason| find(&observed.status.conditions, type_).filter(|condition| condition.reason == reason.as_str());
+    let with_reason =
+        |type_, reason: Reason| find(&observed.status.conditions, type_).filter(|condition| condition.reason == reason.as_str());
     let was_hibernated = with_reason(ConditionType::AVAILABLE, Reason::HIBERNATED).is_some();
     let is_empty = pods().next().is_none();
     if maintenance.paused && !(was_hibernated && is_empty) {
@@ -49,12 +49,12 @@ pub fn phase(observed: &Observed) -> Option<HibernationPhase> {
     (was_hibernated || is_early).then_some(HibernationPhase::Waking)
 }
 
-/// Whether the shard is to have no pods.
+/// Whether the shard should have no pods.
 pub fn is_stopped(observed: &Observed) -> bool {
     observed.cluster.spec.maintenance.hibernated && !matches!(phase(observed), Some(HibernationPhase::Blocked(_)))
 }
 
-/// The claims that members need in order to wake with their data, and that are deleted or lost.
+/// Returns the deleted or lost PVCs that members would need to wake with their data.
 pub fn missing_claims(observed: &Observed) -> Vec<String> {
     if observed.formation() != Formation::Formed {
         return Vec::new();

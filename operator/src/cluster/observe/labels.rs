@@ -1,9 +1,9 @@
-//! Pods and claims that have lost a label. No cache shows them, and the operator may not write to them, so a person is told what to do.
+//! Repair hints for pods and PVCs that have lost a label. The caches omit them and the operator may not write to them, so a user has to.
 
 use kube::ResourceExt;
 use kvfleet_crds::names::Labels;
 
-/// The command that gives `object` the labels that it lacks, if it lacks any. `kind` is as kubectl takes it.
+/// Returns the `kubectl` command that restores the missing labels of `object`, if any. `kind` is the kind as `kubectl` accepts it.
 pub fn command_to_restore(kind: &str, object: &impl ResourceExt, expected: &Labels) -> Option<String> {
     let missing = expected.iter().filter(|(key, value)| object.labels().get(*key) != Some(value));
     let missing: Vec<String> = missing.map(|(key, value)| format!("{key}={value}")).collect();

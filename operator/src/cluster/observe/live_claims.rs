@@ -1,7 +1,4 @@
-//! The volume claims that pods to come will mount. What carries no label of ours is not in the cache, and a StatefulSet takes claims by
-//! their names.
-//!
-//! In: numbers of pods. Out: their claims, from the API server itself. Absent: whose they are.
+//! Reads PVCs by name from the API server. A StatefulSet mounts PVCs by name, but the cache holds only those with the operator's labels.
 
 use std::{
     ops::Range,
@@ -16,10 +13,10 @@ use kvfleet_crds::names::ClusterNames;
 use super::{Claim, Observed, claims::ordinal};
 use crate::{cluster::shard::MAX_PODS, error::Error, runtime::context::Context};
 
-/// How long the claims of pods that are being made are taken from memory.
+/// Time for which a read is reused while pods are being created.
 const CACHE_TTL: Duration = Duration::from_secs(2);
 
-/// The claims of pods to come, as the API server told them last: at most seven.
+/// The last read of the PVCs of future pods, at most seven.
 pub struct CachedClaims {
     read_at: Instant,
     ordinals: Range<u32>,
@@ -33,8 +30,10 @@ impl CachedClaims {
     }
 }
 
-/// Adds the claims of pods to come. A set that is about to grow mounts what this finds, so it is read then; one that was told to make these
-/// pods before may take minutes for it, and a look every 200 ms finds the last answer as long as it is fresh.
+/// Adds the PVCs of future pods to `observed`.
+///
+/// Before a scale-up they are always read, because the new pods will mount them. Once the StatefulSet `is_scaled`, creating the pods may
+/// take minutes, so the reconciles, which run every 200 ms, reuse the last read while it is fresh.
 pub async fn add_future(
     context: &Context,
     namespace: &str,
@@ -44,12 +43,14 @@ pub async fn add_future(
     observed: &mut Observed,
     cache: &mut Option<CachedClaims>,
 ) {
-    let previous = cache.take().filter(|read| is_scaled && read.is_valid_for(&ordinals, Instant::now()));
+    let previous = cache
+        .take()
+        .filter(|read| is_scaled && read.is_valid_for(&ordinals, Instant::now()));
     if ordinals.is_empty() {
         return;
     }
     if let Some(previous) = previous {
-        // What is in the cache is newer.
+        // The watch cache is more recent.
         let is_new = |claim: &&Claim| !observed.claims.iter().any(|cached| cached.name_any() == claim.name_any());
         let claims: Vec<Claim> = previous.claims.iter().filter(is_new).cloned().collect();
         observed.claims.extend(claims);
@@ -72,11 +73,8 @@ pub async fn add_future(
     }
 }
 
-/// Drops the cached claims beyond `replicas` that no longer exist. Until a group is found, each such claim gets a pod, and the pod of one
-/// that is gone would make a new claim. Without such claims nothing is read.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Drops the cached PVCs beyond `replicas` that no longer exist. Until a group is found, each such PVC gets a pod, and the pod of a deleted
+/// one would create a new PVC. Reads nothing if there are no such PVCs.
 pub async fn confirm_surplus(
     context: &Context,
     namespace: &str,
@@ -93,10 +91,7 @@ pub async fn confirm_surplus(
     Ok(())
 }
 
-/// The claims of all pods that the cluster can ever have, from the API server itself.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Reads the PVCs of all possible ordinals of the shard.
 pub async fn all(context: &Context, namespace: &str, names: &ClusterNames) -> Result<Vec<Claim>, Error> {
     read_range(context, namespace, names, 0..MAX_PODS).await
 }

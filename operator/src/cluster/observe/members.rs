@@ -1,42 +1,36 @@
-//! The members by their own words: what one says of itself, and what all say of their group.
-//!
-//! In: the way to the members and their pods' addresses, then the reports. Out: a report or [`PollError`]; who leads, who belongs to the
-//! group. Absent: any conclusion from silence.
+//! Polls the members, and derives the leader and the membership from their reports. Draws no conclusion from a missing response.
 
 use std::{net::SocketAddr, time::Duration};
 
-use kvfleet_api::admin::{MemberReport, MemberInfo, MemberState, Role};
+use kvfleet_api::admin::{MemberInfo, MemberReport, MemberState, Role};
 use kvfleet_client::admin::{self, AdminClient};
 
 use super::{Member, Observed, PollError};
 use crate::error::chain;
 
-/// A member that is alive answers within this; one that is not must not hold up the role label.
+/// Long enough for a live member, and short enough that a dead one does not delay the role label.
 const POLL_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// Asks one member.
-///
-/// # Errors
-/// Why there is no answer.
+/// Requests one member's status report.
 pub async fn poll(client: Result<&AdminClient, &str>, pod: &str, address: Option<SocketAddr>) -> Result<MemberReport, PollError> {
     let Some(address) = address else {
-        return Err(PollError::NoResponse("its pod is not there or has no address".to_owned()));
+        return Err(PollError::NoResponse("its pod does not exist or has no address".to_owned()));
     };
     let admin = client.map_err(|cause| PollError::NotPolled(cause.to_owned()))?;
     let poll_error = match tokio::time::timeout(POLL_TIMEOUT, admin.members(address)).await {
-        // The address may have passed to another pod of the same cluster since.
+        // The address may have been reassigned to another pod of the same cluster.
         Ok(Ok(report)) if report.name == pod => return Ok(report),
-        Ok(Ok(report)) => PollError::NoResponse(format!("{} answers at its address", report.name)),
+        Ok(Ok(report)) => PollError::NoResponse(format!("{} responds at its address", report.name)),
         Ok(Err(error @ admin::Error::Tls(_))) => PollError::NotPolled(chain(&error)),
         Ok(Err(error)) => PollError::NoResponse(chain(&error)),
-        Err(_) => PollError::NoResponse(format!("no answer within {} ms", POLL_TIMEOUT.as_millis())),
+        Err(_) => PollError::NoResponse(format!("no response within {} ms", POLL_TIMEOUT.as_millis())),
     };
-    tracing::debug!(pod, %address, ?poll_error, "the member is not heard");
+    tracing::debug!(pod, %address, ?poll_error, "cannot poll the member");
     Err(poll_error)
 }
 
-/// The member that leads, and its term: it says so, or its own answer is late and most of those that answer name it. Of two, the one of the
-/// newer term: the other has not heard of it yet.
+/// Returns the leader and its term. A member counts as the leader if it reports that role, or if it did not respond and a majority of the
+/// responding members name it. Of two leaders, the higher term wins.
 pub fn primary(observed: &Observed) -> Option<(&Member, u64)> {
     let reports = || {
         let reports = observed.members.iter().filter_map(|member| Some((member, member.report.as_ref()?)));
@@ -45,9 +39,9 @@ pub fn primary(observed: &Observed) -> Option<(&Member, u64)> {
     let self_reported = reports().filter_map(|(member, report)| (report.role == Some(Role::Primary)).then_some((member, report.term)));
     let by_majority = reports().filter_map(|(_, report)| {
         let leader = report.leader.as_ref()?;
-        let votes =
-            reports().filter(|(_, other)| other.term == report.term && other.leader.as_ref().is_some_and(|by_majority| by_majority.id == leader.id));
-        // One that answers speaks for itself.
+        let votes = reports()
+            .filter(|(_, other)| other.term == report.term && other.leader.as_ref().is_some_and(|by_majority| by_majority.id == leader.id));
+        // If the member responded, only its own report counts.
         let member = observed
             .members
             .iter()
@@ -57,19 +51,18 @@ pub fn primary(observed: &Observed) -> Option<(&Member, u64)> {
     by_majority.chain(self_reported).max_by_key(|(_, term)| *term)
 }
 
-/// The version that all members that answer run.
+/// Returns the version of the responding members, if they all run the same.
 pub fn version(observed: &Observed) -> Option<String> {
     let mut versions = observed.members.iter().filter_map(|member| Some(&member.report.as_ref()?.version));
     let first = versions.next()?;
     versions.all(|version| version == first).then(|| first.clone())
 }
 
-/// Whether no member answered.
 pub fn none_responded(observed: &Observed) -> bool {
     observed.members.iter().all(|member| member.report.is_none())
 }
 
-/// The members as the leader names them or, without one, as the most advanced of those that answer does.
+/// Returns the membership that the leader reports or, without a leader, that of the most advanced responding member.
 pub fn membership(observed: &Observed) -> Option<&[MemberInfo]> {
     let from_leader = primary(observed).and_then(|(leader, _)| leader.report.as_ref());
     let most_advanced = || {
@@ -82,7 +75,7 @@ pub fn membership(observed: &Observed) -> Option<&[MemberInfo]> {
     (!members.is_empty()).then_some(members)
 }
 
-/// Whether the leader knows a higher level and has found nothing yet that holds it.
+/// Whether the leader supports a higher feature level, and has not reported anything that holds it back.
 pub fn is_level_raise_pending(observed: &Observed) -> bool {
     let leader = primary(observed).and_then(|(leader, _)| leader.report.as_ref());
     leader

@@ -1,7 +1,7 @@
-//! Silent members whose pod is on a node that no longer exists. Kubernetes removes such a pod only after 40 to 60 s (docs/adr/0029).
+//! Detects unresponsive members whose node has been missing for [`NODE_GRACE_PERIOD`]. Kubernetes removes such a pod only after 40 to 60 s
+//! (docs/adr/0029).
 //!
-//! In: the members as seen, and one uncached read every 5 s for the node of each that is silent. Out: the pods whose node has been missing
-//! for [`NODE_GRACE_PERIOD`]. Absent: what is to be done.
+//! Costs one uncached read every 5 s for the node of each unresponsive member.
 
 use std::{
     collections::BTreeMap,
@@ -12,29 +12,29 @@ use k8s_openapi::api::core::v1::Node;
 use kube::Api;
 use kvfleet_crds::cluster::Formation;
 
-use super::{PollResult, Member, Observed};
+use super::{Member, Observed, PollResult};
 use crate::{
     error::{Error, chain},
     runtime::context::Context,
 };
 
-/// A kubelet that registers again, or a person who replaces a Node object, has this long.
+/// Time for a kubelet to register again, or for a user to replace the Node object.
 pub const NODE_GRACE_PERIOD: Duration = Duration::from_secs(10);
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The last answer about the node of each silent member.
+/// The last check of each unresponsive member's node, by node name.
 #[derive(Default)]
 pub struct MissingNodes(BTreeMap<String, NodeCheck>);
 
 #[derive(Clone, Copy)]
 struct NodeCheck {
     at: Instant,
-    /// The first of the answers in a row that did not find it.
+    /// The time of the first of the consecutive checks that did not find the node.
     missing_since: Option<Instant>,
 }
 
 impl MissingNodes {
-    /// The pods whose node is gone, and that node.
+    /// Returns the pods whose node was deleted, with the name of that node.
     pub async fn find(&mut self, context: &Context, observed: &Observed) -> BTreeMap<String, String> {
         let should_check = context.caches.watches_nodes() && observed.formation() == Formation::Formed;
         let unresponsive = observed.members.iter().filter(|_| should_check).filter_map(unresponsive_node);
@@ -44,7 +44,7 @@ impl MissingNodes {
         for (pod, node) in unresponsive {
             if self.0.get(node).is_none_or(|check| check.at.elapsed() >= RECHECK_INTERVAL) {
                 let is_missing = is_missing(context, node).await.unwrap_or_else(|error| {
-                    tracing::debug!(pod, error = %chain(&error), "it is not known whether its node exists");
+                    tracing::debug!(pod, error = %chain(&error), "cannot check whether the pod's node exists");
                     false
                 });
                 self.record(node, is_missing, Instant::now());
@@ -68,16 +68,13 @@ impl MissingNodes {
     }
 }
 
-/// The pod and the node of a member that does not answer. To delete a pod by force a second time would not remove it.
+/// Returns the pod and node of an unresponsive member. Skips a force-deleted pod, which a second deletion would not remove.
 fn unresponsive_node(member: &Member) -> Option<(&str, &str)> {
     let node = member.pod_info.as_ref().filter(|pod| !pod.force_deleted)?.node.as_deref()?;
     matches!(member.poll_result(), PollResult::NoResponse(_)).then_some((member.pod.as_str(), node))
 }
 
-/// Whether the API server itself says that there is no Node of this name.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Whether the API server confirms that this Node does not exist.
 pub async fn is_missing(context: &Context, node: &str) -> Result<bool, Error> {
     let nodes: Api<Node> = Api::all(context.client.clone());
     let found = nodes.get_metadata_opt(node).await;
@@ -113,7 +110,11 @@ mod tests {
         ] {
             let now = start + Duration::from_secs(second);
             nodes.record("a", is_missing, now);
-            assert_eq!((nodes.is_deleted("a", now), nodes.is_deleted("b", now)), (is_deleted, false), "{second} s");
+            assert_eq!(
+                (nodes.is_deleted("a", now), nodes.is_deleted("b", now)),
+                (is_deleted, false),
+                "{second} s"
+            );
         }
     }
 }

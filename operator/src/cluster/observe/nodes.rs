@@ -1,7 +1,7 @@
-//! What nodes and PersistentVolumes mean for the members: who is on a cordoned node, and whose volume went with its node.
+//! Collects the [`InfraState`]: which members are on cordoned nodes, and which volumes were lost with their node.
 //!
-//! In: the pods and claims as seen, and a few uncached reads for a pod that cannot be scheduled or whose claim is not seen. Out: [`InfraState`]. What cannot be
-//! read, for lack of a right or otherwise, is no loss. Absent: nodes that are only not ready: they may come back with their disks.
+//! Uncached reads are made only for a pod that cannot be scheduled, or whose PVC is not in the cache. A failed read, such as one without
+//! permission, never counts as a loss. Neither does a node that is only unready: it may return with its disks.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use kvfleet_crds::{
 };
 
 use super::{
-    Member, Observed, InfraState,
+    InfraState, Member, Observed,
     labels::command_to_restore,
     missing_nodes::{MissingNodes, is_missing},
     pod_state::PodState,
@@ -23,23 +23,23 @@ use crate::{
     runtime::context::Context,
 };
 
-/// How long the answers about unschedulable pods and unseen claims are used.
+/// Time for which the reads for unschedulable pods and uncached PVCs are reused.
 const CACHE_TTL: Duration = Duration::from_secs(5);
 const HOSTNAME: &str = "kubernetes.io/hostname";
-/// On a claim: the node for which the scheduler had it provisioned.
+/// PVC annotation: the node that the scheduler selected for provisioning.
 const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 
-/// What is remembered between two looks.
+/// Node and volume state that is kept between reconciles.
 #[derive(Default)]
 pub struct InfraTracker {
-    /// When it was last asked, the versions of the pods and the uids of the claims at that time, and the answers.
+    /// The time of the last check, the pod resource versions and PVC UIDs at that time, and its result.
     cached: Option<(Instant, Vec<Option<String>>, InfraState)>,
     missing: MissingNodes,
-    /// After a failed resize: when to try again, and the refusal if it was one.
+    /// After a failed resize: the retry time, and the reason if it was rejected.
     pub resize: Option<(Instant, Option<String>)>,
-    /// The generation of the spec at that failure: an edit is tried at once.
+    /// The spec generation at that failure. A new generation is tried immediately.
     pub generation: Option<i64>,
-    /// Before this, leadership is not moved off a cordoned node again.
+    /// The earliest time for another leadership transfer off a cordoned node.
     pub next_transfer: Option<Instant>,
     /// Whether the operator itself has deleted the StatefulSet, and has yet to create it again.
     pub recreating_set: bool,
@@ -92,7 +92,7 @@ fn is_unschedulable(member: &Member) -> bool {
     pod.is_some_and(|pod| pod.node.is_none() && !pod.deleting && matches!(pod.state, PodState::Blocked(_)))
 }
 
-/// A member that answers has a claim, whatever the cache says.
+/// A member that responds has a PVC, even if the cache does not show it.
 fn has_uncached_claim(observed: &Observed, member: &Member) -> bool {
     let name = ClusterNames::claim_of(&member.pod);
     member.report.is_some() && !observed.claims.iter().any(|claim| claim.name_any() == name)
@@ -106,7 +106,7 @@ async fn check_claims(context: &Context, observed: &Observed, to_check: &[&Membe
         match observed.claims.iter().find(|claim| claim.name_any() == name) {
             Some(claim) => match lost_node(context, claim).await {
                 Ok(node) => found.stranded.extend(node.map(|node| (pod.clone(), node))),
-                Err(error) => tracing::debug!(pod, error = %chain(&error), "it is not known whether its volume's node exists"),
+                Err(error) => tracing::debug!(pod, error = %chain(&error), "cannot check whether the node of the pod's volume exists"),
             },
             None => match claims.get_metadata_opt(&name).await {
                 Ok(None) if is_unschedulable(member) => found.claim_missing.push(pod.clone()),
@@ -122,10 +122,7 @@ async fn check_claims(context: &Context, observed: &Observed, to_check: &[&Membe
     found
 }
 
-/// The node that the claim's volume is local to, if the API server itself says that it no longer exists.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Returns the node that the PVC's volume is local to, if the API server confirms that this node no longer exists.
 pub async fn lost_node(context: &Context, claim: &PersistentVolumeClaim) -> Result<Option<String>, Error> {
     let Some(name) = claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()) else {
         return Ok(None);
@@ -143,14 +140,14 @@ pub async fn lost_node(context: &Context, claim: &PersistentVolumeClaim) -> Resu
     }
     let nodes: Api<Node> = Api::all(context.client.clone());
     let failed = Error::kubernetes(format!("read Node {node}"));
-    // A host name need not be the name of its Node. A label's value has at most 63 characters.
+    // A hostname may differ from the name of its Node. A label value has at most 63 characters.
     let by_host = ListParams::default().labels(&format!("{HOSTNAME}={node}"));
     let is_deleted = node.len() > 63 || nodes.list_metadata(&by_host).await.map_err(failed)?.items.is_empty();
     Ok(is_deleted.then(|| node.to_owned()))
 }
 
-/// The only node at which a volume can be used. A zone is none, even when it has no node at the moment. CSI drivers for local disks use
-/// labels of their own, which are recognised by holding the name of the node that the scheduler selected.
+/// Returns the only node on which a volume can be used. A zone does not count, even if it currently has no nodes. CSI drivers for local
+/// disks use their own labels, which are recognized by holding the name of the node that the scheduler selected.
 fn local_to<'a>(volume: &'a PersistentVolume, selected: Option<&str>) -> Option<&'a str> {
     let required = volume.spec.as_ref()?.node_affinity.as_ref()?.required.as_ref()?;
     let [term] = required.node_selector_terms.as_slice() else {

@@ -1,26 +1,23 @@
-//! How far a pod has come, and in words what keeps it from running.
-//!
-//! In: a pod as the API server has it. Out: [`PodState`], and whether the pod has ever run and been ready. Absent: events, which
-//! [`super::blockers`] reads where the pod does not tell enough.
+//! Derives a [`PodState`] from a pod's status, and whether the pod has ever run or been ready. [`super::blockers`] reads events if the
+//! status does not explain enough.
 
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod, PodCondition};
 
-/// Both times are the kubelet's, to the second.
+/// The kubelet writes both compared timestamps with a resolution of one second.
 const TIMESTAMP_TOLERANCE_SECONDS: i64 = 1;
 
-/// How far a pod has come.
+/// The startup state of a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PodState {
-    /// Its process runs.
+    /// All containers are running.
     Running,
-    /// On its way, as far as can be seen here.
+    /// Not running yet, and the status shows no error.
     Starting,
-    /// It cannot be scheduled or started, or ends again and again: for people, why.
+    /// The pod cannot be scheduled or started, or is crash-looping. Holds the reason, for the user.
     Blocked(String),
 }
 
 impl PodState {
-    /// What the pod's status says.
     pub fn of(pod: &Pod) -> Self {
         let Some(status) = &pod.status else { return PodState::Starting };
         if status.phase.as_deref() == Some("Failed") {
@@ -43,8 +40,8 @@ impl PodState {
     }
 }
 
-/// Whether the pod has never been ready in its life. Its Ready condition is first written when the kubelet takes the pod up, and moves only
-/// when its status does: one that was ready for a while carries a later time.
+/// Whether the pod has never been ready. The kubelet first writes the Ready condition when it starts the pod, and the transition time
+/// changes only with the condition's status. So a pod that was ready has a transition time after its start time.
 pub fn never_ready(pod: &Pod) -> bool {
     let Some(ready) = condition(pod, "Ready") else { return true };
     if ready.status == "True" {
@@ -53,13 +50,13 @@ pub fn never_ready(pod: &Pod) -> bool {
     let started = pod.status.as_ref().and_then(|status| status.start_time.as_ref());
     match (&ready.last_transition_time, started) {
         (Some(transition), Some(started)) => transition.0.as_second() - started.0.as_second() <= TIMESTAMP_TOLERANCE_SECONDS,
-        // No kubelet has taken it up.
+        // No kubelet has started the pod.
         (_, None) => true,
         (None, Some(_)) => false,
     }
 }
 
-/// Whether no process of the pod has ever run, so that nothing can be in its memory.
+/// Whether no container of the pod has ever run, so that it cannot hold data in memory.
 pub fn never_ran(pod: &Pod) -> bool {
     let containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     containers.into_iter().all(|container| {
@@ -78,8 +75,8 @@ fn condition<'a>(pod: &'a Pod, type_: &str) -> Option<&'a PodCondition> {
     conditions.into_iter().find(|condition| condition.type_ == type_)
 }
 
-/// The kubelet's words differ from try to try (`ErrImagePull`, then `ImagePullBackOff`; a longer pause each time): what stays the same of
-/// them is told, so that status is written once.
+/// Describes why a container cannot run. The kubelet's message changes with each attempt (`ErrImagePull`, then `ImagePullBackOff` with a
+/// growing delay), so only the stable part is kept, and status is written once.
 fn waiting_reason(container: &ContainerStatus) -> Option<String> {
     let waiting = container.state.as_ref()?.waiting.as_ref()?;
     let message = waiting.message.as_deref().unwrap_or_default();
@@ -96,11 +93,11 @@ fn waiting_reason(container: &ContainerStatus) -> Option<String> {
         "CrashLoopBackOff" => {
             let last = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
             if last.is_some_and(|terminated| terminated.reason.as_deref() == Some("OOMKilled")) {
-                return Some("its process runs out of memory again and again (OOMKilled): raise resources.limits.memory".to_owned());
+                return Some("its process repeatedly runs out of memory (OOMKilled): raise resources.limits.memory".to_owned());
             }
             let code = last.map_or_else(String::new, |terminated| format!(" with exit code {}", terminated.exit_code));
             Some(format!(
-                "its process ends again and again{code} (CrashLoopBackOff): `kubectl logs --previous` tells why"
+                "its process exits repeatedly{code} (CrashLoopBackOff): see `kubectl logs --previous`"
             ))
         }
         reason => Some(join([Some(&format!("it cannot be started: {reason}")), Some(message)])),
@@ -195,7 +192,7 @@ mod tests {
             "state: {waiting: {}}, lastState: {terminated: {exitCode: 137}}",
             1
         )));
-        assert!(!never_ran(&with("state: {waiting: {}}", 1)), "its last state has been forgotten");
+        assert!(!never_ran(&with("state: {waiting: {}}", 1)), "its last state is not recorded");
     }
 
     #[test]
@@ -213,7 +210,7 @@ mod tests {
         assert!(!never_ready(&at("True", "2026-01-01T00:00:09Z")));
         assert!(
             never_ready(&pod("conditions: [{type: PodScheduled, status: 'False'}]")),
-            "no node has it"
+            "it is not scheduled"
         );
     }
 }

@@ -1,6 +1,4 @@
-//! The pods of the members: what matters of one, whether members run at all, and which image.
-//!
-//! In: pods as the API server has them, and what status recorded. Out: [`PodInfo`], and answers. Absent: what the pods must run.
+//! Extracts a [`PodInfo`] from a member's pod, and derives which image runs and which pods are outdated.
 
 use std::net::SocketAddr;
 
@@ -16,17 +14,17 @@ use super::{
     pod_state::{PodState, never_ran, never_ready},
 };
 use crate::{
-    cluster::{spec_hash::spec_hash, shard::shard},
+    cluster::{shard::shard, spec_hash::spec_hash},
     runtime::admin_clients::is_ready,
 };
 
-/// On a pod: it was made from a template that was edited by hand, so it is of no spec, whatever its hash says.
+/// Pod annotation: the pod was created from a manually edited template, so it matches no spec, whatever its hash.
 pub const ANNOTATION_EDITED: &str = "kvfleet.dev/edited-template";
-/// On a pod and its template: the image as the operator wrote it, before admission.
+/// Pod and template annotation: the image as the operator wrote it, before admission.
 pub const ANNOTATION_IMAGE: &str = "kvfleet.dev/image";
-/// On a pod and its template: `resources` and `replication` as they were spelled in the spec. Absent while both are the defaults.
+/// Pod and template annotation: `resources` and `replication` in the spec's notation. Absent if both are the defaults.
 pub const ANNOTATION_AMOUNTS: &str = "kvfleet.dev/amounts";
-/// On a pod: `kubectl rollout restart` has asked for its restart.
+/// Pod annotation: `kubectl rollout restart` has requested a restart.
 pub const ANNOTATION_RESTART: &str = "kvfleet.dev/restart-requested";
 
 pub fn pod_info(pod: &Pod, address: Option<SocketAddr>) -> PodInfo {
@@ -56,13 +54,14 @@ pub fn pod_info(pod: &Pod, address: Option<SocketAddr>) -> PodInfo {
     }
 }
 
-/// The image of the member's container, wherever admission has put sidecars.
+/// Returns the image of the member's container. It is found by name, because admission may have injected sidecars.
 pub fn container_image(spec: &PodSpec) -> Option<String> {
     let member = spec.containers.iter().find(|container| container.name == NODE_APPLICATION);
     member?.image.clone()
 }
 
-/// The image of the template that a pod was created from. Without the annotation, an image counts only if it gives the pod's hash.
+/// Returns the image of the template that a pod was created from. Without the annotation, an image counts only if it produces the pod's
+/// hash.
 pub fn template_image<'a>(observed: &'a Observed, pod: &'a PodInfo) -> Option<&'a str> {
     if let Some(image) = &pod.image {
         return Some(image);
@@ -81,26 +80,26 @@ pub fn template_image<'a>(observed: &'a Observed, pod: &'a PodInfo) -> Option<&'
     candidates.find(|image| spec_hash(&observed.cluster.spec, image) == *hash)
 }
 
-/// Whether the pod has to be restarted: that was requested, or it was made from another spec than one of this hash, or before the moment that the spec names. One that
-/// is still to come asks for nothing yet.
+/// Whether the pod must be restarted: its spec hash differs, a restart was requested, or it predates `maintenance.restartedAt`. A time in
+/// the future has no effect yet.
 pub fn is_outdated(observed: &Observed, pod: &PodInfo, spec_hash: &str) -> bool {
     let restarted_at = observed.cluster.spec.maintenance.restarted_at.as_ref().map(|at| at.0);
     let is_older = |at| at <= observed.now && pod.created.is_some_and(|created| created < at);
-    // A pod that has failed gets another try when the spec changes, also in a field that the hash leaves out.
+    // A failed pod is retried after any spec change, even in a field that the hash omits.
     let restart = shard(&observed.status).and_then(|shard| shard.rollout.as_ref()?.restarting.as_ref());
     let is_retried = !pod.ready && restart.is_some_and(|restart| restart.uid == pod.uid);
     pod.spec_hash.as_deref() != Some(spec_hash) || restarted_at.is_some_and(is_older) || is_retried || pod.restart_requested
 }
 
-/// Whether members run with the Secrets: pods outlive a StatefulSet that is deleted without them. Those that are there before this
-/// KvCluster has formed or found its group, without a set, are on their way out with an earlier one.
+/// Whether any members use the Secrets. Pods outlive a StatefulSet that is deleted with orphaning. But pods without a StatefulSet, before
+/// this KvCluster has formed or found its group, belong to an earlier KvCluster and are about to be deleted.
 pub fn has_members(observed: &Observed) -> bool {
     let has_formation = shard(&observed.status).is_some_and(|shard| shard.formation != Formation::Pending);
     observed.has_stateful_set || (has_formation && observed.all_members().any(|member| member.pod_info.is_some()))
 }
 
-/// The image that a majority of the ready members run, or ran when there were any; none while no member has ever been ready. Status
-/// records it: the StatefulSet may be deleted, and says what was applied, not what came up.
+/// Returns the image of a majority of the ready members, or else the last recorded one. `None` until a member has been ready. Status
+/// records it, because the StatefulSet may be deleted, and shows what was applied and not what started.
 pub fn running_image(observed: &Observed) -> Option<String> {
     let ready = observed
         .members
@@ -146,18 +145,22 @@ mod tests {
         let (old, new, bad) = (Some(("a:1", true)), Some(("a:2", true)), Some(("a:nope", false)));
         for (recorded, pods, expected) in [
             (None, [None, None, None], None),
-            // Applied, and never came up.
+            // The image was applied, but never started.
             (None, [bad, bad, bad], None),
             (Some("a:1"), [bad, bad, bad], Some("a:1")),
             (Some("a:1"), [None, None, None], Some("a:1")),
             (None, [old, bad, bad], Some("a:1")),
             (Some("a:0"), [old, old, new], Some("a:1")),
             (Some("a:1"), [old, new, new], Some("a:2")),
-            // No majority of those that are ready: it stays.
+            // Without a majority among the ready members, the recorded image stays.
             (Some("a:1"), [old, new, bad], Some("a:1")),
             (Some("a:2"), [old, new, None], Some("a:2")),
         ] {
-            assert_eq!(running_image(&observed_with(recorded, pods)).as_deref(), expected, "{recorded:?} {pods:?}");
+            assert_eq!(
+                running_image(&observed_with(recorded, pods)).as_deref(),
+                expected,
+                "{recorded:?} {pods:?}"
+            );
         }
     }
 
@@ -181,7 +184,7 @@ mod tests {
         let annotated = admitted(&format!("{ANNOTATION_IMAGE}: '{original}'"), rewritten);
         assert_eq!(running_image(&annotated).as_deref(), Some(original));
 
-        // Pods of an operator that wrote no annotation.
+        // Pods of an operator release that wrote no annotation.
         assert_eq!(running_image(&admitted("", original)).as_deref(), Some(original));
         let mut observed = admitted("", rewritten);
         assert_eq!(running_image(&observed), None);
@@ -208,12 +211,12 @@ mod tests {
         };
         assert!(!with("", "h"));
         assert!(with("", "other"));
-        assert!(!with("restartedAt: '2026-01-01T00:00:00Z'", "h"), "it was made after it");
+        assert!(!with("the pod was created later", "h"), "it was made after it");
         assert!(with("restartedAt: '2026-01-03T00:00:00Z'", "h"));
-        assert!(!with("restartedAt: '2999-01-01T00:00:00Z'", "h"), "that is to come");
+        assert!(!with("the time is in the future", "h"), "that is to come");
     }
 
-    /// A Secret that members run with is not made a second time.
+    /// Guards against regenerating a Secret that members use.
     #[test]
     fn orphaned_pods_are_members_unless_of_earlier_cluster() {
         let mut observed = observed("{storage: {size: 1Gi}}");

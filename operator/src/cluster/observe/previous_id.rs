@@ -1,4 +1,4 @@
-//! The cluster id of an orphaned or restored cluster with `engine: memory`, which has no volume claims to carry it.
+//! Recovers the cluster id of an orphaned or restored cluster with `engine: memory`, which has no PVCs to carry it.
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, ResourceExt, api::ListParams, core::Selector};
@@ -11,10 +11,7 @@ use crate::{
     runtime::{adoption::controller, context::Context},
 };
 
-/// Reads the id from the newest members' ConfigMap that has no controller. Bypasses the cache, because the id is decided once.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Reads the id from the newest member ConfigMap that has no controller. Bypasses the cache, because the id is decided only once.
 pub async fn read(context: &Context, namespace: &str, names: &ClusterNames) -> Result<Option<String>, Error> {
     let own = ListParams::default().labels_from(&Selector::from_iter(names.labels()));
     let listed = Api::<ConfigMap>::namespaced(context.client.clone(), namespace).list(&own).await;

@@ -14,17 +14,17 @@ use serde_json::json;
 
 use super::{Member, Observed, pods::template_image};
 use crate::{
-    cluster::{spec_hash::spec_hash, shard::shard},
+    cluster::{shard::shard, spec_hash::spec_hash},
     config::split_image,
     hash,
 };
 
 /// The `highestLevel` of a recorded image of 0.1.0, which has no feature levels.
 pub const LEVEL: u32 = 0;
-/// On a KvCluster: the reference of an image that the user declares to be a copy of 0.1.0.
+/// KvCluster annotation: an image reference that the user declares to be a copy of 0.1.0.
 pub const ANNOTATION_COPY: &str = "kvfleet.dev/copy-of-0.1.0";
 
-/// Rewrites what the operator of 0.1.0 left behind in today's terms, so that an unchanged spec makes no pod outdated and the image stays.
+/// Converts the state that operator 0.1.0 left to the current format, so that an unchanged spec restarts no pod and keeps the image.
 pub fn translate(observed: &mut Observed) {
     let spec = &observed.cluster.spec;
     let set_image = observed.stateful_set.as_ref().and_then(|set| set.image.clone());
@@ -77,7 +77,7 @@ fn spec_hash_of_0_1(spec: &KvClusterSpec, image: &str) -> String {
     hash::short(fields.to_string().as_bytes())
 }
 
-/// The spec without the pod fields that were added after 0.1.0: a pod of that release obeys none of them.
+/// Resets the pod fields that were added after 0.1.0, because a pod of that release has none of them.
 fn pod_fields_of_0_1(spec: &KvClusterSpec) -> KvClusterSpec {
     let defaults = serde_json::from_value(json!({"storage": {"size": "1Gi"}})).expect("nothing else is required");
     let spec = spec.clone();
@@ -106,7 +106,7 @@ pub fn reported(observed: &Observed) -> impl Iterator<Item = (&str, &MemberRepor
     })
 }
 
-/// Whether the image is 0.1.0. Reports take precedence over the record, and the record over what is only declared or presumed.
+/// Whether the image is 0.1.0. Member reports take precedence over status, and status over a declared or presumed image.
 pub fn is_image(observed: &Observed, image: &str) -> bool {
     let with_image = reported(observed).filter(|(running, _)| *running == image);
     let by_reports = with_image.map(|(_, report)| report.predates_feature_levels()).max();
@@ -121,13 +121,15 @@ pub fn is_image(observed: &Observed, image: &str) -> bool {
     })
 }
 
-/// The image that the operator of 0.1.0 ran. It is presumed to be 0.1.0 until a member reports: all may be down during the handover.
+/// Returns the image that operator 0.1.0 ran. It is presumed to be 0.1.0 until a member reports, because all members may be down during the
+/// operator upgrade.
 pub fn inherited_image(observed: &Observed) -> Option<&str> {
     observed.stateful_set.as_ref()?.applied_by_0_1.as_ref()?;
     shard(&observed.status)?.image.as_deref()
 }
 
-/// The image of 0.1.0 that members run, or that the StatefulSet may start at any moment. None once a hibernation has stopped them all.
+/// Returns the 0.1.0 image that members run, or that the StatefulSet may start at any time. `None` once hibernation has stopped all
+/// members.
 pub fn image_in_use(observed: &Observed) -> Option<&str> {
     let pod_images = || observed.members.iter().filter_map(|member| image_of(observed, member));
     let set_image = observed.stateful_set.as_ref().and_then(|set| set.image.as_deref());
@@ -138,14 +140,14 @@ pub fn image_in_use(observed: &Observed) -> Option<&str> {
     }
 }
 
-/// The pods that run a newer program beside members of 0.1.0, which they cannot talk to.
+/// Returns the pods that run a newer version beside 0.1.0 members, which they cannot communicate with.
 pub fn migrated_too_early(observed: &Observed) -> Vec<&str> {
     let (old, newer): (Vec<_>, Vec<_>) = reported(observed).partition(|(_, report)| report.predates_feature_levels());
     let newer = newer.into_iter().filter(|_| !old.is_empty());
     newer.map(|(_, report)| report.name.as_str()).collect()
 }
 
-/// Status is asked too, because the caches may not show yet that the members were woken.
+/// Also checks status, because the caches may not show yet that the members were woken.
 fn is_hibernated(observed: &Observed) -> bool {
     let available = find(&observed.status.conditions, ConditionType::AVAILABLE);
     available.is_some_and(|available| available.reason == Reason::HIBERNATED.as_str())
@@ -167,7 +169,7 @@ mod tests {
     use super::*;
     use crate::cluster::fixtures::cluster;
 
-    /// Specs and hashes are those of the snapshots in the operator of 0.1.0.
+    /// The specs and hashes come from the snapshot tests of operator 0.1.0.
     #[test]
     fn hash_matches_release_0_1() {
         let smallest = cluster("{storage: {size: 1Gi}}").spec;

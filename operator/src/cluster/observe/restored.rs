@@ -1,9 +1,9 @@
-//! The image of a restored cluster, whose status is gone and whose pods are not ready yet.
+//! Recovers the image of a restored cluster, which has no status and no ready pods yet.
 
 use super::{Observed, claims, pods::template_image};
 
-/// Returns the image of a pod that was restored beside formed volumes, so that a restore is neither an upgrade nor a downgrade. After an
-/// edit of the spec it returns none: the pods may then be of a tag that never came up.
+/// Returns the image of a pod that was restored together with formed volumes, so that a restore is neither an upgrade nor a downgrade.
+/// Returns `None` after an edit of the spec, because the pods may then have a tag that never started.
 pub fn image(observed: &Observed) -> Option<String> {
     if observed.cluster.metadata.generation != Some(1) || claims::formed(observed).is_empty() {
         return None;

@@ -1,7 +1,5 @@
-//! How large the StatefulSet has to be.
-//!
-//! In: the size in status, the claims and the members' reports. Out: a number of pods. Absent: the decision who belongs to the group: a pod
-//! goes only after its member has left it.
+//! Computes the size of the StatefulSet from status, the PVCs and the members' reports. A pod is removed only after its member has left the
+//! group.
 
 use kvfleet_api::admin::MemberInfo;
 use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::Formation, names::ClusterNames};
@@ -12,7 +10,7 @@ use super::{
 };
 use crate::cluster::shard::{MAX_PODS, replicas, shard};
 
-/// How many pods were decided on before, and how many places are looked at. `there` is one more than the highest ordinal of a pod.
+/// Returns the previously decided number of pods, and the number of slots to observe. `existing` is the highest pod ordinal plus one.
 pub fn size_and_slots(
     cluster: &KvCluster,
     status: &KvClusterStatus,
@@ -24,7 +22,7 @@ pub fn size_and_slots(
     let (replicas, shard) = (replicas(cluster), shard(status));
     match shard.map(|shard| shard.formation).unwrap_or_default() {
         Formation::Pending => {
-            // After a KvCluster that was larger: its group may need all its volumes. Where they do not agree, `validate` says so.
+            // The group of an earlier, larger KvCluster may need all its volumes. If the PVCs disagree, `validate` reports it.
             let id = claims::infer_cluster_id(names, status.cluster_id.as_deref(), claims, replicas)
                 .ok()
                 .flatten();
@@ -33,7 +31,7 @@ pub fn size_and_slots(
         }
         Formation::Intended => {
             let founders = shard.and_then(|shard| u32::try_from(shard.members.len()).ok());
-            // Status may be edited too.
+            // Bounded, because status can be edited.
             let founders = founders.unwrap_or(replicas).min(MAX_PODS);
             (founders, founders)
         }
@@ -45,26 +43,25 @@ pub fn size_and_slots(
     }
 }
 
-/// How many pods a group that runs has to have whose StatefulSet is gone: those that are there, and all that its data may need for a
-/// majority.
+/// Returns the size of a formed group whose StatefulSet was deleted: it covers the existing pods, and all PVCs that a majority may need.
 pub fn size_without_set(existing: u32, names: &ClusterNames, id: Option<&str>, claims: &[Claim]) -> u32 {
     existing.max(claims::required_pods(names, id, claims))
 }
 
-/// How many pods were decided on: what status records or, before it does, what the set has. Either may have been edited to any number, and
-/// each pod costs a place and a question.
+/// Returns the size that status records, or else that of the StatefulSet. It is bounded, because either can be edited to any number, and
+/// each pod costs a slot and a request.
 pub fn previous_size(recorded: Option<u32>, set_size: Option<u32>) -> Option<u32> {
     recorded.or(set_size).map(|pods| pods.min(MAX_PODS))
 }
 
-/// How many pods there have to be: as many as there are to be, and as many as still belong to the group. A pod goes only after its member
-/// has left, and while it is not known who belongs to the group, none goes.
+/// Returns the required number of pods: the desired members, and all that still belong to the group. No pod is removed while the membership
+/// is unknown or changing.
 pub fn size(observed: &Observed) -> u32 {
     if hibernation::is_stopped(observed) {
         return 0;
     }
     match observed.formation() {
-        // Who founds the group is written down, and no other member comes before it runs.
+        // The founders are recorded, and no other member is added until the group is formed.
         Formation::Pending | Formation::Intended => observed.size,
         Formation::Formed => {
             let settled = primary(observed)
@@ -76,7 +73,7 @@ pub fn size(observed: &Observed) -> u32 {
     }
 }
 
-/// How many members there are to be: those of the spec; where the cluster must not grow, those that there are.
+/// Returns the desired number of members: `spec.replicas`, capped at the current size while a scale-up is blocked.
 pub fn desired(observed: &Observed) -> u32 {
     let desired = replicas(&observed.cluster);
     match claims::scale_up_blocker(observed) {
@@ -85,10 +82,12 @@ pub fn desired(observed: &Observed) -> u32 {
     }
 }
 
-/// Before a group is known to run, there are as many places as its members, if any answers, say that it has: a KvCluster that was made
-/// again may ask for fewer. Pods beyond those are not looked at.
+/// Fits the slots of a pending shard to the membership that any responding member reports, because a recreated KvCluster may request fewer.
+/// Pods beyond the resulting size are ignored.
 pub fn fit_to_membership(observed: &mut Observed, names: &ClusterNames) {
-    observed.size = observed.size.max(membership(observed).map_or(0, |members| required_pods(names, members)));
+    observed.size = observed
+        .size
+        .max(membership(observed).map_or(0, |members| required_pods(names, members)));
     let slots = observed.size;
     let count = usize::try_from(slots).unwrap_or(usize::MAX);
     observed.members.truncate(count);
@@ -97,18 +96,18 @@ pub fn fit_to_membership(observed: &mut Observed, names: &ClusterNames) {
     observed.members.extend(empty.collect::<Vec<_>>());
 }
 
-/// How many places the members have.
+/// Returns the number of pods that covers the ordinals of these members.
 fn required_pods(names: &ClusterNames, members: &[MemberInfo]) -> u32 {
     let ordinals = members.iter().filter_map(|member| ordinal(names, &member.name));
     ordinals.max().map_or(0, |ordinal| ordinal.saturating_add(1).min(MAX_PODS))
 }
 
-/// The number of a pod of this cluster.
+/// Returns the ordinal of a pod of this shard.
 pub fn ordinal(names: &ClusterNames, pod: &str) -> Option<u32> {
     let ordinal = pod.rsplit_once('-')?.1.parse().ok()?;
     (names.pod(names.shard(), ordinal) == pod).then_some(ordinal)
 }
 
 #[cfg(test)]
-#[path = "set/tests.rs"]
+#[path = "sizing/tests.rs"]
 mod tests;

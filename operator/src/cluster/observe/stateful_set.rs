@@ -1,6 +1,4 @@
-//! What matters of the StatefulSet beyond its metadata, which is all that the cache keeps.
-//!
-//! In: the set, read once for each generation of it. Out: [`StatefulSetInfo`]. Absent: what it should be.
+//! Extracts a [`StatefulSetInfo`]. The cache holds only metadata, so the StatefulSet is read once per generation.
 
 use k8s_openapi::{api::apps::v1::StatefulSet, apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry};
 use kube::{Api, ResourceExt};
@@ -14,7 +12,7 @@ use crate::{
 
 /// The annotation that `kubectl rollout restart` puts into a pod template.
 pub const ANNOTATION_RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
-/// Only the operator of 0.1.0 wrote it.
+/// Written only by operator 0.1.0.
 const ANNOTATION_MEMBERS: &str = "kvfleet.dev/members";
 
 #[derive(Clone, Debug, Default)]
@@ -23,19 +21,19 @@ pub struct StatefulSetInfo {
     pub generation: Option<i64>,
     pub deleting: bool,
     pub replicas: u32,
-    /// What its claim template asks for, which cannot be changed.
+    /// The size in the PVC template, which is immutable.
     pub claim_size: Option<String>,
-    /// Whether its spec has fields that the operator did not apply. Applying again would leave them there.
+    /// Whether the spec has fields that the operator did not apply. Another apply would not remove them.
     pub edited: bool,
-    /// The value of [`ANNOTATION_RESTARTED_AT`], if another manager than the operator has set it.
+    /// The value of [`ANNOTATION_RESTARTED_AT`], if another field manager has set it.
     pub restarted_at: Option<String>,
-    /// The hash in its pod template.
+    /// The spec hash in the pod template.
     pub spec_hash: Option<String>,
-    /// The image in its pod template. Admission may have rewritten it, if an operator that wrote no annotation applied the set.
+    /// The image in the pod template. If an operator release without the image annotation applied it, admission may have rewritten it.
     pub image: Option<String>,
-    /// The value of [`ANNOTATION_AMOUNTS`] in its pod template.
+    /// The value of [`ANNOTATION_AMOUNTS`] in the pod template.
     pub amounts: Option<String>,
-    /// The image in its own annotations, while the operator of 0.1.0 is the last that applied it.
+    /// The image in the StatefulSet's own annotations, if operator 0.1.0 was the last to apply it.
     pub applied_by_0_1: Option<String>,
 }
 
@@ -52,7 +50,7 @@ impl StatefulSetInfo {
             ANNOTATION_RESTARTED_AT.replace('/', "~1")
         );
         let annotation = |key: &str| spec?.template.metadata.as_ref()?.annotations.as_ref()?.get(key).cloned();
-        // In a template of an earlier operator the request may be months old, and an upgrade must restart nothing.
+        // In a template of an earlier operator release, the request may be months old, and an upgrade must restart nothing.
         let is_requested = annotation(ANNOTATION_IMAGE).is_some() && edits.iter().any(|fields| fields.pointer(&restart).is_some());
         let own = set.annotations();
         StatefulSetInfo {
@@ -74,10 +72,7 @@ impl StatefulSetInfo {
     }
 }
 
-/// Brings `known` up to date. A set that is not in the cache is asked for too: its labels may have been removed.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Updates `info`. A StatefulSet that is not in the cache is read too, because its labels may have been removed.
 pub async fn refresh(context: &Context, key: &Key, info: &mut Option<StatefulSetInfo>) -> Result<(), Error> {
     if let (Some(cached), Some(info)) = (context.caches.stateful_set(key), info.as_mut())
         && cached.metadata.uid == info.uid

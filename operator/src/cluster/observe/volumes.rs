@@ -1,7 +1,5 @@
-//! The volumes of a shard: how large, how full, and which are lost.
-//!
-//! In: the claims, the members' reports, and what [`super::nodes`] looked up. Out: [`Volumes`], of this cluster's claims alone. Absent:
-//! reads, and what is to be done.
+//! Derives the size, usage and loss of a shard's [`Volumes`] from its PVCs, the members' reports and [`super::nodes`]. Foreign PVCs are
+//! ignored.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -11,62 +9,63 @@ use kvfleet_api::admin::DiskStats;
 use kvfleet_crds::cluster::{AutoGrow, WhenScaled};
 use kvfleet_units::quantity;
 
-use super::{Claim, Observed, InfraState, claims};
+use super::{Claim, InfraState, Observed, claims};
 use crate::cluster::shard::{replicas, shard};
 
-/// On a claim: the size that `storage.autoGrow` chose. It tells that growth, which all volumes of the shard follow, from a person's.
+/// PVC annotation: the size that `storage.autoGrow` chose. It distinguishes automatic growth, which all volumes of the shard follow, from a
+/// manual resize.
 pub const ANNOTATION_GROWN_TO: &str = "kvfleet.dev/grown-to";
-/// On a claim: the request that the operator wrote last. The operator may lower that one, unlike a user's.
+/// PVC annotation: the last request that the operator wrote. The operator may lower that one, unlike a user's.
 pub const ANNOTATION_REQUESTED: &str = "kvfleet.dev/requested";
 
 #[derive(Clone, Debug, Default)]
 pub struct Volumes {
-    /// Those of the members that there are to be, by ordinal.
+    /// The volumes below `replicas`, by ordinal.
     pub desired: Vec<Volume>,
-    /// Those beyond `replicas`.
+    /// The volumes beyond `replicas`.
     pub surplus: Vec<Volume>,
-    /// `storage.size`, bytes.
+    /// `storage.size`, in bytes.
     pub size: u64,
     pub auto_grow: Option<AutoGrow>,
     pub when_scaled: WhenScaled,
-    /// The size in the StatefulSet's claim template, bytes.
+    /// The size in the StatefulSet's PVC template, in bytes.
     pub template: Option<u64>,
     pub infra: InfraState,
 }
 
-/// Sizes are bytes.
+/// One member's volume. Sizes are in bytes.
 #[derive(Clone, Debug, Default)]
 pub struct Volume {
     pub claim: String,
     pub pod: String,
-    /// Whether its pod is there and has a node: such a pod keeps a deleted claim from going.
+    /// Whether the pod exists and is scheduled. Such a pod blocks the removal of a deleted PVC.
     pub in_use: bool,
-    /// Whether status has never counted its pod: an earlier operator left it, and promised that it stays.
+    /// Whether status has never counted this ordinal. An earlier operator release left the PVC, with the guarantee that it is retained.
     pub is_leftover: bool,
     pub requested: u64,
-    /// Whether the operator wrote that request.
+    /// Whether the operator wrote `requested`.
     pub is_own_request: bool,
-    /// None unless the claim is bound.
+    /// `None` unless the PVC is bound.
     pub capacity: Option<u64>,
     /// See [`ANNOTATION_GROWN_TO`]; 0 without it.
     pub grown_to: u64,
-    /// The storage driver's words about an expansion that fails.
+    /// The storage driver's message about a failing expansion.
     pub resize_error: Option<String>,
     pub loss: Option<VolumeLoss>,
-    /// Its file system, if its member reports it.
+    /// The size and free space of the file system, if the member reports them.
     pub disk: Option<DiskStats>,
-    /// What its member's files take.
+    /// The size of the member's files.
     pub used: u64,
 }
 
-/// Why a volume cannot be kept.
+/// The reason why a volume cannot be kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VolumeLoss {
-    /// Its claim is being deleted, which cannot be undone.
+    /// The PVC is being deleted, which cannot be undone.
     Deleted,
-    /// Its claim's phase is `Lost`.
+    /// The PVC's phase is `Lost`.
     VolumeGone,
-    /// It is local to this node, which no longer exists.
+    /// The volume is local to this node, which no longer exists.
     NodeGone(String),
 }
 
@@ -107,18 +106,18 @@ impl Volumes {
         }
     }
 
-    /// Whether this pod alone keeps its data from being destroyed, because its claim was deleted.
+    /// Whether deleting this pod would destroy its data, because its PVC is already being deleted.
     pub fn is_deleted_with(&self, pod: &str) -> bool {
         let mut all = self.desired.iter().chain(&self.surplus);
         all.any(|volume| volume.pod == pod && volume.in_use && volume.loss == Some(VolumeLoss::Deleted))
     }
 
-    /// What every volume is to have at least: the spec's size, or what automatic growth has made of it.
+    /// The minimum size of every volume: `storage.size`, or more after automatic growth.
     pub fn min_size(&self) -> u64 {
         self.desired.iter().map(|volume| volume.grown_to).fold(self.size, u64::max)
     }
 
-    /// The smallest volume, without what a driver has rounded up or not delivered yet.
+    /// The size of the smallest volume, excluding space that a driver has rounded up or not provisioned yet.
     pub fn smallest(&self) -> Option<u64> {
         self.desired
             .iter()
@@ -126,7 +125,7 @@ impl Volumes {
             .min()
     }
 
-    /// The size of a new member's volume. Where a person has expanded all volumes, the data may no longer fit the spec's size.
+    /// The size of a new member's volume. If a user has expanded all volumes, the data may no longer fit into `storage.size`.
     pub fn size_for_new(&self) -> u64 {
         self.min_size().max(self.smallest().unwrap_or_default())
     }
@@ -143,10 +142,10 @@ fn volume_of(observed: &Observed, claim: &Claim, ordinal: u32) -> Volume {
     let requested = bytes(requests).unwrap_or_default();
     let annotated = |key: &str| claim.annotations().get(key).and_then(|text| quantity::parse(text).ok());
     let capacity = bytes(status.and_then(|status| status.capacity.as_ref())).filter(|_| phase == Some("Bound"));
-    // An edited annotation must not order more storage than its own claim has asked for.
+    // An edited annotation must not request more storage than its own PVC does.
     let mut grown_to = annotated(ANNOTATION_GROWN_TO).unwrap_or_default().min(requested);
     if capacity.is_some_and(|capacity| capacity < grown_to) {
-        // Growth that has not happened yet follows a lowered maximum.
+        // Pending growth follows a lowered maximum.
         let policy = observed.cluster.spec.storage.auto_grow.as_ref();
         let max = policy.and_then(|policy| policy.max.bytes().ok());
         grown_to = max.filter(|max| Some(*max) > capacity).unwrap_or_default().min(grown_to);
@@ -161,7 +160,9 @@ fn volume_of(observed: &Observed, claim: &Claim, ordinal: u32) -> Volume {
     Volume {
         claim: claim.name_any(),
         pod,
-        in_use: member.and_then(|member| member.pod_info.as_ref()).is_some_and(|pod| pod.node.is_some()),
+        in_use: member
+            .and_then(|member| member.pod_info.as_ref())
+            .is_some_and(|pod| pod.node.is_some()),
         is_leftover: most_pods.is_none_or(|count| ordinal >= count),
         requested,
         is_own_request: [ANNOTATION_REQUESTED, ANNOTATION_GROWN_TO]
@@ -176,7 +177,7 @@ fn volume_of(observed: &Observed, claim: &Claim, ordinal: u32) -> Volume {
     }
 }
 
-/// The API server writes a quantity that is no whole number, such as `1.1Gi`, in thousandths.
+/// The API server writes a quantity that is not a whole number of bytes, such as `1.1Gi`, in thousandths.
 fn bytes(resources: Option<&BTreeMap<String, Quantity>>) -> Option<u64> {
     let text = resources?.get("storage")?.0.as_str();
     match text.strip_suffix('m') {
@@ -194,7 +195,7 @@ mod tests {
     use super::*;
     use crate::cluster::fixtures::observed;
 
-    /// Each claim: its name, its cluster, its size, and what it says that it has grown to.
+    /// Each tuple is a PVC's name, cluster id, size and `grown-to` annotation.
     fn volumes(claims: &[(&str, &str, &str, &str)]) -> Volumes {
         let mut observed = observed("{storage: {size: 1Gi}}");
         observed.status.cluster_id = Some("ours".to_owned());

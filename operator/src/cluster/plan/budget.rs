@@ -1,13 +1,13 @@
-//! Who may be down: the one place that says so.
+//! Decides whether a member may be stopped or removed now. All rules use this one check.
 //!
-//! In: [`PlanInput`]. Out: whether a member may be taken down or out now, or what has to be waited for. One voter at a time, whatever the
-//! size of the group: a larger one keeps its reserve for faults. Absent: what the member's data is worth when it is the only one.
+//! Only one voter may be down at a time, whatever the group's size: a larger group keeps its spare voters for faults. Callers must
+//! themselves protect the data of a sole member.
 
 use std::fmt;
 
 use super::{
-    input::{PlanInput, MemberSlot},
-    group::{GroupView, GroupMember},
+    group::{GroupMember, GroupView},
+    input::{MemberSlot, PlanInput},
 };
 
 pub struct VoterBudget<'a> {
@@ -15,16 +15,16 @@ pub struct VoterBudget<'a> {
     group: Option<&'a GroupView>,
 }
 
-/// What has to be waited for. Its text completes "… waits ".
+/// The condition to wait for. Its `Display` text completes "… waits ".
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BlockedBy {
     NoLeader,
-    /// The leader is changing the members, or is between two changes with two voters, which need each other.
+    /// A membership change is in progress, or the group is between two changes and has two voters, which are both needed for a quorum.
     Changing,
     NotReady(String),
-    /// A fenced member is not restarted, and is the one member that may be out of service.
+    /// A fenced member is not restarted, and already counts as the one member that may be out of service.
     Fenced(String),
-    /// The leader does not hear this voter, or it lacks entries.
+    /// The leader cannot reach this voter, or the voter lags.
     Behind(String),
 }
 
@@ -32,16 +32,16 @@ impl fmt::Display for BlockedBy {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             BlockedBy::NoLeader => formatter.write_str("until there is a primary"),
-            BlockedBy::Changing => formatter.write_str("until the change of members has ended"),
+            BlockedBy::Changing => formatter.write_str("until the membership change has finished"),
             BlockedBy::NotReady(pod) => write!(formatter, "until {pod} is ready"),
-            BlockedBy::Fenced(pod) => write!(formatter, "until {pod} is taken out of spec.maintenance.fencedMembers"),
+            BlockedBy::Fenced(pod) => write!(formatter, "until {pod} is removed from spec.maintenance.fencedMembers"),
             BlockedBy::Behind(pod) => write!(formatter, "until {pod} has caught up"),
         }
     }
 }
 
 impl BlockedBy {
-    /// Who is waited for.
+    /// The member that is waited for, for use in messages.
     pub fn waiting_for(&self) -> &str {
         match self {
             BlockedBy::NoLeader | BlockedBy::Changing => "the primary",
@@ -56,18 +56,12 @@ impl<'a> VoterBudget<'a> {
         VoterBudget { input, group }
     }
 
-    /// For a rule that has the leader's view at hand.
+    /// For a rule that already has the leader's view of the group.
     pub fn with_group(input: &'a PlanInput, group: &'a GroupView) -> Self {
-        VoterBudget {
-            input,
-            group: Some(group),
-        }
+        VoterBudget { input, group: Some(group) }
     }
 
-    /// Whether this pod may stop: the kubelets and the leader agree that every other voter is well.
-    ///
-    /// # Errors
-    /// [`BlockedBy`]
+    /// Checks that this pod may stop: the kubelets and the leader must agree that every other voter is healthy.
     pub fn may_stop(&self, pod: &str) -> Result<(), BlockedBy> {
         if let Some(slot) = self.input.slots.iter().find(|slot| self.input.fenced.contains(&slot.pod)) {
             return Err(BlockedBy::Fenced(slot.pod.clone()));
@@ -84,17 +78,14 @@ impl<'a> VoterBudget<'a> {
         self.may_remove(|voter| voter.pod == pod)
     }
 
-    /// Whether the group may do without the voters that leave: all that stay have every entry, and none of them is about to stop.
-    ///
-    /// # Errors
-    /// [`BlockedBy`]
+    /// Checks that the leaving voters may be removed: all others must be caught up, and none of them may be about to stop.
     pub fn may_remove(&self, is_leaving: impl Fn(&GroupMember) -> bool) -> Result<(), BlockedBy> {
         let group = self.group.ok_or(BlockedBy::NoLeader)?;
         if group.active_change.is_some() {
             return Err(BlockedBy::Changing);
         }
         for voter in group.voters().filter(|voter| !is_leaving(voter)) {
-            // The cache of pods may not show an eviction yet; status named the pod before it.
+            // The pod cache may not show an eviction yet, but status recorded the pod beforehand.
             let is_restarting = self.input.restarting.as_ref() == Some(&voter.pod);
             if is_restarting || self.slot(voter).is_some_and(|slot| slot.pod_is(|flags| flags.terminating)) {
                 return Err(BlockedBy::NotReady(voter.pod.clone()));

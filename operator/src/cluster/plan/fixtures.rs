@@ -1,14 +1,14 @@
-//! What the tests of the plan are made of: places `p0`, `p1` …, and the members of a group at them.
+//! Test fixtures for the plan. The pods are named `p0`, `p1` and so on.
 
 use kvfleet_api::admin::MemberState;
 use kvfleet_crds::cluster::Formation;
 
 use super::{
-    input::{PlanInput, MemberSlot},
     group::GroupMember,
+    input::{MemberSlot, PlanInput},
 };
 
-/// Who is heard at each place, while status, claims and leader say nothing.
+/// An input with one slot per report, and no information from status, PVCs or a leader.
 pub(super) fn plan_input(formation: Formation, reports: &[Option<(u64, MemberState)>]) -> PlanInput {
     let slot = |(ordinal, reported): (usize, &Option<_>)| MemberSlot {
         pod: format!("p{ordinal}"),
@@ -40,7 +40,7 @@ pub(super) fn plan_input(formation: Formation, reports: &[Option<(u64, MemberSta
     }
 }
 
-/// A member that is heard and has caught up.
+/// A member that is reachable and caught up.
 pub(super) fn member(ordinal: u32, id: u64, voter: bool) -> GroupMember {
     GroupMember {
         id,

@@ -1,51 +1,46 @@
-//! The group as its leader sees it.
-//!
-//! In: the leader's report. Out: its members and the change that it carries out. Absent: a decision.
+//! The leader's view of the group: its members, and the membership change in progress.
 
-use kvfleet_api::admin::{ChangeKind, ChangeStage, MemberReport, MemberInfo, MembershipChange};
+use kvfleet_api::admin::{ChangeKind, ChangeStage, MemberInfo, MemberReport, MembershipChange};
 
 use crate::cluster::observe::{Observed, members::primary, sizing::ordinal};
 
-/// A member that the leader has not heard for this long, milliseconds, is not counted on.
+/// A member that has not responded to the leader for longer than this counts as unreachable.
 const MAX_SILENCE_MS: u64 = 2_000;
-/// A leader of 0.1.0 reports only the lag, and lets a member vote that lacks at most this many entries.
+/// A 0.1.0 leader reports only the lag, and promotes a member that is at most this many entries behind.
 const MAX_LAG_IN_0_1: u64 = 1_000;
 
-/// A group as its leader sees it.
+/// A group as its leader reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupView {
     pub members: Vec<GroupMember>,
-    /// The change that runs.
     pub active_change: Option<ActiveChange>,
 }
 
-/// A change that the leader carries out at the moment.
+/// A membership change that the leader is executing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ActiveChange {
-    /// What it is about.
     pub kind: ChangeKind,
-    /// The member that comes, or goes.
+    /// The member that joins or leaves.
     pub id: u64,
-    /// For people: what it is doing, without a figure that moves.
+    /// A description for status, without changing numbers.
     pub progress: String,
 }
 
-/// One of its members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMember {
     pub id: u64,
     pub pod: String,
-    /// The number of the pod; none for a member that is no pod of this cluster, which is left alone.
+    /// The pod's ordinal. `None` for a member that is not a pod of this shard, which the plan leaves alone.
     pub ordinal: Option<u32>,
     pub voter: bool,
-    /// Whether the leader takes it for caught up, by entries, bytes and time.
+    /// Whether the leader considers the member caught up, by entries, bytes and time.
     pub caught_up: bool,
-    /// Whether the leader hears it.
+    /// Whether the member has recently responded to the leader.
     pub reachable: bool,
 }
 
 impl GroupView {
-    /// The group as its leader tells it.
+    /// Returns `None` without a report from the leader.
     pub fn of(observed: &Observed) -> Option<Self> {
         let (leader, _) = primary(observed)?;
         let report = leader.report.as_ref()?;
@@ -72,35 +67,33 @@ impl GroupView {
         })
     }
 
-    /// Those who vote.
     pub(super) fn voters(&self) -> impl Iterator<Item = &GroupMember> {
         self.members.iter().filter(|member| member.voter)
     }
 
-    /// Whether the member of this id votes.
     pub(super) fn is_voter(&self, id: u64) -> bool {
         self.voters().any(|voter| voter.id == id)
     }
 
-    /// Whether the leader hears a member in this pod.
+    /// Whether the leader can reach a member in this pod.
     pub(super) fn is_reachable(&self, pod: &str) -> bool {
         self.members.iter().any(|member| member.pod == pod && member.reachable)
     }
 
-    /// A leader that has just been elected has heard too few members yet to know who is lost.
+    /// Whether the leader has reached a majority. A newly elected leader has not, and cannot judge yet which members are lost.
     pub(super) fn reaches_majority(&self) -> bool {
         self.voters().filter(|voter| voter.reachable).count() * 2 > self.voters().count()
     }
 }
 
-/// Without a figure: one that moves with the traffic would be written into status at every look.
+/// Describes a change without numbers: one that changes with traffic would cause a status write in every reconcile.
 fn progress(report: &MemberReport, change: &MembershipChange) -> String {
     let subject = report.members.iter().find(|member| member.id == change.id);
     let pod = subject.map_or_else(|| change.id.to_string(), |member| member.name.clone());
     match change.stage {
-        ChangeStage::CatchingUp => format!("{pod} catches up"),
+        ChangeStage::CatchingUp => format!("{pod} is catching up"),
         ChangeStage::Adding => format!("{pod} is being added"),
-        ChangeStage::Committing => format!("the group agrees on its voters because of {pod}"),
+        ChangeStage::Committing => format!("the group is committing the membership change for {pod}"),
     }
 }
 
@@ -126,7 +119,7 @@ mod tests {
         });
         shard.members[0].report = Some(leader);
         let change = GroupView::of(&shard).unwrap().active_change.unwrap();
-        assert_eq!((change.id, change.progress.as_str()), (3, "prod-s0-2 catches up"));
+        assert_eq!((change.id, change.progress.as_str()), (3, "prod-s0-2 is catching up"));
     }
 
     #[test]

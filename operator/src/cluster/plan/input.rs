@@ -1,6 +1,4 @@
-//! What the plan decides on: what status, volume claims and members say about the group.
-//!
-//! In: [`Observed`]. Out: [`PlanInput`], and what it says together. Absent: a decision.
+//! Reduces [`Observed`] to the [`PlanInput`]: the state of the group according to status, the PVCs and the members.
 
 use kvfleet_api::admin::{MemberInfo, MemberState};
 use kvfleet_crds::cluster::{Formation, MemberStatus};
@@ -18,45 +16,43 @@ use crate::cluster::observe::{
 };
 use crate::cluster::shard::shard;
 
-/// One who is to found the group.
+/// A member's pod name and id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberRef {
     pub pod: String,
     pub id: u64,
 }
 
-/// What a member's place looks like.
+/// One ordinal of the StatefulSet, as the plan sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberSlot {
     pub pod: String,
-    /// The member's id and state, if it answers.
+    /// The member's id and state, if it responded.
     pub reported: Option<(u64, MemberState)>,
-    /// What its pod is like, if there is one.
+    /// `None` if the pod does not exist.
     pub flags: Option<PodFlags>,
 }
 
 impl MemberSlot {
-    /// Whether there is a pod of which this holds.
+    /// Whether the pod exists and satisfies `predicate`.
     pub(super) fn pod_is(&self, predicate: impl Fn(&PodFlags) -> bool) -> bool {
         self.flags.as_ref().is_some_and(predicate)
     }
 }
 
-/// A pod, as far as a restart is concerned.
+/// The state of a pod that is relevant to restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PodFlags {
-    /// It is not as the present spec says.
+    /// The pod does not match the current spec, or a restart was requested.
     pub outdated: bool,
     pub ready: bool,
-    /// Its process runs.
     pub running: bool,
-    /// It cannot be started, or ends again and again.
+    /// The pod cannot be started, or is crash-looping.
     pub blocked: bool,
-    /// It is on its way out.
     pub terminating: bool,
 }
 
-/// What is not as it was built. It takes a client to find that out.
+/// The parts that differ from the desired state. The caller sets these, because detecting them requires I/O.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Drift {
     pub stateful_set: bool,
@@ -65,49 +61,48 @@ pub struct Drift {
 
 #[derive(Clone, Debug)]
 pub struct PlanInput {
-    /// What status says.
+    /// The formation phase that status records.
     pub formation: Formation,
-    /// Whether a member's data goes with its pod, so that no volume can bring it back.
+    /// Whether a member's data is lost with its pod.
     pub in_memory: bool,
-    /// Whether all members are to be stopped.
+    /// Whether all members should be stopped.
     pub hibernated: bool,
-    /// What a rebuild calls for.
+    /// The next action of a rebuild.
     pub rebuild: Option<rebuild::Action>,
-    /// The member that status says was told to form the group.
+    /// The id of the bootstrap member that status records.
     pub bootstrap: Option<u64>,
-    /// The members that status says were chosen.
+    /// The members that status records. While the formation is `Intended`, these are the founders.
     pub founders: Vec<MemberRef>,
-    /// The claims of this cluster that say that the group was formed.
+    /// This cluster's PVCs that are marked as formed.
     pub formed_claims: Vec<FormedClaim>,
     pub volumes: Volumes,
     pub slots: Vec<MemberSlot>,
-    /// How many members there are to be; where the cluster must not grow, how many there are.
+    /// The desired number of members, capped at the current size while a scale-up is blocked.
     pub desired: u32,
-    /// Why it must not grow: for people, what is so and what to do.
+    /// The reason why a scale-up is blocked, and the remedy.
     pub scale_up_blocker: Option<String>,
-    /// Who votes, as far as any member that is there knows.
+    /// The voters according to the responding members, or else to status.
     pub voters: Vec<MemberRef>,
-    /// The group, if a leader tells of it.
+    /// `None` without a report from the leader.
     pub group: Option<GroupView>,
-    /// The pod that leads.
+    /// The leader's pod.
     pub leader: Option<String>,
-    /// The pod that was restarted last, while it is not back.
+    /// The pod that was restarted last, until its replacement is ready.
     pub restarting: Option<String>,
-    /// Why no restart may begin, for people: the rollout is stuck, or its window is closed.
+    /// The reason why no restart may begin, such as a stuck rollout or a closed window.
     pub restart_hold: Option<String>,
-    /// The pods of another template than the set's that can go at no cost.
+    /// Pods that differ from the StatefulSet's template and can be recreated at no cost.
     pub recreatable: Vec<String>,
-    /// Whether the StatefulSet is being deleted.
     pub set_deleting: bool,
     pub drift: Drift,
     /// The pods that the spec fences.
     pub fenced: Vec<String>,
-    /// A member that is not fenced as the spec says, and whether it is to be.
+    /// A pod whose fence differs from the spec, and whether it is to be fenced.
     pub pending_fence: Option<(String, bool)>,
 }
 
 impl PlanInput {
-    /// From what was seen, where a pod of the present spec has this hash.
+    /// `spec_hash` is the hash of the current spec.
     pub fn of(observed: &Observed, spec_hash: &str) -> Self {
         let shard = shard(&observed.status);
         let to_ref = |member: &MemberStatus| {
@@ -130,7 +125,7 @@ impl PlanInput {
             None => recorded.filter_map(to_ref).collect(),
         };
         let (desired, scale_up_blocker) = (sizing::desired(observed), claims::scale_up_blocker(observed));
-        // Where there must not be more pods, the places of those that there are not are no places.
+        // While a scale-up is blocked, the pods that it would add get no slots.
         let has_slot = |ordinal: usize, member: &Member| {
             scale_up_blocker.is_none() || member.pod_info.is_some() || u32::try_from(ordinal).is_ok_and(|ordinal| ordinal < desired)
         };
@@ -175,12 +170,12 @@ impl PlanInput {
         }
     }
 
-    /// The members that hold nothing.
+    /// The members that have no data.
     pub(super) fn blank(&self) -> Vec<MemberRef> {
         self.in_state(MemberState::Blank)
     }
 
-    /// Whether every place answers that it holds nothing. A blank member has neither voted nor been sent an entry.
+    /// Whether every slot has a blank member. A blank member has neither voted nor received an entry.
     pub(super) fn is_all_blank(&self) -> bool {
         !self.slots.is_empty() && self.blank().len() == self.slots.len()
     }
@@ -193,20 +188,17 @@ impl PlanInput {
     fn in_state(&self, expected: MemberState) -> Vec<MemberRef> {
         let slot = |slot: &MemberSlot| {
             let (id, state) = slot.reported?;
-            (state == expected).then(|| MemberRef {
-                pod: slot.pod.clone(),
-                id,
-            })
+            (state == expected).then(|| MemberRef { pod: slot.pod.clone(), id })
         };
         self.slots.iter().filter_map(slot).collect()
     }
 
-    /// Whether these are a majority of the places.
+    /// Whether `count` is a majority of the slots.
     pub(super) fn is_majority(&self, count: usize) -> bool {
         count * 2 > self.slots.len()
     }
 
-    /// Whether these are a majority of those who vote, whatever number of places there is now.
+    /// Whether these members are a majority of the voters, whatever the current number of slots.
     pub(super) fn has_quorum(&self, members: &[MemberRef]) -> bool {
         if self.voters.is_empty() {
             return self.is_majority(members.len());
@@ -215,19 +207,19 @@ impl PlanInput {
         members.iter().filter(is_voter).count() * 2 > self.voters.len()
     }
 
-    /// The places that say neither; a member that closes down counts among them, because it may have been either.
+    /// The pods whose member is not known to be blank or in the group. This includes a draining member, which may have been either.
     pub(super) fn undetermined(&self) -> Vec<&str> {
         let undetermined = |slot: &&MemberSlot| !matches!(slot.reported, Some((_, MemberState::Blank | MemberState::Member)));
         self.slots.iter().filter(undetermined).map(|slot| slot.pod.as_str()).collect()
     }
 
-    /// The places whose member says nothing, or closes down.
+    /// The pods whose member does not respond or is draining.
     pub(super) fn unresponsive(&self) -> Vec<&str> {
         let unresponsive = |slot: &&MemberSlot| slot.reported.is_none_or(|(_, state)| state == MemberState::Draining);
         self.slots.iter().filter(unresponsive).map(|slot| slot.pod.as_str()).collect()
     }
 
-    /// The claims with data of the group that no member speaks for: their pods do not run, or do not answer.
+    /// The formed PVCs whose pod does not run or does not respond.
     pub(super) fn unreported_claims(&self) -> Vec<&str> {
         let has_report = |claim: &&FormedClaim| {
             let slot = self.slots.iter().find(|slot| slot.pod == claim.pod);
@@ -240,19 +232,17 @@ impl PlanInput {
             .collect()
     }
 
-    /// For a message about a group that no majority is left of: where its data may still be, and how to go on. What is left on volumes may be
-    /// completed by one that comes back, so no such message may advise to delete any.
+    /// Returns advice for a group that has lost the data of its majority. It must never suggest deleting a volume: one that is recovered
+    /// may restore the majority together with the remaining ones.
     pub(super) fn remedy(&self) -> String {
         if self.in_memory {
             let blank = self.blank();
-            let remaining = self
-                .slots
-                .iter()
-                .filter(|slot| !blank.iter().any(|member| member.pod == slot.pod));
+            let remaining = self.slots.iter().filter(|slot| !blank.iter().any(|member| member.pod == slot.pod));
             let remaining: Vec<&str> = remaining.map(|slot| slot.pod.as_str()).collect();
             return format!(
-                "what was in memory does not come back. {} may still hold records: read those that you need with consistency=any, then delete the \
-                 pods of all members that are left, and the cluster begins again, empty. Or set spec.rebuild to keep their records",
+                "in-memory data cannot be recovered. {} may still hold records: read those that you need with consistency=any, then \
+                 delete the pods of all remaining members, and the cluster starts again, empty. Or set spec.rebuild to keep their \
+                 records",
                 remaining.join(", ")
             );
         }
@@ -260,13 +250,13 @@ impl PlanInput {
         let pods = match unreported.is_empty() {
             true => String::new(),
             false => format!(
-                "; the volume claims {} exist and no pod of theirs answers: see why",
+                "; the volume claims {} exist, but their pods do not respond: check why",
                 unreported.join(", ")
             ),
         };
         format!(
-            "bring back the lost volumes{pods}. Keep every volume claim: a volume that comes back completes the data. If they are permanently \
-             lost, spec.rebuild goes on from the survivors. A KvCluster of another name starts empty"
+            "restore the lost volumes{pods}. Keep every volume claim: a restored volume completes the data. If they are permanently \
+             lost, spec.rebuild continues from the survivors. A KvCluster of another name starts empty"
         )
     }
 }

@@ -1,8 +1,8 @@
-//! What to do next about the members of a group that runs: scaling, and replacing a member that lost its volume.
+//! Plans membership changes of a formed group: scaling, and replacing a member that has lost its data.
 //!
-//! In: the places that there are and that there are to be, and the group as its leader sees it. Out: one [`MemberChange`], or none. One at a
-//! time: what the group can only gain by comes first, what costs it a live voter last, and only while every voter that stays is there.
-//! Absent: safety that an old observation could break; the leader refuses what would cost the quorum.
+//! Returns one [`MemberChange`] at a time. Changes that can only strengthen the group come first. Removing a live voter comes last, and
+//! only while every remaining voter is healthy. Safety does not depend on a fresh observation: the leader rejects any change that would
+//! break the quorum.
 
 use std::{cmp::Reverse, fmt};
 
@@ -10,45 +10,45 @@ use kvfleet_api::admin::{ChangeKind, MemberState};
 
 use super::{
     budget::VoterBudget,
-    input::{PlanInput, MemberSlot},
-    group::{GroupView, GroupMember, ActiveChange},
+    group::{ActiveChange, GroupMember, GroupView},
+    input::{MemberSlot, PlanInput},
 };
 
-/// Why the members change.
+/// The reason for a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeCause {
-    /// There are to be more, or fewer.
+    /// The desired number of members has changed.
     Scaling,
-    /// One lost its data.
+    /// A member has lost its data.
     Replacing,
 }
 
-/// What is to be done, or waited for.
+/// A membership change to execute or to wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberChange {
     pub cause: ChangeCause,
     pub action: Action,
 }
 
-/// A call of the leader.
+/// A membership request, or the reason why none is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// None yet: for people, what is missing.
+    /// Wait. Holds the reason, for status.
     Wait(String),
-    /// None before a person has acted: for them, what is so and what to do.
+    /// Manual intervention is required. Holds the problem and the remedy, for status.
     Halt(String),
-    /// A blank member becomes a learner.
+    /// Add a blank member as a learner.
     AddLearner { pod: String, id: u64 },
-    /// A learner votes.
+    /// Promote a learner to a voter.
     Promote { pod: String, id: u64 },
-    /// A member leaves; a leader hands over first.
+    /// Remove a member. A leader transfers leadership first.
     Remove { pod: String, id: u64 },
-    /// A quarantined member puts its data aside, if the leader allows it.
+    /// Have a quarantined member set its data aside, if the leader allows it.
     Release { pod: String },
-    /// A blank member takes the place of the voter that its pod was.
+    /// Replace a lost voter with the blank member in the same pod.
     Replace {
         pod: String,
-        /// The id that is lost.
+        /// The id of the lost voter.
         old: u64,
         new: u64,
     },
@@ -59,15 +59,15 @@ impl fmt::Display for Action {
         match self {
             Action::Wait(message) | Action::Halt(message) => formatter.write_str(message),
             Action::AddLearner { pod, .. } => write!(formatter, "adding {pod} as a learner"),
-            Action::Promote { pod, .. } => write!(formatter, "letting {pod} vote"),
-            Action::Remove { pod, .. } => write!(formatter, "taking {pod} out of the group"),
-            Action::Release { pod } => write!(formatter, "{pod} cannot vouch for its data and puts it aside"),
-            Action::Replace { pod, .. } => write!(formatter, "{pod} lost its data: it takes its own place as a new member"),
+            Action::Promote { pod, .. } => write!(formatter, "promoting {pod} to a voter"),
+            Action::Remove { pod, .. } => write!(formatter, "removing {pod} from the group"),
+            Action::Release { pod } => write!(formatter, "{pod} is quarantined and sets its data aside"),
+            Action::Replace { pod, .. } => write!(formatter, "{pod} lost its data and rejoins as a new member"),
         }
     }
 }
 
-/// Decides. None: the members are those that there are to be.
+/// Returns the next change, or `None` if the membership is as desired.
 pub(super) fn next(input: &PlanInput, group: &GroupView) -> Option<MemberChange> {
     let replacing = |action| MemberChange {
         cause: ChangeCause::Replacing,
@@ -92,7 +92,7 @@ pub(super) fn next(input: &PlanInput, group: &GroupView) -> Option<MemberChange>
         .or_else(|| blocked(input))
 }
 
-/// What keeps the cluster from growing. Nothing else waits for it.
+/// Reports a blocked scale-up. No other step waits for it.
 pub(super) fn blocked(input: &PlanInput) -> Option<MemberChange> {
     let message = input.scale_up_blocker.clone()?;
     Some(MemberChange {
@@ -105,7 +105,7 @@ fn desired_slots(input: &PlanInput) -> impl Iterator<Item = &MemberSlot> {
     input.slots.iter().take(usize::try_from(input.desired).unwrap_or(usize::MAX))
 }
 
-/// Who is heard at the place of a pod.
+/// Returns the id and state that the member in this pod reports.
 fn reported_by(input: &PlanInput, pod: &str) -> Option<(u64, MemberState)> {
     input.slots.iter().find(|slot| slot.pod == pod)?.reported
 }
@@ -117,7 +117,7 @@ fn remove(member: &GroupMember) -> Action {
     }
 }
 
-/// The change that runs is waited for, unless it waits itself for a newcomer that has failed by now: the leader would do so for a minute.
+/// Waits for the active change, unless that waits for a replacement which has failed since. The leader would give up only after a minute.
 fn await_active(input: &PlanInput, group: &GroupView, change: &ActiveChange) -> MemberChange {
     let is_replacement = change.kind == ChangeKind::Replace;
     let replacement = group
@@ -125,32 +125,39 @@ fn await_active(input: &PlanInput, group: &GroupView, change: &ActiveChange) -> 
         .iter()
         .find(|member| is_replacement && !member.voter && member.id == change.id);
     MemberChange {
-        cause: if is_replacement { ChangeCause::Replacing } else { ChangeCause::Scaling },
+        cause: if is_replacement {
+            ChangeCause::Replacing
+        } else {
+            ChangeCause::Scaling
+        },
         action: replacement
             .filter(|learner| has_failed(input, learner))
             .map_or_else(|| Action::Wait(change.progress.clone()), remove),
     }
 }
 
-/// A learner that has failed on its way: its name would keep its successor out. It costs no vote.
+/// Removes a failed learner, whose name would block its successor. This costs no vote.
 fn remove_failed_learner(input: &PlanInput, group: &GroupView) -> Option<MemberChange> {
     let mut learners = group.members.iter().filter(|member| !member.voter && member.ordinal.is_some());
     let learner = learners.find(|learner| has_failed(input, learner))?;
     let is_replacement = group.voters().any(|voter| voter.pod == learner.pod);
     Some(MemberChange {
-        cause: if is_replacement { ChangeCause::Replacing } else { ChangeCause::Scaling },
+        cause: if is_replacement {
+            ChangeCause::Replacing
+        } else {
+            ChangeCause::Scaling
+        },
         action: remove(learner),
     })
 }
 
-/// Whether the pod of a learner is there as another member, because the learner's volume was lost, or as one that cannot vouch for its
-/// data.
+/// Whether the learner's pod reports another id, because its volume was lost, or is quarantined.
 fn has_failed(input: &PlanInput, learner: &GroupMember) -> bool {
     reported_by(input, &learner.pod).is_some_and(|(id, state)| id != learner.id || state == MemberState::Quarantined)
 }
 
-/// A member that must go and takes no part any more. Without it the majority is smaller or the same, so nothing has to be waited for, and
-/// nothing may wait for it. One that still answers here is alive, whatever a new leader has heard so far.
+/// Removes a surplus member that no longer participates. This cannot raise the quorum size, so it waits for nothing, and nothing may wait
+/// for the member. One that still responds to the operator is alive, even if a new leader has not reached it yet.
 fn remove_dead_surplus(input: &PlanInput, group: &GroupView) -> Option<Action> {
     let responds = |member: &GroupMember| {
         reported_by(input, &member.pod)
@@ -161,7 +168,7 @@ fn remove_dead_surplus(input: &PlanInput, group: &GroupView) -> Option<Action> {
     group.reaches_majority().then(|| remove(dead))
 }
 
-/// A lost voter whose successor votes already: it was let in beside it, not in its place.
+/// Removes a lost voter whose successor is already a voter, because it was added beside the old one instead of replacing it.
 fn remove_superseded(input: &PlanInput, group: &GroupView) -> Option<Action> {
     let has_successor = |voter: &&GroupMember| {
         let reported = reported_by(input, &voter.pod);
@@ -170,8 +177,8 @@ fn remove_superseded(input: &PlanInput, group: &GroupView) -> Option<Action> {
     group.voters().find(has_successor).map(remove)
 }
 
-/// A voter whose pod is there as another member, because its volume was lost. There is no copy left that could be spared, so only the
-/// leader's own conditions hold: it counts the newcomer when it has caught up, and refuses what the group cannot survive.
+/// Replaces a voter whose pod reports another id, because its volume was lost. No copy of the data is at risk, so only the leader's own
+/// checks apply: it promotes the new member once it has caught up, and rejects a change that the group cannot survive.
 fn replace_lost(input: &PlanInput, group: &GroupView) -> Option<Action> {
     desired_slots(input).find_map(|slot| {
         let (id, state) = slot.reported?;
@@ -185,8 +192,7 @@ fn replace_lost(input: &PlanInput, group: &GroupView) -> Option<Action> {
     })
 }
 
-/// A voter that cannot vouch for its data. Its copy may be the last one of something, so all other voters have to be heard and caught up
-/// before it is put aside.
+/// Releases a quarantined voter. Its copy may be the last one of some data, so all other voters must be reachable and caught up first.
 fn release_quarantined(input: &PlanInput, group: &GroupView) -> Option<Action> {
     let (slot, own) = desired_slots(input).find_map(|slot| {
         let (_, state) = slot.reported?;
@@ -196,7 +202,7 @@ fn release_quarantined(input: &PlanInput, group: &GroupView) -> Option<Action> {
     let blocked_by = VoterBudget::with_group(input, group).may_remove(|voter| voter.id == own.id).err();
     Some(match blocked_by {
         Some(blocked_by) => Action::Wait(format!(
-            "{} cannot vouch for its data and is replaced when all other voters are caught up: waiting for {}",
+            "{} is quarantined and is replaced when all other voters are caught up: waiting for {}",
             slot.pod,
             blocked_by.waiting_for()
         )),
@@ -208,16 +214,16 @@ fn is_surplus(input: &PlanInput, member: &GroupMember) -> bool {
     member.ordinal.is_some_and(|ordinal| ordinal >= input.desired)
 }
 
-/// A member that must go: the one that contributes least, then the highest. To take out a voter that lives is no emergency, so it
-/// waits until every voter that stays is heard and caught up: otherwise the group would survive fewer losses than before.
+/// Removes a surplus member: the least useful one first, then the highest ordinal. Removing a live voter is not urgent, so it waits until
+/// every remaining voter is reachable and caught up. Otherwise the group would tolerate fewer failures than before.
 fn remove_surplus(input: &PlanInput, group: &GroupView) -> Option<Action> {
     let surplus = group.members.iter().filter(|member| is_surplus(input, member));
     let next = surplus.min_by_key(|member| (member.voter, member.reachable, member.caught_up, Reverse(member.ordinal)))?;
-    // After a rebuild the only voter may be in any pod. One that stays has to join first.
+    // After a rebuild, the only voter may be in any pod. A member that stays has to join first.
     if next.voter && group.voters().all(|voter| is_surplus(input, voter)) {
         return None;
     }
-    // A member that is alone cannot be given a new volume.
+    // The volume of a sole member cannot be replaced.
     if let [last] = input.volumes.desired.as_slice()
         && let Some(loss) = &last.loss
         && input.desired == 1
@@ -228,7 +234,9 @@ fn remove_surplus(input: &PlanInput, group: &GroupView) -> Option<Action> {
             next.pod, last.claim
         )));
     }
-    let blocked_by = VoterBudget::with_group(input, group).may_remove(|voter| is_surplus(input, voter)).err();
+    let blocked_by = VoterBudget::with_group(input, group)
+        .may_remove(|voter| is_surplus(input, voter))
+        .err();
     match blocked_by {
         Some(blocked_by) if next.voter => Some(Action::Wait(format!(
             "{} leaves the group when all voters that stay are caught up: waiting for {}",
@@ -239,46 +247,43 @@ fn remove_surplus(input: &PlanInput, group: &GroupView) -> Option<Action> {
     }
 }
 
-/// The learner that is on its way. One that can vote comes before one that is not heard.
+/// Promotes a learner, or waits for it. One that is ready for promotion comes before one that is unreachable.
 fn promote_learner(group: &GroupView) -> Option<Action> {
     let learners = group.members.iter().filter(|member| !member.voter && member.ordinal.is_some());
     let learner = learners.min_by_key(|learner| (!learner.reachable, !learner.caught_up, learner.ordinal))?;
     let pod = learner.pod.clone();
     if !learner.reachable {
-        return Some(Action::Wait(format!("{pod} is a learner and is not heard")));
+        return Some(Action::Wait(format!("{pod} is a learner and is unreachable")));
     }
     if !learner.caught_up {
-        return Some(Action::Wait(format!("{pod} is a learner and catches up")));
+        return Some(Action::Wait(format!("{pod} is a learner and is catching up")));
     }
     if group.voters().any(|voter| voter.pod == pod) {
-        // It takes the place of that voter, not one beside it, as soon as its pod says that it is this learner.
-        return Some(Action::Wait(format!("waiting to hear from {pod}, which replaces a lost member")));
+        // The learner must replace that voter and not be added beside it. That happens as soon as its pod reports the learner's id.
+        return Some(Action::Wait(format!(
+            "waiting for a response from {pod}, which replaces a lost member"
+        )));
     }
     Some(Action::Promote { pod, id: learner.id })
 }
 
-/// The next pod that belongs to no member yet. One whose member was removed sets its data aside and is blank, under a new id, in a moment.
+/// Adds the next pod that has no member in the group. A pod whose member was removed sets its data aside, and soon reports as blank with a
+/// new id.
 fn add_learner(input: &PlanInput, group: &GroupView) -> Option<Action> {
     let missing = desired_slots(input).filter(|slot| !group.members.iter().any(|member| member.pod == slot.pod));
-    // One that cannot start, or is still terminating on a lost node, lets the others go first.
+    // A pod that cannot start, or is still terminating on a lost node, comes last.
     let slot = missing.min_by_key(|slot| slot.reported.is_none() && slot.pod_is(|flags| flags.blocked || flags.terminating))?;
     Some(match slot.reported {
-        Some((id, MemberState::Blank)) => Action::AddLearner {
-            pod: slot.pod.clone(),
-            id,
-        },
+        Some((id, MemberState::Blank)) => Action::AddLearner { pod: slot.pod.clone(), id },
         Some((_, MemberState::Quarantined)) => Action::Release { pod: slot.pod.clone() },
-        _ => Action::Wait(format!("waiting to hear that {} is blank", slot.pod)),
+        _ => Action::Wait(format!("waiting for {} to report that it is blank", slot.pod)),
     })
 }
 
-/// A pod that has left the group and not yet the cluster.
+/// Waits for the deletion of a pod whose member has left the group.
 fn await_pod_removal(input: &PlanInput) -> Option<Action> {
-    let slot = input
-        .slots
-        .get(usize::try_from(input.desired).unwrap_or(usize::MAX)..)?
-        .first()?;
-    Some(Action::Wait(format!("{} has left the group; its pod goes", slot.pod)))
+    let slot = input.slots.get(usize::try_from(input.desired).unwrap_or(usize::MAX)..)?.first()?;
+    Some(Action::Wait(format!("{} has left the group; its pod is being removed", slot.pod)))
 }
 
 #[cfg(test)]

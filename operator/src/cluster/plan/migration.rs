@@ -1,4 +1,4 @@
-//! Keeps the rollout record true across the migration from 0.1.0, so that no fallback returns migrated members to it (docs/adr/0048).
+//! Maintains the rollout status during the migration from 0.1.0, so that no fallback returns migrated members to it (docs/adr/0048).
 
 use kvfleet_crds::cluster::{KnownImage, Rollout, Template};
 
@@ -37,14 +37,14 @@ pub(super) fn advance(observed: &Observed, desired: &Template, rollout: &mut Rol
     if release_0_1::is_image(observed, &desired.image) {
         return;
     }
-    // From here on any pod may have migrated its data, whether or not it has said so.
+    // From here on, any pod may have migrated its data, even if it has not reported that yet.
     rollout.last_good.take_if(|good| release_0_1::is_image(observed, &good.image));
     if newer().any(|(image, _)| image == desired.image) {
         rollout.last_good.get_or_insert_with(|| desired.clone());
     }
 }
 
-/// Why an image of 0.1.0 cannot run any more, if a newer one has run since.
+/// Returns the reason why a 0.1.0 image cannot be rolled out, if a newer one has run since.
 pub(super) fn rejection(images: &[KnownImage], image: &str) -> Option<String> {
     let newer = images.last().filter(|last| last.highest_level > LEVEL && last.image != image)?;
     Some(format!(
@@ -54,7 +54,7 @@ pub(super) fn rejection(images: &[KnownImage], image: &str) -> Option<String> {
     ))
 }
 
-/// Whether the pods of a newer image may still be migrating, which takes as long as their data needs.
+/// Whether the pods of a newer image may still be migrating, which takes time in proportion to their data.
 pub(super) fn is_pending(observed: &Observed, images: &[KnownImage], image: &str) -> bool {
     images.last().is_some_and(|last| last.highest_level == LEVEL) && !release_0_1::is_image(observed, image)
 }

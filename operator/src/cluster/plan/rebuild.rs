@@ -1,7 +1,7 @@
-//! What to do next about `spec.rebuild`: choose the survivor, fence the others, tell the survivor, each recorded in status before it is done.
+//! Plans a `spec.rebuild`: choose the survivor, fence the other members, then start the new group. Status records each phase before it
+//! runs.
 //!
-//! In: the record in status and what the members say. Out: one [`Action`]. Only a request that status has accepted is carried out
-//! (`status::rebuild`). Absent: growing the new group of one, which the rules for members do as for any other.
+//! Only a request that `status::rebuild` has accepted is executed. The normal membership rules then scale up the new single-member group.
 
 use kvfleet_api::admin::{self, MemberReport, MemberState, Role};
 use kvfleet_crds::cluster::{RebuildPhase, RebuildSource, RebuildStatus};
@@ -11,20 +11,20 @@ use crate::cluster::shard::shard;
 
 const TERM_STEP: u64 = admin::Rebuild::TERM_STEP;
 
-/// Why a group that can still decide is left alone.
-const HAS_QUORUM: &str = "a majority of the voters is there, so lost members are replaced without losing data";
+/// The reason for refusing to rebuild a group that still has a quorum.
+const HAS_QUORUM: &str = "a majority of the voters is available, so lost members are replaced without losing data";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Nothing yet: for people, what is missing.
+    /// Wait. Holds the reason, for status.
     Wait(String),
-    /// Record that the request is never carried out, and why. A fence that may stand is taken back first.
+    /// Record that the request is refused, and why. Any fence of this rebuild is reverted first.
     Refuse(String),
     /// Record the survivor.
     Choose(RebuildSource),
     /// Write the fence, and delete these pods so that they start with it.
     Fence { source: RebuildSource, pods: Vec<String> },
-    /// Tell the survivor.
+    /// Send the rebuild request to the survivor.
     Start(RebuildSource),
     /// Record that the new group runs under this leader.
     Complete { founder: u64 },
@@ -36,7 +36,7 @@ impl std::fmt::Display for Action {
             Action::Wait(message) => formatter.write_str(message),
             Action::Refuse(reason) => write!(formatter, "spec.rebuild is refused: {reason}; remove the field, or correct it"),
             Action::Choose(source) => write!(formatter, "{} is the most advanced survivor", source.pod),
-            Action::Fence { source, .. } => write!(formatter, "the old group is shut out in favour of {}", source.pod),
+            Action::Fence { source, .. } => write!(formatter, "fencing the old group in favour of {}", source.pod),
             Action::Start(source) => write!(formatter, "{} restarts as the only voter of the new group", source.pod),
             Action::Complete { .. } => {
                 formatter.write_str("the group is rebuilt, and writes that its survivor lacked are lost; spec.rebuild can be removed")
@@ -45,28 +45,32 @@ impl std::fmt::Display for Action {
     }
 }
 
-/// Decides. None: no rebuild runs, and no member of a replaced group does.
+/// Returns the next action, or `None` if no rebuild is in progress and no member of a replaced group is running.
 pub fn next(observed: &Observed) -> Option<Action> {
     let record = shard(&observed.status).and_then(|shard| shard.rebuild.as_ref());
-    let Some(record) = record else { return fence_stale_members(observed) };
+    let Some(record) = record else {
+        return fence_stale_members(observed);
+    };
     let is_requested = observed.cluster.spec.rebuild.as_ref() == Some(&record.request);
     match (record.phase, &record.source) {
         (RebuildPhase::Accepted, _) if is_requested => Some(check_quorum(observed).unwrap_or_else(|| choose(observed, record))),
-        (RebuildPhase::Fencing, _) if !is_requested => Some(Action::Refuse("it was changed before the survivor was told".to_owned())),
+        (RebuildPhase::Fencing, _) if !is_requested => Some(Action::Refuse(
+            "it was changed before the rebuild was sent to the survivor".to_owned(),
+        )),
         (RebuildPhase::Fencing, Some(source)) => Some(check_quorum(observed).unwrap_or_else(|| advance(observed, record.phase, source))),
-        // The survivor may have been told, so there is no way back while it exists.
+        // The survivor may have received the request, so the rebuild cannot be cancelled while the survivor exists.
         (RebuildPhase::Rebuilding, Some(source)) => Some(advance(observed, record.phase, source)),
         _ => fence_stale_members(observed),
     }
 }
 
-/// The report of a member that takes part in a group and is not on its way out.
+/// Returns the member's report if it is in a group and its pod is not terminating.
 fn active_report(member: &Member) -> Option<&MemberReport> {
     member.pod_info.as_ref().filter(|pod| !pod.deleting)?;
     member.report.as_ref().filter(|report| report.state == MemberState::Member)
 }
 
-/// What stands in the way where the old group has, or may have, a quorum.
+/// Refuses or delays the rebuild if the old group has, or may have, a quorum.
 fn check_quorum(observed: &Observed) -> Option<Action> {
     let reports = || observed.members.iter().filter_map(active_report);
     let newest = reports().max_by_key(|report| (report.last_log_term, report.last_log_index))?;
@@ -75,7 +79,7 @@ fn check_quorum(observed: &Observed) -> Option<Action> {
     if present.count() * 2 > voters().count() {
         return Some(Action::Refuse(HAS_QUORUM.to_owned()));
     }
-    // A member is ready only under a leader with a quorum, whether or not the operator reaches them.
+    // A member is ready only under a leader with a quorum, even if the operator cannot reach them.
     let serves = |member: &&Member| member.report.as_ref().map_or(member.is_pod_ready(), |report| report.ready);
     let pod = &observed.members.iter().find(serves)?.pod;
     Some(Action::Wait(format!(
@@ -88,7 +92,7 @@ fn choose(observed: &Observed, record: &RebuildStatus) -> Action {
     for pod in &record.request.survivors {
         let refuse = |reason: &str| Action::Refuse(format!("rebuild.survivors names {pod}, which {reason}"));
         let Some((ordinal, member)) = (0..).zip(&observed.members).find(|(_, member)| member.pod == *pod) else {
-            return refuse("is no pod of this shard");
+            return refuse("is not a pod of this shard");
         };
         if ordinal >= sizing::desired(observed) {
             return refuse("spec.replicas would remove");
@@ -102,12 +106,12 @@ fn choose(observed: &Observed, record: &RebuildStatus) -> Action {
             (_, Some(MemberState::Quarantined)) => return refuse("is quarantined"),
             _ => {
                 return Action::Wait(format!(
-                    "waiting to hear from {pod}: if it is lost too, take it out of rebuild.survivors"
+                    "waiting for a response from {pod}: if it is lost too, remove it from rebuild.survivors"
                 ));
             }
         }
     }
-    // Raft's order: a longer log of an older term may end in entries that were never committed.
+    // Compare logs as Raft does: a longer log of an older term may end in entries that were never committed.
     let best = candidates
         .into_iter()
         .max_by_key(|(_, best)| (best.last_log_term, best.last_log_index));
@@ -131,10 +135,10 @@ fn advance(observed: &Observed, phase: RebuildPhase, source: &RebuildSource) -> 
     else {
         let remedy = match phase {
             RebuildPhase::Rebuilding => "delete its volume claim and its pod, which ends this rebuild",
-            _ => "take it out of rebuild.survivors",
+            _ => "remove it from rebuild.survivors",
         };
         return Action::Wait(format!(
-            "waiting to hear from {pod}, which the group is rebuilt from: if its data is permanently lost, {remedy}"
+            "waiting for a response from {pod}, which the group is rebuilt from: if its data is permanently lost, {remedy}"
         ));
     };
     if report.term >= source.term {
@@ -149,8 +153,8 @@ fn advance(observed: &Observed, phase: RebuildPhase, source: &RebuildSource) -> 
     if phase == RebuildPhase::Rebuilding {
         return Action::Start(source.clone());
     }
-    // Silent ones too: a pod on a node that is cut off must not return to the Service as it is.
-    // So too one whose claim a person has deleted, although the claim goes with it: spared, it would run on unfenced.
+    // Include unresponsive members: a pod on a partitioned node must not rejoin the Service unfenced. Also include one whose PVC a user has
+    // deleted, although the PVC is then removed: otherwise it would keep running unfenced.
     let may_hold_data = |member: &&Member| member.report.as_ref().is_none_or(|report| report.state != MemberState::Blank);
     let others = observed.members.iter().filter(|member| member.pod != *pod).filter(may_hold_data);
     Action::Fence {
@@ -159,7 +163,7 @@ fn advance(observed: &Observed, phase: RebuildPhase, source: &RebuildSource) -> 
     }
 }
 
-/// Members of a replaced group that run all the same, because they started while the fence was removed by hand.
+/// Fences members of a replaced group that are running because they started while the fence was removed manually.
 fn fence_stale_members(observed: &Observed) -> Option<Action> {
     let leader = primary(observed)?.0.report.as_ref()?;
     let term = first_term(leader.term);
@@ -178,7 +182,7 @@ fn fence_stale_members(observed: &Observed) -> Option<Action> {
     })
 }
 
-/// The term at which the group of this term began; 0 for one that was never rebuilt.
+/// Returns the term at which the group of this term began, or 0 if it was never rebuilt.
 fn first_term(term: u64) -> u64 {
     term - term % TERM_STEP
 }

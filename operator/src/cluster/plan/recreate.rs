@@ -1,21 +1,21 @@
-//! Pods that were made from an earlier spec and never became ready are made again.
+//! Selects outdated pods that never became ready, so that they are recreated.
 //!
-//! `OnDelete` protects what a pod may hold: a vote, and a member that others count on. A pod that was never ready, and whose process does
-//! not run or is blank, holds neither, and no edit of the spec would reach it otherwise. In: the pods as seen. Out: which are to be
-//! deleted. Absent: a voter that answers, and a pod that was ready once, unless a rollout has failed in it: restarting those is a rollout's.
+//! `OnDelete` protects a pod that may hold a vote, or a member that others depend on. A pod that was never ready, and whose process is not
+//! running or is blank, holds neither, and no spec change would reach it otherwise. A responding voter is left to the rollout. So is a pod
+//! that was once ready, unless a rollout has failed on it.
 
 use kvfleet_api::admin::MemberState;
 use kvfleet_crds::cluster::Formation;
 
 use super::{group::GroupView, rollout};
-use crate::cluster::observe::{PollResult, Member, Observed, pod_state::PodState};
+use crate::cluster::observe::{Member, Observed, PollResult, pod_state::PodState};
 use crate::cluster::shard::shard;
 
-/// For so long the pod at which a rollout stopped is kept: its log tells why, and it comes up by itself when the image is pushed or a node
-/// is added. After that the group gets its redundancy back.
+/// Time for which the pod that stopped a rollout is kept. Its log shows the cause, and it starts by itself if the image is pushed or a node
+/// is added. Afterwards it is recreated to restore the group's redundancy.
 const KEEP_FAILED_POD_SECONDS: i64 = 600;
 
-/// The pods to delete, where those of the present spec have this hash.
+/// Returns the pods to delete. `spec_hash` is the hash of the current spec.
 pub(super) fn recreatable(observed: &Observed, spec_hash: &str) -> Vec<String> {
     let name = |member: &Member| member.pod.clone();
     let Some(good) = rollout::fallback(observed, spec_hash) else {
@@ -39,8 +39,11 @@ pub(super) fn recreatable(observed: &Observed, spec_hash: &str) -> Vec<String> {
         let never_ran = member.pod_info.as_ref().is_some_and(|pod| pod.never_ran && !pod.deleting);
         let is_disposable = member.report.is_none() && (never_ran || !observed.cluster.spec.storage.is_in_memory());
         let is_down = is_blocked(member) || is_overdue(observed, member);
-        // A process that runs may be replaying a long log, and gets all of its time.
-        has_hash(member, spec_hash) && is_disposable && is_down && (is_expired || (lacks_redundancy && is_voter(member) && (never_ran || is_blocked(member))))
+        // A running process may be replaying a long log, so it gets the full time.
+        has_hash(member, spec_hash)
+            && is_disposable
+            && is_down
+            && (is_expired || (lacks_redundancy && is_voter(member) && (never_ran || is_blocked(member))))
     };
     let earlier = stuck_pods(observed, &good.hash).filter(|member| !has_hash(member, spec_hash));
     earlier.chain(members().filter(has_failed)).map(name).collect()
@@ -51,21 +54,26 @@ fn stuck_pods<'a>(observed: &'a Observed, spec_hash: &'a str) -> impl Iterator<I
     observed.members.iter().filter(move |member| {
         let Some(pod) = &member.pod_info else { return false };
         let outdated = pod.spec_hash.as_deref() != Some(spec_hash);
-        // A volume keeps what the last process wrote; memory goes with the pod, and a voter's entries may be in it.
+        // A volume preserves the data. In-memory data is lost with the pod, and may include a voter's entries.
         let loses_no_data = !observed.cluster.spec.storage.is_in_memory() || pod.never_ran || formation != Formation::Formed;
         let is_idle = || holds_nothing(member, &pod.state, formation) || is_overdue(observed, member);
         outdated && pod.never_ready && !pod.deleting && is_idle() && (loses_no_data || member.report.is_some())
     })
 }
 
-/// It has had its time to start, and neither the operator nor the leader hears it.
+/// Whether the pod's start has timed out, and neither the operator nor the leader can reach it.
 fn is_overdue(observed: &Observed, member: &Member) -> bool {
     let created = member
         .pod_info
         .as_ref()
         .filter(|pod| pod.never_ready && !pod.deleting)
         .and_then(|pod| pod.created);
-    let is_reachable = |group: GroupView| group.members.iter().any(|recorded| recorded.pod == member.pod && recorded.reachable);
+    let is_reachable = |group: GroupView| {
+        group
+            .members
+            .iter()
+            .any(|recorded| recorded.pod == member.pod && recorded.reachable)
+    };
     created.is_some_and(|created| rollout::age(observed, created) >= rollout::START_TIMEOUT_SECONDS)
         && matches!(member.poll_result(), PollResult::NoResponse(_))
         && !GroupView::of(observed).is_some_and(is_reachable)
@@ -73,10 +81,10 @@ fn is_overdue(observed: &Observed, member: &Member) -> bool {
 
 fn holds_nothing(member: &Member, state: &PodState, formation: Formation) -> bool {
     match (&member.report, state) {
-        // Between the intention and the group's first entries its members are blank and yet counted on.
+        // Between the recorded intent and the group's first entries, founders are blank but still needed.
         (Some(report), _) => report.state == MemberState::Blank && formation != Formation::Intended,
         (None, PodState::Blocked(_)) => true,
-        // In a group that runs, what is on its way may come back with a vote.
+        // In a formed group, a starting pod may return with a vote.
         (None, PodState::Starting) => formation != Formation::Formed,
         (None, PodState::Running) => false,
     }
@@ -117,9 +125,9 @@ mod tests {
             (Pending, PodState::Running, true, Some(MemberState::Blank), true),
             (Formed, PodState::Running, true, Some(MemberState::Blank), true),
             (Intended, PodState::Running, true, Some(MemberState::Blank), false),
-            // It was ready once: a vote that comes back by itself.
+            // The pod was once ready, so it holds a vote and recovers by itself.
             (Formed, blocked(), false, None, false),
-            // It is in the group, or may be.
+            // The member is in the group, or may be.
             (Formed, PodState::Running, true, Some(MemberState::Member), false),
             (Pending, PodState::Running, true, Some(MemberState::Member), false),
             (Formed, PodState::Running, true, Some(MemberState::Quarantined), false),
@@ -132,7 +140,7 @@ mod tests {
         }
     }
 
-    /// Two such pods may be the majority that has acknowledged something.
+    /// Two such pods may be the majority that has acknowledged a write.
     #[test]
     fn pod_that_may_hold_in_memory_data_is_kept() {
         for (formation, never_ran, reported, is_recreated) in [
@@ -144,7 +152,11 @@ mod tests {
             let mut observed = observed_with(formation, PodState::Blocked("CrashLoopBackOff".to_owned()), true, reported);
             observed.cluster = cluster("{storage: {size: 1Gi, engine: memory}}").into();
             observed.members[1].pod_info.as_mut().unwrap().never_ran = never_ran;
-            assert_eq!(stuck_pods(&observed, "new").count() == 1, is_recreated, "{formation:?} {never_ran} {reported:?}");
+            assert_eq!(
+                stuck_pods(&observed, "new").count() == 1,
+                is_recreated,
+                "{formation:?} {never_ran} {reported:?}"
+            );
         }
     }
 

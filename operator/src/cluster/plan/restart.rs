@@ -1,8 +1,7 @@
-//! Which pod is restarted next, so that every member runs the present spec.
+//! Plans rolling restarts, so that every member runs the current spec.
 //!
-//! In: [`PlanInput`] of a group that needs no other change. Out: a [`Restart`], or none. One pod at a time, as the [`VoterBudget`] allows: a
-//! spec that does not work stops at its first pod. The primary goes last, after it has handed over. Absent: what becomes of a template that
-//! fails ([`super::rollout`]).
+//! One pod restarts at a time, as the [`VoterBudget`] allows, so a broken spec stops at its first pod. The primary restarts last, after a
+//! leadership transfer. [`super::rollout`] handles a template that fails.
 
 use std::fmt;
 
@@ -10,30 +9,30 @@ use kvfleet_api::admin::MemberState;
 
 use super::{
     budget::{BlockedBy, VoterBudget},
-    input::{PlanInput, MemberSlot},
+    input::{MemberSlot, PlanInput},
 };
 
-/// A rolling restart that is not at its end.
+/// The next step of an unfinished rolling restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restart {
     pub action: Action,
-    /// The pods that are still to be restarted, beside the one that the act is about.
+    /// The outdated pods other than the one that `action` concerns.
     pub remaining: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// None yet: for people, what is missing.
+    /// Wait. Holds the reason, for status.
     Wait(String),
-    /// None before a person has acted or the window opens: for people, what is so and what to do.
+    /// Wait for manual intervention or for the maintenance window. Holds the problem and the remedy, for status.
     Halt(String),
-    /// The pod goes, if nothing else takes a member away at the same time.
+    /// Evict the pod, which respects the PodDisruptionBudget.
     Evict(String),
-    /// The pod goes in any case: its member is down, and the present spec may mend that.
+    /// Delete the pod regardless of that budget: its member is down, and the current spec may fix it.
     Delete(String),
-    /// The primary lets another member lead.
+    /// Transfer leadership away from this pod.
     TransferLeadership(String),
-    /// These pods hold nothing and did not come up: they are made again from the set's template.
+    /// Recreate these pods from the StatefulSet's template. They hold no state and never became ready.
     Recreate(Vec<String>),
 }
 
@@ -42,7 +41,7 @@ impl fmt::Display for Restart {
         match &self.action {
             Action::Wait(message) | Action::Halt(message) => formatter.write_str(message)?,
             Action::Evict(pod) | Action::Delete(pod) => write!(formatter, "restarting {pod}")?,
-            Action::TransferLeadership(pod) => write!(formatter, "{pod} hands over its leadership")?,
+            Action::TransferLeadership(pod) => write!(formatter, "transferring leadership from {pod}")?,
             Action::Recreate(pods) => write!(formatter, "recreating {}, which did not come up", pods.join(", "))?,
         }
         match self.remaining.is_empty() {
@@ -52,7 +51,7 @@ impl fmt::Display for Restart {
     }
 }
 
-/// Pods that no edit of the spec would reach otherwise.
+/// Recreates stuck pods that no spec change would reach otherwise.
 pub(super) fn recreate(input: &PlanInput) -> Option<Restart> {
     let mut pods = input.recreatable.clone();
     pods.retain(|pod| !input.volumes.is_deleted_with(pod));
@@ -63,13 +62,13 @@ pub(super) fn recreate(input: &PlanInput) -> Option<Restart> {
     })
 }
 
-/// An outdated pod that is down, which the present spec may mend. A change of members may be waiting for it.
+/// Restarts an outdated pod that is down, because the current spec may fix it. A membership change may be waiting for that pod.
 pub(super) fn restart_failed(input: &PlanInput) -> Option<Restart> {
     if input.restart_hold.is_some() {
         return None;
     }
-    // Not before the last one that was restarted so runs: it may fit on no node. What a pod has in memory goes with it, and may be what a majority
-    // needs.
+    // Wait until all updated pods are running, because the new spec may fit on no node. In-memory data is lost with the pod, and a majority
+    // may need it.
     let updated_pods_run = input
         .slots
         .iter()
@@ -97,16 +96,20 @@ pub(super) fn restart_failed(input: &PlanInput) -> Option<Restart> {
     Some(with_remaining(input, Action::Delete(slot.pod.clone())))
 }
 
-/// Decides. None: every pod is as the spec says.
+/// Returns the next step, or `None` if every pod is up to date.
 pub(super) fn next(input: &PlanInput) -> Option<Restart> {
     let is_restarting = |slot: &MemberSlot| input.restarting.as_ref() == Some(&slot.pod);
     let is_leader = |slot: &MemberSlot| input.leader.as_ref() == Some(&slot.pod);
-    // One that is on record and still there was not evicted after all; one that is not ready would keep all others waiting.
-    let next = outdated(input)
-        .rev()
-        .min_by_key(|slot| (!is_restarting(slot), slot.pod_is(|flags| flags.ready && !flags.terminating), is_leader(slot)));
+    // First retry a recorded pod whose eviction did not happen. Then take an unready pod, which would block all others.
+    let next = outdated(input).rev().min_by_key(|slot| {
+        (
+            !is_restarting(slot),
+            slot.pod_is(|flags| flags.ready && !flags.terminating),
+            is_leader(slot),
+        )
+    });
     let action = match (&input.restarting, &input.restart_hold) {
-        (Some(pod), _) if !next.is_some_and(is_restarting) => Action::Wait(format!("{pod} restarts")),
+        (Some(pod), _) if !next.is_some_and(is_restarting) => Action::Wait(format!("{pod} is restarting")),
         (_, Some(message)) => Action::Halt(message.clone()),
         (_, None) => take_down(input, next?),
     };
@@ -116,7 +119,7 @@ pub(super) fn next(input: &PlanInput) -> Option<Restart> {
 fn take_down(input: &PlanInput, slot: &MemberSlot) -> Action {
     let pod = slot.pod.clone();
     if slot.pod_is(|flags| flags.terminating) {
-        return Action::Wait(format!("{pod} restarts"));
+        return Action::Wait(format!("{pod} is restarting"));
     }
     if let Err(blocked) = VoterBudget::of(input).may_stop(&pod) {
         let message = format!("the restart of members waits {blocked}");
@@ -129,7 +132,8 @@ fn take_down(input: &PlanInput, slot: &MemberSlot) -> Action {
     let is_alone = input.group.as_ref().is_some_and(|group| group.voters().count() == 1);
     if input.in_memory && is_alone {
         return Action::Halt(format!(
-            "{pod} runs an earlier spec and has the only copy of the data, in memory: add members first, or delete the pod to give the data up"
+            "{pod} runs an earlier spec and has the only copy of the data, in memory: add members first, or delete the pod to discard \
+             the data"
         ));
     }
     match input.leader.as_ref() == Some(&pod) && !is_alone {
@@ -160,9 +164,9 @@ mod tests {
 
     use super::*;
     use crate::cluster::plan::{
-        input::PodFlags,
         fixtures::{self, member},
         group::GroupView,
+        input::PodFlags,
     };
 
     const GOOD: PodFlags = PodFlags {
@@ -175,7 +179,7 @@ mod tests {
     const OLD: PodFlags = PodFlags { outdated: true, ..GOOD };
     const DOWN: PodFlags = PodFlags { ready: false, ..GOOD };
 
-    /// Members that all are well and follow `p1`, in pods like these.
+    /// A healthy group led by `p1`, with these pods.
     fn group_of(pods: &[PodFlags]) -> PlanInput {
         let ids = 1..=pods.len() as u64;
         let reported: Vec<_> = ids.clone().map(|id| Some((id, MemberState::Member))).collect();
@@ -184,7 +188,10 @@ mod tests {
             slot.flags = Some(*flags);
         }
         let members = ids.map(|id| member(id as u32 - 1, id, true)).collect();
-        input.group = Some(GroupView { members, active_change: None });
+        input.group = Some(GroupView {
+            members,
+            active_change: None,
+        });
         input.leader = Some("p1".to_owned());
         input
     }
@@ -207,20 +214,23 @@ mod tests {
         assert_eq!(next_action(&group_of(&[GOOD; 3])), None);
         assert_eq!(next_action(&group_of(&[OLD, OLD, OLD])), evict("p2"));
         assert_eq!(next_action(&group_of(&[OLD, OLD, GOOD])), evict("p0"));
-        assert_eq!(next_action(&group_of(&[GOOD, OLD, GOOD])), Some(Action::TransferLeadership("p1".to_owned())));
-        assert_eq!(next_action(&group_of(&[OLD])), evict("p0"), "one that is alone goes, too");
+        assert_eq!(
+            next_action(&group_of(&[GOOD, OLD, GOOD])),
+            Some(Action::TransferLeadership("p1".to_owned()))
+        );
+        assert_eq!(next_action(&group_of(&[OLD])), evict("p0"), "a sole member restarts too");
         let actual = next(&group_of(&[OLD, OLD, OLD])).unwrap().to_string();
         assert_eq!(actual, "restarting p2; still to be restarted: p0, p1");
     }
 
-    /// A spec that does not work stops at its first pod.
+    /// A broken spec stops at its first pod.
     #[test]
     fn no_restart_while_another_member_is_down() {
         assert_waits(&group_of(&[OLD, OLD, DOWN]), "p2 is ready");
         assert_waits(&group_of(&[OLD, OLD, PodFlags { terminating: true, ..GOOD }]), "p2 is ready");
         let mut input = group_of(&[OLD, OLD, GOOD]);
         input.restarting = Some("p2".to_owned());
-        assert_waits(&input, "p2 restarts");
+        assert_waits(&input, "p2 is restarting");
         input = group_of(&[OLD, OLD, GOOD]);
         input.slots[2].flags = None;
         assert_waits(&input, "p2 is ready");
@@ -238,12 +248,12 @@ mod tests {
     #[test]
     fn rollout_waits_for_last_restarted_pod() {
         let mut input = group_of(&[GOOD, DOWN, GOOD]);
-        assert_eq!(next_action(&input), None, "that is no restart");
+        assert_eq!(next_action(&input), None, "an unready pod is not a restart");
         input.restarting = Some("p1".to_owned());
-        assert_waits(&input, "p1 restarts");
+        assert_waits(&input, "p1 is restarting");
     }
 
-    /// More memory for members that end for want of it must reach them.
+    /// A higher memory limit must reach members that are OOM-killed.
     #[test]
     fn crash_looping_pod_is_updated_immediately() {
         let failing = PodFlags {
@@ -259,14 +269,14 @@ mod tests {
             }
             input
         };
-        // All end so, and none is ready: the first with the present spec runs, and waits for a quorum.
+        // All pods crash and none is ready. The first updated pod runs, and waits for a quorum.
         let mut input = unresponsive(&[old, old, DOWN]);
         assert_eq!(next_action(&input), Some(Action::Delete("p0".to_owned())));
         input.in_memory = true;
         assert_waits(&input, "p1 is ready");
-        // The present spec does not start either.
+        // The current spec does not start either.
         assert_waits(&unresponsive(&[OLD, old, failing]), "p2 is ready");
-        // Something beside the member fails, which answers itself.
+        // Another container fails, but the member itself responds.
         assert_eq!(next_action(&group_of(&[old, OLD, GOOD])), evict("p0"));
         assert_waits(&group_of(&[old, OLD, DOWN]), "p2 is ready");
     }

@@ -1,8 +1,7 @@
-//! How far a rollout has come, and which pod template the StatefulSet holds meanwhile.
+//! Tracks the progress of a rollout in status, and chooses the StatefulSet's pod template.
 //!
-//! In: what was seen, with the record in status. Out: the next record, and what follows from it. Any lost pod returns on the set's
-//! template, so the set goes back to the last good one while the wanted one has failed or is not due. Absent: which pod is restarted
-//! ([`super::restart`]).
+//! A lost pod is recreated from that template, so the StatefulSet falls back to the last good one while the desired one has failed or is
+//! not due yet. [`super::restart`] chooses the pod to restart.
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_crds::cluster::{KnownImage, RestartStatus, Rollout, StuckStatus, Template};
@@ -19,39 +18,39 @@ use crate::cluster::observe::{
 use crate::cluster::shard::shard;
 use crate::cluster::window::Window;
 
-/// A new pod may be unschedulable for this long in an ordinary start, while its volume is bound.
+/// A new pod may be unschedulable for this long in a normal start, while its volume is being bound.
 const BLOCKED_TIMEOUT_SECONDS: i64 = 10;
-/// An eviction shows within this, and a StatefulSet makes a pod within this, unless the request is refused.
+/// Time within which an eviction becomes visible, or the StatefulSet creates a pod, unless the request is rejected.
 const REQUEST_TIMEOUT_SECONDS: i64 = 30;
-/// A pod whose member has not reached its leader after this has failed.
+/// A pod has failed if its member has not reached the leader within this time.
 pub(super) const START_TIMEOUT_SECONDS: i64 = 60;
-/// A restarted member that is not ready after this is missing like any other.
+/// A restarted member that is still unready after this time counts as missing.
 const RESTART_TIMEOUT_SECONDS: i64 = 120;
 const MAX_KNOWN_IMAGES: usize = 4;
 
-/// The record in status.
+/// Returns the rollout state that status records.
 pub fn recorded(observed: &Observed) -> Option<&Rollout> {
     shard(&observed.status)?.rollout.as_ref()
 }
 
-/// Why the rollout of this generation has stopped, if it has.
+/// Returns the reason why the rollout of this generation has stopped, if it has.
 pub fn stuck(observed: &Observed) -> Option<&StuckStatus> {
     let stuck = recorded(observed)?.stuck.as_ref();
     stuck.filter(|stuck| Some(stuck.generation) == observed.cluster.metadata.generation)
 }
 
-/// For people: what is wrong, and what to do.
+/// Describes a stuck rollout and its remedy, for status.
 pub fn stuck_message(observed: &Observed) -> Option<String> {
     let StuckStatus { pod, cause, hash, .. } = stuck(observed)?;
     let Some(pod) = pod else { return Some(cause.clone()) };
-    let fallback_hint = fallback(observed, hash).map_or("", |_| ", and a lost pod returns on the last good template");
+    let fallback_hint = fallback(observed, hash).map_or("", |_| ", and a lost pod is recreated from the last good template");
     Some(format!(
         "the rollout stopped at {pod}: {cause}. No other member is restarted{fallback_hint}. Correct the spec, or set \
          spec.maintenance.restartedAt to try again"
     ))
 }
 
-/// Why no restart may begin, for people.
+/// Returns the reason why no restart may begin, for status.
 pub(super) fn hold_reason(observed: &Observed, hash: &str) -> Option<String> {
     if !release_0_1::migrated_too_early(observed).is_empty() {
         return Some("no member is restarted while some run kvnode 0.1.0 and others a newer version".to_owned());
@@ -59,19 +58,21 @@ pub(super) fn hold_reason(observed: &Observed, hash: &str) -> Option<String> {
     if needs_fix(observed, hash) {
         return stuck_message(observed);
     }
-    stuck_message(observed).or_else(|| wait_for_earlier_shard(observed, hash)).or_else(|| {
-        let window = observed.cluster.spec.maintenance.window.as_ref()?;
-        (has_outdated(observed, hash) && is_window_closed(observed)).then(|| {
-            let (schedule, zone) = (&window.schedule, window.time_zone.as_deref().unwrap_or("UTC"));
-            let next = Window::parse(window).ok().and_then(|window| window.next_opening(observed.now));
-            let opens = next.map(|next| format!(", which opens at {next}")).unwrap_or_default();
-            format!("the rollout waits for spec.maintenance.window ({schedule}, {zone}){opens}: remove the field to restart now")
+    stuck_message(observed)
+        .or_else(|| wait_for_earlier_shard(observed, hash))
+        .or_else(|| {
+            let window = observed.cluster.spec.maintenance.window.as_ref()?;
+            (has_outdated(observed, hash) && is_window_closed(observed)).then(|| {
+                let (schedule, zone) = (&window.schedule, window.time_zone.as_deref().unwrap_or("UTC"));
+                let next = Window::parse(window).ok().and_then(|window| window.next_opening(observed.now));
+                let opens = next.map(|next| format!(", which opens at {next}")).unwrap_or_default();
+                format!("the rollout waits for spec.maintenance.window ({schedule}, {zone}){opens}: remove the field to restart now")
+            })
         })
-    })
 }
 
-/// Whether an outdated member crashes. Its restart costs nothing and comes first, so it waits for neither its turn nor the window. A pod
-/// that never ran does not count: it may only be waiting for a drained node.
+/// Whether an outdated member is crashing. Its restart costs nothing and comes first, so it waits for neither earlier shards nor the
+/// window. A pod that never ran does not count: it may only be waiting for a drained node.
 fn needs_fix(observed: &Observed, hash: &str) -> bool {
     let fenced = &observed.cluster.spec.maintenance.fenced_members;
     let crashes = |pod: &PodInfo| matches!(pod.state, PodState::Blocked(_)) && !pod.ready && !pod.never_ran && !pod.deleting;
@@ -84,13 +85,13 @@ fn needs_fix(observed: &Observed, hash: &str) -> bool {
         .any(|pod| crashes(pod) && is_outdated(observed, pod, hash))
 }
 
-/// Shards roll in turn, so that a template that fails costs one member of the cluster.
+/// Shards roll out one after another, so that a broken template costs only one member of the cluster.
 fn wait_for_earlier_shard(observed: &Observed, hash: &str) -> Option<String> {
     let earlier = observed.siblings.iter().find(|other| other.is_rolling)?;
-    has_outdated(observed, hash).then(|| format!("the rollout waits until that of shard {} is over", earlier.shard))
+    has_outdated(observed, hash).then(|| format!("the rollout waits until shard {} has finished its rollout", earlier.shard))
 }
 
-/// Whether the shards after this one have to wait.
+/// Whether the rollout is unfinished, so that later shards must wait.
 pub fn is_rolling(observed: &Observed, hash: &str) -> bool {
     let is_restarting = recorded(observed).is_some_and(|rollout| rollout.restarting.is_some());
     is_restarting || stuck(observed).is_some() || has_outdated(observed, hash)
@@ -106,7 +107,7 @@ fn is_window_closed(observed: &Observed) -> bool {
     window.is_some_and(|window| !Window::parse(window).is_ok_and(|window| window.is_open(observed.now)))
 }
 
-/// The template that the set holds in place of the one of this hash.
+/// Returns the last good template, if the StatefulSet must use it instead of the one with this hash.
 pub fn fallback<'a>(observed: &'a Observed, hash: &str) -> Option<&'a Template> {
     let rollout = recorded(observed)?;
     let last_good = rollout.last_good.as_ref().filter(|good| good.hash != hash)?;
@@ -115,12 +116,15 @@ pub fn fallback<'a>(observed: &'a Observed, hash: &str) -> Option<&'a Template> 
     (stuck(observed).is_some() || (!has_begun && waits)).then_some(last_good)
 }
 
-/// The record after this look. `obstacles` lend their words to a failure.
+/// Returns the rollout state after this reconcile. `blockers` provide the cause of a failure.
 pub fn advance(observed: &Observed, desired: &Template, blockers: &[PodBlocker]) -> Rollout {
     let mut rollout = recorded(observed).cloned().unwrap_or_default();
     let hash = desired.hash.as_str();
     let is_up = |member: &Member| pod_with_hash(member, hash).is_some_and(|pod| pod.ready) && member.report.is_some();
-    rollout.restarting = rollout.restarting.take().and_then(|restarting| track_restart(observed, restarting, hash));
+    rollout.restarting = rollout
+        .restarting
+        .take()
+        .and_then(|restarting| track_restart(observed, restarting, hash));
     migration::advance(observed, desired, &mut rollout);
     rollout.images.drain(..rollout.images.len().saturating_sub(MAX_KNOWN_IMAGES));
     if !observed.members.is_empty() && observed.members.iter().all(is_up) {
@@ -161,7 +165,7 @@ pub fn advance(observed: &Observed, desired: &Template, blockers: &[PodBlocker])
     rollout
 }
 
-/// The record of a restart that begins now.
+/// Returns the record of a restart that begins now.
 pub fn begin_restart(observed: &Observed, pod: &str, hash: &str) -> Option<RestartStatus> {
     Some(RestartStatus {
         pod: pod.to_owned(),
@@ -171,16 +175,20 @@ pub fn begin_restart(observed: &Observed, pod: &str, hash: &str) -> Option<Resta
     })
 }
 
-/// None: the restart is over.
+/// Updates the record of a restart. Returns `None` once the restart has finished or timed out.
 fn track_restart(observed: &Observed, restarting: RestartStatus, hash: &str) -> Option<RestartStatus> {
     let age = age(observed, restarting.since.0);
     match &member(observed, &restarting.pod)?.pod_info {
         Some(old) if old.uid == restarting.uid => {
-            let timeout = if old.deleting { RESTART_TIMEOUT_SECONDS } else { REQUEST_TIMEOUT_SECONDS };
+            let timeout = if old.deleting {
+                RESTART_TIMEOUT_SECONDS
+            } else {
+                REQUEST_TIMEOUT_SECONDS
+            };
             (age < timeout).then_some(restarting)
         }
         Some(new) if new.ready || is_outdated(observed, new, hash) => None,
-        // Neither the old pod's last seconds nor an earlier template's count against this one.
+        // Reset the timer: neither the old pod's termination nor an earlier template counts against the new pod.
         _ if restarting.uid.is_some() || restarting.hash != hash => Some(RestartStatus {
             uid: None,
             hash: hash.to_owned(),
@@ -191,18 +199,15 @@ fn track_restart(observed: &Observed, restarting: RestartStatus, hash: &str) -> 
     }
 }
 
-/// The first pod that does not come up on the wanted template, and why.
+/// Returns the first pod that fails to start with the desired template, and the cause.
 fn find_failure(observed: &Observed, rollout: &Rollout, desired: &Template, blockers: &[PodBlocker]) -> Option<(Option<String>, String)> {
     let hash = desired.hash.as_str();
     let may_migrate = migration::is_pending(observed, &rollout.images, &desired.image);
     let is_unproven = rollout.last_good.as_ref().is_some_and(|good| good.hash != hash);
     let group = GroupView::of(observed);
-    // A pod whose volume is lost comes up on no template.
+    // A pod whose volume is lost cannot start with any template.
     let Volumes {
-        desired,
-        surplus,
-        infra,
-        ..
+        desired, surplus, infra, ..
     } = Volumes::of(observed);
     let lost = desired
         .into_iter()
@@ -224,7 +229,7 @@ fn find_failure(observed: &Observed, rollout: &Rollout, desired: &Template, bloc
                 return None;
             }
             let age = age(observed, pod.created?);
-            // To catch up, to wait for a quorum or for its turn to join may take any time, and is no fault of the template.
+            // Catching up, or waiting for a quorum or to be added, may take any time, and is not the template's fault.
             let is_unreachable = member.report.as_ref().is_none_or(|report| {
                 let mut known = group.iter().flat_map(|group| &group.members);
                 known.any(|known| known.id == report.id && !known.reachable)
@@ -257,7 +262,7 @@ fn record_image(observed: &Observed, image: &str, images: &mut Vec<KnownImage>) 
     images.drain(..images.len().saturating_sub(MAX_KNOWN_IMAGES));
 }
 
-/// Why an image that ran here before cannot any more. Of any other nothing is known: it is tried on one member, which ends before it
+/// Returns the reason why an image that ran here before cannot run any more. An unknown image is tried on one member, which exits before it
 /// touches data that it cannot read.
 fn rejection(observed: &Observed, images: &[KnownImage], image: &str) -> Option<String> {
     if release_0_1::is_image(observed, image) {
@@ -270,7 +275,7 @@ fn rejection(observed: &Observed, images: &[KnownImage], image: &str) -> Option<
             .iter()
             .filter_map(|member| Some((member.pod_info.as_ref()?, member.report.as_ref()?)))
     };
-    // A tag may have been moved to a newer program: what runs under it now counts too.
+    // The tag may have been moved to a newer version, so the members that currently run it count too.
     let running = reports().filter(|(pod, _)| template_image(observed, pod) == Some(image));
     let running = running.map(|(_, report)| (report.supported_levels.highest, report.format));
     let (max_level, max_format) = running.fold((known.highest_level, known.format), Ord::max);
@@ -285,7 +290,8 @@ fn rejection(observed: &Observed, images: &[KnownImage], image: &str) -> Option<
         _ => return None,
     };
     Some(format!(
-        "the image {image} is not rolled out: it knows {what} {supported}, and the data has {what} {actual}. Set spec.image to a version that knows it"
+        "the image {image} is not rolled out: it supports {what} {supported}, but the data has {what} {actual}. Set spec.image to a \
+         version that supports it"
     ))
 }
 
@@ -300,12 +306,12 @@ fn pod_with_hash<'a>(member: &'a Member, hash: &str) -> Option<&'a PodInfo> {
         .filter(|pod| pod.spec_hash.as_deref() == Some(hash) && !pod.deleting)
 }
 
-/// Seconds since then.
+/// Returns the seconds since `time`.
 pub(super) fn age(observed: &Observed, time: Timestamp) -> i64 {
     observed.now.as_second() - time.as_second()
 }
 
-/// Whole seconds, as the API server stores it.
+/// Returns the observation time in whole seconds, as the API server stores it.
 fn now_truncated(observed: &Observed) -> Time {
     Time(Timestamp::from_second(observed.now.as_second()).unwrap_or(observed.now))
 }

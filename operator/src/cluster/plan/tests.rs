@@ -1,9 +1,9 @@
 use kvfleet_api::admin::MemberState;
 
 use super::{
-    input::PodFlags,
     fixtures::member,
     group::GroupView,
+    input::PodFlags,
     membership::{Action, ChangeCause},
     *,
 };
@@ -33,7 +33,7 @@ fn input_with(formation: Formation, slots: [Option<(u64, MemberState)>; 3]) -> P
     }
 }
 
-/// The claims of `p0` …, all formed.
+/// Formed claims for the first `count` pods.
 fn claims(count: usize) -> Vec<FormedClaim> {
     (0..count)
         .map(|ordinal| FormedClaim {
@@ -43,7 +43,7 @@ fn claims(count: usize) -> Vec<FormedClaim> {
         .collect()
 }
 
-/// The change of the members that is due, if that is the step.
+/// Returns the next step if it is a membership change.
 fn action(input: &PlanInput) -> Option<(ChangeCause, Action)> {
     match plan(input) {
         Step::Change(change) => Some((change.cause, change.action)),
@@ -71,7 +71,7 @@ fn formation_requires_blank_members_and_no_formed_claim() {
 
     for undetermined in [None, Some((3, MemberState::Draining))] {
         let step = plan(&input_with(Formation::Pending, [Some((1, BLANK)), Some((2, BLANK)), undetermined]));
-        assert_eq!(step, Step::Wait("waiting to hear from p2".to_owned()));
+        assert_eq!(step, Step::Wait("waiting for a response from p2".to_owned()));
     }
 }
 
@@ -97,20 +97,20 @@ fn only_the_recorded_bootstrap_member_initializes_the_group() {
         founders: founders(&[1, 2, 3]),
     };
     assert_eq!(step_for([Some((1, BLANK)), Some((2, BLANK)), Some((3, BLANK))]), initialize);
-    // The others need not be heard again: their ids are written down.
+    // The other members need not respond again, because their ids are recorded.
     assert_eq!(step_for([Some((1, BLANK)), None, None]), initialize);
     assert!(is_wait(&step_for([None, Some((2, BLANK)), Some((3, BLANK))])));
-    // Formed, but it has reached no other member yet: the blank ones have lost nothing.
+    // The group is initialized but has not replicated yet, so the blank members have lost nothing.
     assert!(is_wait(&step_for([Some((1, MEMBER)), Some((2, BLANK)), Some((3, BLANK))])));
     assert!(is_wait(&step_for([Some((1, MEMBER)), None, None])));
     assert_eq!(step_for([Some((1, MEMBER)), Some((2, MEMBER)), Some((3, BLANK))]), Step::MarkFormed);
     assert_eq!(step_for([None, Some((2, MEMBER)), Some((3, MEMBER))]), Step::MarkFormed);
-    // A volume that was replaced in between makes another member.
+    // A pod whose volume was replaced in the meantime is a different member.
     assert!(is_lost(&step_for([Some((4, BLANK)), Some((2, BLANK)), Some((3, BLANK))])));
     assert!(is_lost(&step_for([Some((1, BLANK)), Some((2, BLANK)), Some((5, BLANK))])));
 }
 
-/// The members that are not heard may be the majority that the formation had reached before the volume was lost.
+/// The members that do not respond may be a majority that joined the group before the volume was lost.
 #[test]
 fn volume_loss_during_formation_waits_for_all_reports() {
     let step_for = |slots| plan(&input_with(Formation::Intended, slots));
@@ -125,8 +125,8 @@ fn volume_loss_during_formation_waits_for_all_reports() {
     assert!(is_lost(&step_for([Some((4, BLANK)), Some((2, MEMBER)), Some((3, BLANK))])));
 }
 
-/// A claim may hold what a volume that comes back completes. Only where every member says that it is blank, in a group that never ran, may
-/// a person be told to begin again on the same claims.
+/// A claim may hold data that is usable again once a missing volume returns. The user is advised to delete the claims and start over only
+/// if every member is blank and the group never ran.
 #[test]
 fn no_message_advises_deleting_recoverable_data() {
     let data = [Some((1, MEMBER)), Some((8, BLANK)), Some((9, BLANK))];
@@ -159,14 +159,14 @@ fn no_message_advises_deleting_recoverable_data() {
     assert!(matches!(plan(&never_ran), Step::FormationLost(message) if message.contains("delete the KvCluster and its volume claims")));
 }
 
-/// The KvCluster was made again with one replica, and its group has three members: all of them have places.
+/// The KvCluster was recreated with one replica, but its group has three members. All three have slots.
 #[test]
 fn group_is_adopted_by_a_kvcluster_with_fewer_replicas() {
     let mut smaller = input_with(Formation::Pending, [Some((1, MEMBER)), None, None]);
     smaller.desired = 1;
     smaller.voters = founders(&[1, 2, 3]);
     smaller.formed_claims = claims(3);
-    assert_eq!(plan(&smaller), Step::Wait("waiting to hear from p1, p2".to_owned()));
+    assert_eq!(plan(&smaller), Step::Wait("waiting for a response from p1, p2".to_owned()));
     smaller.slots[2].reported = Some((3, MEMBER));
     assert_eq!(plan(&smaller), Step::MarkFormed);
 }
@@ -185,7 +185,7 @@ fn blocked_scale_up_is_reported_with_and_without_a_leader() {
         active_change: None,
     });
     assert_eq!(plan(&blocked), halted);
-    // Members are restarted all the same.
+    // Rolling restarts continue.
     blocked.leader = Some("p0".to_owned());
     let outdated = PodFlags {
         outdated: true,
@@ -196,7 +196,7 @@ fn blocked_scale_up_is_reported_with_and_without_a_leader() {
     };
     blocked.slots.iter_mut().for_each(|slot| slot.flags = Some(outdated));
     assert!(matches!(plan(&blocked), Step::Restart(Restart { action: restart::Action::Evict(pod), .. }) if pod == "p2"));
-    // What the group needs goes on.
+    // Replacements continue too.
     blocked.slots[1].reported = Some((12, BLANK));
     assert!(matches!(action(&blocked), Some((_, Action::Replace { old: 2, new: 12, .. }))));
 }
@@ -236,7 +236,7 @@ fn blank_pods_of_a_scale_up_are_not_data_loss() {
     grown.voters = founders(&[1, 2, 3]);
     assert!(is_lost(&plan(&grown)));
     grown.voters.clear();
-    assert!(is_lost(&plan(&grown)), "no member knows who voted");
+    assert!(is_lost(&plan(&grown)), "the voters are unknown");
 }
 
 #[test]
@@ -253,7 +253,10 @@ fn membership_changes_require_a_formed_group_with_a_leader() {
     let mut with_leader = input_with(Formation::Formed, [Some((1, MEMBER)), Some((2, BLANK)), Some((3, BLANK))]);
     with_leader.voters = founders(&[1]);
     with_leader.group = Some(group);
-    assert!(matches!(action(&with_leader), Some((ChangeCause::Scaling, Action::AddLearner { id: 2, .. }))));
+    assert!(matches!(
+        action(&with_leader),
+        Some((ChangeCause::Scaling, Action::AddLearner { id: 2, .. }))
+    ));
 }
 
 #[test]
@@ -267,7 +270,7 @@ fn retained_data_may_belong_to_a_group_of_another_size() {
     assert_eq!(
         plan(&one_of_three),
         Step::MarkFormed,
-        "the group had one member, and now there are to be three"
+        "the group had one member, and the spec requests three"
     );
     one_of_three.voters = vec![voter(7), voter(10), voter(11)];
     assert!(is_lost(&plan(&one_of_three)));
@@ -287,31 +290,34 @@ fn in_memory_group_forms_again_only_if_all_members_are_blank() {
         formed([Some((7, BLANK)), Some((8, BLANK)), Some((9, BLANK))]),
         Step::RecordIntent(founders(&[7, 8, 9]))
     );
-    // Pods come back one after the other, and the last may hold something.
+    // Pods come back one at a time, and the last one may still have data.
     for undetermined in [None, Some((3, MemberState::Draining))] {
-        assert!(is_wait(&formed([Some((7, BLANK)), Some((8, BLANK)), undetermined])), "{undetermined:?}");
+        assert!(
+            is_wait(&formed([Some((7, BLANK)), Some((8, BLANK)), undetermined])),
+            "{undetermined:?}"
+        );
     }
     for state in [MEMBER, MemberState::Quarantined] {
         let Step::FormationLost(message) = formed([Some((1, state)), Some((8, BLANK)), Some((9, BLANK))]) else {
-            panic!("a person decides about what one member has left");
+            panic!("the user must decide about data that is left on one member");
         };
         assert!(
             message.contains("p0 may still hold records") && !message.contains("volume"),
             "{message}"
         );
     }
-    // A majority is left: the others take their places again, as with volumes.
+    // A majority survives, so the other member is replaced, as it is with volumes.
     assert_eq!(formed([Some((1, MEMBER)), Some((2, MEMBER)), Some((9, BLANK))]), Step::Converged);
     assert_eq!(formed([Some((1, MEMBER)), Some((2, MEMBER)), Some((3, BLANK))]), Step::Converged);
 }
 
-/// A member of the lost group that still runs somewhere could reach one that it knows.
+/// A member of the lost group that still runs somewhere could connect to a founder whose id it knows.
 #[test]
 fn member_of_a_lost_group_is_never_a_founder() {
     let old = founders(&[1, 2, 3]);
     let two_old = [Some((7, BLANK)), Some((2, BLANK)), Some((3, BLANK))];
     assert_eq!(in_memory(Formation::Intended, two_old), Step::RecreateBlank(old[1..].to_vec()));
-    // Two that have voted in a group that ran had its entries: whatever they say, their pods stay.
+    // Two voters of a formed group have held its entries, so their pods are kept even if they report blank.
     assert!(is_wait(&in_memory(Formation::Formed, two_old)));
     for formation in [Formation::Intended, Formation::Formed] {
         let step_for = |slots| in_memory(formation, slots);

@@ -1,33 +1,33 @@
-//! What to do next about the certificates: renew them, or move them to another authority without a failed connection.
+//! Plans certificate renewal and CA rotation, without any failed connection.
 //!
-//! In: the three Secrets, and the files that each member of every shard has loaded. Out: one [`Action`]. The authority in `<cluster>-ca` is the
-//! target, however it got there. The way to it is: trust both, reissue, drop the old one, each after every member has loaded the step before.
-//! The Secrets are the only state, so any crash resumes. This rule runs beside the others: a rotation may wait for a rollout or a replacement.
+//! The CA in `<cluster>-ca` is the target, however it got there. A rotation has three steps: trust both CAs, reissue the certificates, and
+//! drop the old CA. Each step begins after every member of every shard has loaded the previous one. The Secrets are the only state, so a
+//! rotation resumes after any crash. This plan is independent of the main one, and may wait for a rollout or a replacement.
 //!
-//! A bundle lists its CAs in the order in which they were added. Members report over TLS, so the way back from a CA that has broken TLS must
+//! A bundle lists its CAs in the order in which they were added. Members report over TLS, so the rollback of a CA that has broken TLS must
 //! not wait for them: see [`must_reissue_now`].
 
 use kvfleet_api::admin::Trust;
 use kvfleet_identity::{Certificate, Pair, fingerprint};
 
-/// A rotation stops waiting this many seconds before a certificate expires: one member is cut off rather than all.
+/// A rotation stops waiting this long before a certificate expires, so that one member is cut off rather than all.
 const EXPIRY_MARGIN_SECONDS: i64 = 7 * 86_400;
 
-/// The content of `-peer-tls` or `-operator-tls`. Texts that are missing are empty.
+/// The content of `-peer-tls` or `-operator-tls`. Missing keys are empty strings.
 #[derive(Clone)]
 pub struct Leaf {
-    /// The name that its certificate must have.
+    /// The identity that the certificate must have.
     pub identity: String,
     /// `ca.crt`
     pub bundle: String,
     pub pair: Pair,
 }
 
-/// What a pod says of its TLS files.
+/// The TLS files that a pod reports as loaded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LoadedTls {
     Files(Trust),
-    /// Its program is too old to say.
+    /// The member's version is too old to report them.
     Unreported,
     NoResponse,
 }
@@ -36,22 +36,22 @@ pub struct TrustInput {
     pub authority: Certificate,
     pub peer: Leaf,
     pub operator: Leaf,
-    /// The pods that may have mounted the Secret. One that comes later mounts it as it is then.
+    /// The pods that may have mounted the Secret. A pod that starts later mounts its then-current content.
     pub pods: Vec<(String, LoadedTls)>,
-    /// `maintenance.trustRotatedAt`, Unix seconds.
+    /// `maintenance.trustRotatedAt`, in Unix seconds.
     pub requested: Option<i64>,
     pub now: i64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// One authority, and nothing is due.
+    /// There is one CA, and nothing is due.
     Settled,
-    /// Until every member has loaded the Secret: for people, at which step.
+    /// Wait until every member has loaded the Secret. Holds the current step, for status.
     Wait(&'static str),
-    /// Write this bundle to both Secrets, with a new certificate for the members and the operator as marked.
+    /// Write this bundle to both Secrets. `reissue` selects a new certificate for the members and for the operator, in that order.
     Write { bundle: String, reissue: [bool; 2] },
-    /// Make a new authority.
+    /// Generate a new CA.
     Replace,
 }
 
@@ -67,7 +67,9 @@ pub fn next(input: &TrustInput) -> Action {
     };
     let due = leaves.map(|leaf| match leaf.certificate() {
         Some(own) if own.is_signed_by(authority) => is_past_thirds(&own, 1, *now),
-        Some(own) if old.iter().any(|old| own.is_signed_by(old)) => own.expires - now < EXPIRY_MARGIN_SECONDS || must_reissue_now(&own, &trusted, input),
+        Some(own) if old.iter().any(|old| own.is_signed_by(old)) => {
+            own.expires - now < EXPIRY_MARGIN_SECONDS || must_reissue_now(&own, &trusted, input)
+        }
         _ => true,
     });
     let bundle: String = trusted.iter().map(|cert| cert.pem.as_str()).collect();
@@ -84,7 +86,7 @@ pub fn next(input: &TrustInput) -> Action {
             "step 2 of 3, certificates of the new authority",
         )
     } else if is_requested || is_past_thirds(authority, 2, *now) {
-        // The old key is gone afterwards, and with it the renewal of what members trust: so it begins only where it can end.
+        // This discards the old key, after which the old certificates cannot be renewed. So it starts only if it can finish.
         (Action::Replace, "a new certificate authority is due")
     } else {
         return Action::Settled;
@@ -97,14 +99,15 @@ fn is_past_thirds(certificate: &Certificate, thirds: i64, now: i64) -> bool {
 }
 
 /// Whether a certificate of an old CA is replaced without waiting for the members. That is safe if no peer accepts it anyway, or if the
-/// target was in the bundle before its CA: every member that trusts its CA then trusts the target too.
+/// target precedes its CA in the bundle: every member that trusts its CA then trusts the target too.
 fn must_reissue_now(own: &Certificate, trusted: &[Certificate], input: &TrustInput) -> bool {
     let mut earlier = trusted.iter().take_while(|cert| !own.is_signed_by(cert));
     let is_rollback = earlier.any(|cert| *cert == input.authority);
     is_rollback || !trusted.iter().any(|cert| own.is_valid_under(cert, input.now))
 }
 
-/// The CAs that a member may still depend on, and the target, oldest first. One that was added to a single Secret by hand is not passed on.
+/// Returns the CAs that a member may still depend on, and the target, oldest first. A CA that was manually added to only one Secret is
+/// dropped.
 fn trusted_authorities(input: &TrustInput) -> Vec<Certificate> {
     let leaves = [&input.peer, &input.operator];
     let bundles = leaves.map(|leaf| Certificate::all_in(&leaf.bundle).collect::<Vec<_>>());
@@ -121,7 +124,7 @@ fn trusted_authorities(input: &TrustInput) -> Vec<Certificate> {
 }
 
 impl TrustInput {
-    /// The pods that are not known to use the members' Secret as it is.
+    /// Returns the pods that are not known to have loaded the current members' Secret.
     pub fn lagging(&self) -> impl Iterator<Item = &(String, LoadedTls)> {
         let expected = LoadedTls::Files(self.peer.files());
         self.pods.iter().filter(move |(_, loaded)| *loaded != expected)
@@ -129,14 +132,14 @@ impl TrustInput {
 }
 
 impl Leaf {
-    /// Its certificate, if that has the right name and key.
+    /// Returns the certificate, if it has the right identity and matches the key.
     pub fn certificate(&self) -> Option<Certificate> {
         let own = Certificate::all_in(&self.pair.certificate).next()?;
         let is_intact = own.pem == self.pair.certificate && self.pair.belongs_together();
         (is_intact && own.identity.as_ref() == Some(&self.identity)).then_some(own)
     }
 
-    /// What a member reports that has loaded it.
+    /// Returns the fingerprints that a member reports after it has loaded this Secret.
     pub fn files(&self) -> Trust {
         Trust {
             bundle: fingerprint(self.bundle.as_bytes()),

@@ -1,8 +1,7 @@
-//! What to do about volumes and the nodes under them.
+//! Plans the [`Action`]s for the volumes and nodes of a formed group.
 //!
-//! In: [`super::evidence::Evidence`] of a group that is formed. Out: an [`Action`], or none. The rules have different places in the plan's
-//! order: a write comes early, and waiting comes late, so that a volume that cannot grow holds up nothing else. Absent: the change of
-//! members after a loss: the pod comes back blank, and [`super::membership`] goes on from there.
+//! The rules have different positions in the plan: writes come early and waits come late, so that a volume that cannot grow blocks nothing
+//! else. After a volume is lost, the pod returns blank and [`super::membership`] replaces the member.
 
 mod action;
 pub mod drain;

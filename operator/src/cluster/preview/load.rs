@@ -1,4 +1,4 @@
-//! A played copy of a shard, from what a user may read.
+//! Loads a live shard into the simulator, using only objects that a user can read.
 
 use k8s_openapi::{
     api::{
@@ -16,8 +16,8 @@ use kvfleet_crds::{
 use crate::{
     cluster::{
         observe::{claims::is_formed, pods::pod_info, release_0_1},
-        simulator::{SimMember, SimStatefulSet, Simulator},
         shard::{MAX_PODS, shard},
+        simulator::{SimMember, SimStatefulSet, Simulator},
     },
     config::Config,
     error::Error,
@@ -52,7 +52,7 @@ async fn get<K: Object>(client: &Client, cluster: &KvCluster, name: String) -> R
         .map_err(Error::kubernetes(format!("read {} {name}", K::kind(&()))))
 }
 
-/// The group as status tells it or, for a KvCluster that adopts volumes, as their claims do.
+/// Reconstructs the group from status or, if the KvCluster adopts existing volumes, from their claims.
 fn load_members(sim: &mut Simulator) {
     let status = shard(&sim.status).cloned().unwrap_or_default();
     let format = status
@@ -62,9 +62,7 @@ fn load_members(sim: &mut Simulator) {
         .map(|info| info.format);
     sim.versions = (status.level.unwrap_or(1), format.unwrap_or(1));
     let info = status.rollout.iter().flat_map(|rollout| &rollout.images);
-    let old = info
-        .filter(|info| info.highest_level == release_0_1::LEVEL)
-        .map(|info| &info.image);
+    let old = info.filter(|info| info.highest_level == release_0_1::LEVEL).map(|info| &info.image);
     let copy = sim.cluster.annotations().get(release_0_1::ANNOTATION_COPY);
     sim.images_of_0_1 = old.chain(copy).cloned().collect();
     for ordinal in 0..MAX_PODS {

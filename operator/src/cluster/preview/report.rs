@@ -1,4 +1,4 @@
-//! The plan, run to its end on a played shard, in words.
+//! Runs the plan to completion on a simulated shard and describes its steps.
 
 use crate::{
     cluster::{
@@ -9,9 +9,9 @@ use crate::{
     error::Error,
 };
 
-/// More looks than any edit of seven members takes.
+/// More reconciles than any edit of a seven-member shard needs.
 const MAX_RECONCILES: u32 = 1_000;
-/// Nothing that is played takes as many looks, so what is waited for by then does not come by itself.
+/// No simulated operation takes this many reconciles, so a wait that lasts this long will not end by itself.
 const MAX_IDLE_RECONCILES: u32 = 12;
 
 enum Line {
@@ -20,7 +20,7 @@ enum Line {
     Skip,
 }
 
-/// What is done, in order, and what is waited for in the end.
+/// Returns the actions in order, followed by the reason if the plan ends up waiting.
 pub(super) fn describe_steps(mut sim: Simulator, config: &Config) -> Result<Vec<String>, Error> {
     if sim.cluster.spec.maintenance.paused {
         return Ok(vec!["stops here: maintenance.paused is true".to_owned()]);
@@ -54,12 +54,12 @@ fn to_line(step: &Step, Decision { set, .. }: &Decision) -> Line {
     match step {
         Step::Converged | Step::MarkFormed | Step::RecordIntent(_) | Step::Hibernate => Line::Skip,
         Step::Wait(text) | Step::FormationLost(text) => Line::Wait(text.clone()),
-        Step::StatefulSet if set.info.replicas == 0 => Line::Action("stopping all members; their volumes stay".to_owned()),
+        Step::StatefulSet if set.info.replicas == 0 => Line::Action("stopping all members; their volumes are kept".to_owned()),
         Step::StatefulSet => {
             let image = set.image.as_deref().unwrap_or_default();
             Line::Action(format!("writing the StatefulSet: {} pods, image {image}", set.info.replicas))
         }
-        Step::Settings => Line::Action("putting the settings in force, without a restart".to_owned()),
+        Step::Settings => Line::Action("applying the settings without a restart".to_owned()),
         Step::RecreateBlank(_) => Line::Action("recreating the pods of a group that has lost its data".to_owned()),
         Step::Initialize { founders, .. } => Line::Action(format!("forming a new, empty group of {}", founders.len())),
         Step::Fence { pod, fenced: true } => Line::Action(format!("fencing {pod}")),
@@ -80,7 +80,7 @@ fn to_line(step: &Step, Decision { set, .. }: &Decision) -> Line {
         },
         Step::Volumes(action) if action.is_idle() => Line::Wait(action.to_string()),
         Step::Volumes(action) => Line::Action(action.to_string()),
-        Step::Rebuild(_) => Line::Action("taking up spec.rebuild: its steps depend on the members' logs, and cannot be previewed".to_owned()),
+        Step::Rebuild(_) => Line::Action("starting spec.rebuild: its steps depend on the members' logs and cannot be previewed".to_owned()),
     }
 }
 
@@ -100,7 +100,7 @@ mod tests {
             "writing the StatefulSet: 3 pods, image example.org/kvnode:2",
             "restarting prod-s0-2",
             "restarting prod-s0-1",
-            "prod-s0-0 hands over its leadership",
+            "transferring leadership from prod-s0-0",
             "restarting prod-s0-0",
         ];
         assert_eq!(steps(&sim), expected);

@@ -1,7 +1,5 @@
-//! How many shards run.
-//!
-//! In: the spec, the status and the volume claims. Out: a number, and why it is not that of the spec. A shard that may hold tenants always
-//! runs: left out, its tenants would be placed again, empty, on another.
+//! Computes the number of shards to run. A shard that may hold tenants always runs: otherwise its tenants would be recreated, empty, on
+//! another.
 
 use kube::ResourceExt;
 use kvfleet_api::admin::LEVEL_SHARDS;
@@ -16,7 +14,7 @@ use crate::{
     error::Error,
 };
 
-/// Shards are added once the members of the first forward requests: older ones would refuse the tenants of the others.
+/// Shards are added only once the members of shard 0 can forward requests. Older members would reject the tenants of other shards.
 pub fn running(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim]) -> u32 {
     let forwards = status.shards.first().is_some_and(|first| first.level >= Some(LEVEL_SHARDS));
     let allowed = if forwards { desired(cluster) } else { 1 };
@@ -29,7 +27,7 @@ fn desired(cluster: &KvCluster) -> u32 {
     u32::try_from(cluster.spec.shards).unwrap_or(1)
 }
 
-/// A KvCluster that is made again has no status, and may ask for fewer shards than its volumes hold.
+/// A recreated KvCluster has no status, and may request fewer shards than its volumes hold.
 fn last_with_data(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim]) -> Option<u32> {
     if cluster.spec.storage.is_in_memory() {
         return None;
@@ -45,7 +43,8 @@ fn last_with_data(cluster: &KvCluster, status: &KvClusterStatus, claims: &[Claim
         .max()
 }
 
-/// Why as many shards as run are not what the spec says: told by the first one too many, or by the last one of too few.
+/// Returns an error if the number of running shards differs from the spec. The first surplus shard reports it, or the last running one if
+/// there are too few.
 pub fn mismatch(observed: &Observed, step: Option<&Step>, running: u32) -> Option<Error> {
     let desired = desired(&observed.cluster);
     let invalid = |problem| Some(Error::InvalidSpec { field: "shards", problem });
@@ -54,7 +53,7 @@ pub fn mismatch(observed: &Observed, step: Option<&Step>, running: u32) -> Optio
             "the volumes hold {running} shards, not {desired}; all of them run, so that no tenant loses its data: set it to {running}"
         ));
     }
-    // A rollout that is under way may bring what is missing.
+    // A rollout in progress may bring the required feature level.
     let is_idle = step.is_some_and(|step| step.is_done() || *step == Step::MarkFormed);
     if running >= desired || observed.shard + 1 != running || !is_idle {
         return None;
@@ -62,7 +61,7 @@ pub fn mismatch(observed: &Observed, step: Option<&Step>, running: u32) -> Optio
     let needs = format!("{desired} shards need feature level {LEVEL_SHARDS}");
     match primary(observed).and_then(|(leader, _)| leader.report.as_ref()) {
         Some(leader) if leader.supported_levels.highest < LEVEL_SHARDS => invalid(format!(
-            "{needs}, which kvnode {} does not know: set spec.image to a newer one",
+            "{needs}, which kvnode {} does not support: set spec.image to a newer one",
             leader.version
         )),
         Some(leader) if leader.level < Some(LEVEL_SHARDS) && observed.cluster.spec.maintenance.hold_level => {

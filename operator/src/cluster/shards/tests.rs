@@ -54,7 +54,10 @@ fn merged_status_reports_worst_shard() {
         .take(3)
         .map(|own| (own.status.as_str(), own.message.as_str()))
         .collect();
-    assert_eq!(actual, ["False", "True", "False"].map(|status| (status, "shard 1: no member leads")));
+    assert_eq!(
+        actual,
+        ["False", "True", "False"].map(|status| (status, "shard 1: no member leads"))
+    );
     assert_eq!((status.replicas, status.tenants), (Some(1), Some(3)));
     assert_eq!(merge(&parts, &status, 3, &at(9)), status, "nothing to write");
 

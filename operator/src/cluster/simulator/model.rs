@@ -1,8 +1,10 @@
-//! The whole plan under random faults, edits and crashes of the operator. A seed decides all of it.
+//! Seeded model test of the whole plan under random faults, edits and operator crashes.
 //!
-//! What must hold: no step costs a live voter while another is missing; a group on volumes is formed once; when the faults stop, the plan
-//! ends, with everything as the spec says; and it ends in the same state after a crash at any write. Through rotations of the authority
-//! all pods and the operator trust each other, and each rotation ends.
+//! Invariants:
+//! - No step takes down a live voter while another is missing.
+//! - A group on persistent volumes is formed only once.
+//! - Once the faults stop, the shard converges to the spec, and to the same state after a crash at any write.
+//! - During CA rotations all pods and the operator trust each other, and every rotation completes.
 
 mod certificates;
 mod release_0_1;
@@ -23,7 +25,7 @@ use crate::cluster::{
     plan::restart,
 };
 
-/// Tags of images that cannot be pulled, that never start, and that run without answering.
+/// Tags of images that cannot be pulled, never start, and run without responding, respectively.
 const BAD_TAGS: [&str; 3] = ["blocked", "slow", "mute"];
 const ALL: usize = usize::MAX;
 
@@ -56,7 +58,7 @@ impl Simulator {
         self.edit(|spec| spec.image.tag = Some(tag.to_owned()));
     }
 
-    /// One look, of which so many writes are made, checked against what is really so; then a second passes.
+    /// Runs one reconcile with at most `writes` writes, checks the invariants against the true state, and advances one second.
     fn reconcile(&mut self, writes: usize) -> Vec<Step> {
         self.elect(None);
         let decision = self.decide(&config()).unwrap();
@@ -76,17 +78,20 @@ impl Simulator {
         }
         let has_slot = |sim: &Simulator, member: &SimMember| sim.set.as_ref().is_none_or(|set| member.ordinal < set.info.replicas);
         let serves = |sim: &Simulator, member: &SimMember| sim.is_live(member) && has_slot(sim, member);
-        let lost: Vec<&SimMember> = self.voters().filter(|member| serves(self, member) && !serves(after, member)).collect();
-        assert!(lost.len() <= 1, "{steps:?} cost {lost:?}");
+        let lost: Vec<&SimMember> = self
+            .voters()
+            .filter(|member| serves(self, member) && !serves(after, member))
+            .collect();
+        assert!(lost.len() <= 1, "{steps:?} take down {lost:?}");
         let Some(lost) = lost.first() else { return };
         let is_removed = !after.group.contains(lost);
         let stays = |member: &&SimMember| member != lost && (!is_removed || (member.ordinal as i32) < self.cluster.spec.replicas);
         let missing = self.voters().filter(stays).find(|member| !self.is_caught_up(member));
-        assert_eq!(missing, None, "{steps:?} cost a second voter");
-        assert!(is_removed || self.voters().count() != 2, "{steps:?} cost the quorum");
+        assert_eq!(missing, None, "{steps:?} take down a second voter");
+        assert!(is_removed || self.voters().count() != 2, "{steps:?} lose the quorum");
         assert!(is_removed || !self.disks[&lost.ordinal].fenced, "{steps:?} restart a fenced member");
         if matches!(last, Step::Restart(_)) && self.voters().count() > 1 {
-            assert_ne!(self.leader.as_ref(), Some(*lost), "{steps:?} come before the hand-over");
+            assert_ne!(self.leader.as_ref(), Some(*lost), "{steps:?} precede the leadership transfer");
         }
     }
 
@@ -96,7 +101,7 @@ impl Simulator {
         }
     }
 
-    /// Until there has been nothing to do for some looks. Returns how many it took.
+    /// Reconciles until the plan has been idle six times in a row. Returns the number of reconciles before that.
     fn converge(&mut self) -> usize {
         let (mut idle, mut steps) = (0, Vec::new());
         for index in 0..400 {
@@ -117,10 +122,10 @@ impl Simulator {
                 return index - 5;
             }
         }
-        panic!("the plan does not end: {steps:?}\n{}", self.summary());
+        panic!("the plan does not converge: {steps:?}\n{}", self.summary());
     }
 
-    /// The reason and the message of Ready.
+    /// The reason and message of the Ready condition.
     fn ready_text(&self) -> String {
         let ready = find(&self.status.conditions, ConditionType::READY).unwrap();
         format!("{}: {}", ready.reason, ready.message)
@@ -140,7 +145,7 @@ impl Simulator {
             .collect()
     }
 
-    /// The state, without ids and times. The serial counts every pod and data directory that was ever made.
+    /// Summarizes the state without ids and times. `serial` counts every pod and data directory ever created.
     fn summary(&self) -> String {
         let set = self.set.as_ref().map(|set| (set.info.replicas, &set.image, &set.info.claim_size));
         let mut group: Vec<_> = self
@@ -150,7 +155,10 @@ impl Simulator {
             .collect();
         group.sort_unstable();
         let settings = self.settings.as_ref().map(|(settings, _)| settings.hold_level);
-        format!("{:?}", (self.ready_text(), set, self.tags(), self.sizes(), group, settings, self.serial))
+        format!(
+            "{:?}",
+            (self.ready_text(), set, self.tags(), self.sizes(), group, settings, self.serial)
+        )
     }
 
     fn delete_claim(&mut self, ordinal: u32) {
@@ -159,7 +167,7 @@ impl Simulator {
             .and_modify(|claim| claim.metadata.deletion_timestamp = Some(Time(self.now)));
     }
 
-    /// With its local volume. Its pod stays until Kubernetes or the operator removes it.
+    /// Deletes a pod's node and its local volume. The pod remains until Kubernetes or the operator removes it.
     fn lose_node(&mut self, ordinal: u32) {
         if self.pods.get(&ordinal).is_some_and(|pod| pod.node.is_some()) {
             self.lost_nodes.entry(ordinal).or_insert(self.now);
@@ -168,7 +176,7 @@ impl Simulator {
         }
     }
 
-    /// Data is lost only where the rest can make up for it: the loss of a majority is for a person to mend.
+    /// Whether the group can recover from one more lost copy. The loss of a majority needs manual recovery, so it is not injected.
     fn can_lose_data(&self) -> bool {
         let is_intact = |member: &SimMember| {
             self.disks
@@ -216,7 +224,7 @@ fn run_seed(seed: u64) {
     let when_scaled = [WhenScaled::Delete, WhenScaled::Retain][seed as usize % 2];
     Arc::make_mut(&mut sim.cluster).spec.storage.retention.when_scaled = when_scaled;
     let mut max_pods = None;
-    // Real signatures cost more than all the rest.
+    // Only some seeds use certificates, because real signatures dominate the run time.
     let mut certificates = seed.is_multiple_of(5).then(Certificates::new);
     for _ in 0..80 {
         if rng.u32(..4) == 0 {
@@ -233,21 +241,25 @@ fn run_seed(seed: u64) {
     sim.set_tag(&rng.u32(..4).to_string());
     sim.edit(|spec| {
         (spec.maintenance.hibernated, spec.maintenance.fenced_members) = (false, Vec::new());
-        // The deleted claim of an only member waits for this.
+        // A single member on a deleted claim can only be replaced after a scale-out.
         spec.replicas = spec.replicas.max(3);
     });
     sim.converge();
     sim.now = sim.now.max(sim.next_transfer);
     sim.run(3);
     if let Some(certificates) = &mut certificates {
-        assert!((0..100).any(|_| certificates.reconcile(&sim, &mut rng)), "the rotation does not end");
+        assert!(
+            (0..100).any(|_| certificates.reconcile(&sim, &mut rng)),
+            "the rotation does not complete"
+        );
     }
     let is_cordoned = |member: &SimMember| sim.cordoned.contains(&member.ordinal);
     assert!(
         !is_cordoned(&sim.leader.unwrap()) || sim.voters().all(is_cordoned),
         "the primary stays on a cordoned node"
     );
-    // A set that was scaled up and down by hand between two looks has made claims that the operator knows nothing of. They stay.
+    // A StatefulSet that was manually scaled up and down between two reconciles leaves claims that the operator does not know about. They
+    // are not deleted.
     max_pods = max_pods.max(sim.status.shards[0].pods).max(sim.status.shards[0].most_pods);
     let checked_pods = match when_scaled {
         WhenScaled::Delete => max_pods,
@@ -266,7 +278,7 @@ fn run_seed(seed: u64) {
     );
 }
 
-/// `SEEDS=5000` walks further.
+/// Set `SEEDS=5000` for a longer run.
 #[test]
 fn plan_is_safe_and_converges_under_random_faults() {
     let seeds = std::env::var("SEEDS").map_or(150, |seeds| seeds.parse().unwrap());
@@ -340,13 +352,13 @@ fn crash_at_any_write_converges_to_the_same_state() {
             for writes in 0..=sim.reconcile(ALL).len() + 1 {
                 let mut crashed = before.clone();
                 crashed.reconcile(writes);
-                // The next operator comes at once, or after every time limit has run out.
+                // The next operator starts either immediately or after all timeouts have expired.
                 (0..(index + writes) % 2 * 130).for_each(|_| crashed.tick());
                 crashed.converge();
                 assert_eq!(
                     crashed.summary(),
                     baseline.summary(),
-                    "workflow {number}, look {index}, {writes} writes"
+                    "workflow {number}, reconcile {index}, {writes} writes"
                 );
             }
         }

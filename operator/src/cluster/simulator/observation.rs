@@ -1,12 +1,12 @@
-//! What the operator would see of a [`Simulator`].
+//! Builds the operator's observation of a [`Simulator`], including the members' reports.
 
 use std::sync::Arc;
 
-use kvfleet_api::admin::{LevelRange, MemberAddress, MemberReport, MemberInfo, MemberState, Role};
+use kvfleet_api::admin::{LevelRange, MemberAddress, MemberInfo, MemberReport, MemberState, Role};
 use kvfleet_crds::cluster::Formation;
 
 use super::{SimMember, Simulator};
-use crate::cluster::observe::{Claim, Member, Observed, InfraState, missing_nodes::NODE_GRACE_PERIOD, release_0_1, sizing};
+use crate::cluster::observe::{Claim, InfraState, Member, Observed, missing_nodes::NODE_GRACE_PERIOD, release_0_1, sizing};
 
 impl Simulator {
     pub(super) fn observe(&self) -> Observed {

@@ -1,4 +1,4 @@
-//! What each step does to a [`Simulator`]. Nothing here refuses a step: the plan has to be safe without a PodDisruptionBudget.
+//! Applies plan steps to a [`Simulator`]. No step is ever rejected, because the plan must be safe without a PodDisruptionBudget.
 
 use k8s_openapi::{
     api::core::v1::PersistentVolumeClaim,

@@ -1,4 +1,4 @@
-//! What Kubernetes and the members of a [`Simulator`] do by themselves.
+//! Advances time in a [`Simulator`]: pod lifecycle, volume binding, catch-up and elections.
 
 use k8s_openapi::{api::core::v1::PersistentVolumeClaimStatus, jiff::SignedDuration};
 
@@ -8,11 +8,11 @@ use crate::cluster::{
     shard::MAX_PODS,
 };
 
-/// When Kubernetes removes the pods of a node that is gone, at the earliest.
+/// Minimum time before Kubernetes removes the pods of a deleted node.
 const POD_GC_DELAY: SignedDuration = SignedDuration::from_secs(40);
 
 impl Simulator {
-    /// A second passes. Each pod moves on by one state, so that the plan sees all of them.
+    /// Advances one second. Each pod makes at most one transition, so that the plan observes every state.
     pub fn tick(&mut self) {
         self.now += SignedDuration::from_secs(1);
         self.set.take_if(|set| set.info.deleting);
@@ -36,7 +36,7 @@ impl Simulator {
         self.elect(None);
         for ordinal in 0..MAX_PODS {
             let ready = self.report(ordinal).is_some_and(|report| report.ready);
-            // Without a kubelet a pod keeps the status that it had.
+            // Without a kubelet, a pod keeps its last status.
             if let Some(pod) = self.pods.get_mut(&ordinal).filter(|_| !self.lost_nodes.contains_key(&ordinal)) {
                 pod.ready = ready;
                 pod.never_ready &= !ready;
@@ -44,7 +44,7 @@ impl Simulator {
         }
     }
 
-    /// The leader stays if it can, and is not the one that steps down.
+    /// Elects a leader if a majority is live. Prefers unfenced voters, then voters other than `steps_down`, then the current leader.
     pub(super) fn elect(&mut self, steps_down: Option<SimMember>) {
         let live = || self.voters().filter(|member| self.is_live(member)).copied();
         let is_fenced = |member: &SimMember| self.disks.get(&member.ordinal).is_some_and(|disk| disk.fenced);
@@ -69,10 +69,14 @@ impl Simulator {
             Some(pod) if pod.deleting => drop(self.pods.remove(&ordinal)),
             Some(pod) if is_surplus => pod.deleting = true,
             Some(pod) if pod.state == PodState::Starting && !self.down.contains(&pod.uid) => {
-                pod.state = pod.container_image.as_deref().and_then(self.stuck_state).unwrap_or(PodState::Running);
+                pod.state = pod
+                    .container_image
+                    .as_deref()
+                    .and_then(self.stuck_state)
+                    .unwrap_or(PodState::Running);
                 pod.never_ran = pod.state != PodState::Running;
             }
-            // A pod without a node keeps no deleted claim from going.
+            // An unscheduled pod does not block the deletion of its claim.
             Some(_) if self.stranded.contains(&ordinal) => {
                 self.claims
                     .retain(|index, claim| *index != ordinal || claim.metadata.deletion_timestamp.is_none());

@@ -1,7 +1,7 @@
-//! The four conditions, a pure function each.
+//! Computes the Available, Progressing, Degraded and Ready conditions, each as a pure function.
 //!
-//! "Not applied", "could not be asked" and "lost" are three findings, and no condition takes one for another. What is over in a moment (one
-//! late answer, an election, one refused request) is none: it is told when it has lasted for [`STATUS_GRACE_PERIOD`].
+//! The conditions always distinguish "not applied", "unreachable" and "lost". A transient problem, such as one late response, an election
+//! or one rejected request, is reported only after it has lasted for [`STATUS_GRACE_PERIOD`].
 
 use std::time::Duration;
 
@@ -16,28 +16,28 @@ use super::maintenance::MaintenanceState;
 use crate::{
     cluster::{
         observe::{
-            PollResult, Member, Observed, fenced,
-            members::{membership, primary},
+            Member, Observed, PollResult,
             blockers::PodBlocker,
+            fenced,
+            members::{membership, primary},
         },
-        outcome::{STATUS_GRACE_PERIOD, Outcome},
+        outcome::{Outcome, STATUS_GRACE_PERIOD},
         plan::{Step, membership::ChangeCause, rollout::stuck_message},
     },
     error::{Error, ErrorKind, chain},
 };
 
-/// How long the same trouble may last before a person is called.
+/// Time for which an error must persist before it sets Degraded.
 const DEGRADED_AFTER: Duration = Duration::from_secs(30);
 
-/// What the conditions are made from.
 pub struct ConditionInputs {
     maintenance: MaintenanceState,
     formation: Formation,
     leader: Option<String>,
-    /// Whether the leader itself has told what the group is and does.
+    /// Whether the leader itself has reported the group's membership and state.
     is_group_known: bool,
     voters: usize,
-    /// Voters that are ready and were heard.
+    /// Voters that are ready and have responded.
     ready_voters: usize,
     /// Voters that are missing or not ready.
     missing: Vec<String>,
@@ -45,44 +45,43 @@ pub struct ConditionInputs {
     quarantined: Vec<String>,
     /// Voters whose clock is wrong.
     skewed: Vec<String>,
-    /// Members that Kubernetes calls ready, or that were not asked, and that were not heard: each with the reason.
+    /// Members without a report that were not polled or whose pod is ready, each with the cause.
     unreachable: Vec<PodBlocker>,
     /// The name of the Secret with the operator's client certificate.
     operator_secret: String,
-    /// Whether any member was heard.
     any_responded: bool,
-    /// Pods that do not run.
+    /// Pods that cannot run, each with the cause.
     blockers: Vec<PodBlocker>,
-    /// For people: how far a rolling restart is.
+    /// Progress message of a rolling restart.
     rollout: Option<String>,
-    /// Why it has stopped.
+    /// Message that explains a stuck rollout.
     stuck: Option<String>,
-    /// What has become of `maintenance.fencedMembers`.
+    /// Message on the state of `maintenance.fencedMembers`.
     fenced: Option<String>,
-    /// Voters that count to the quorum though they are not ready.
+    /// Fenced voters, which count toward the quorum although they are not ready.
     fenced_voters: usize,
-    /// Where it is paused: what waits for the end of the pause.
+    /// The work that is deferred, if the cluster is paused.
     paused: Option<Vec<String>>,
     waiting_for: Option<String>,
     change: Option<(ChangeCause, String)>,
-    /// What is being done about volumes, and what is wrong with them.
+    /// The volume operation in progress.
     volume_step: Option<(Reason, String)>,
     volume_problem: Option<(Reason, String)>,
     settings_failure: Option<Failure>,
     failure: Option<Failure>,
-    /// For how long there has been trouble.
+    /// Time since the errors began.
     failing_for: Duration,
-    /// What Available said while it was true, if it may go on being said.
+    /// The previous message of Available, while the grace period keeps that condition true.
     held_message: Option<String>,
-    /// Whether everything of this generation had been applied when it was last known.
+    /// Whether the previous status reported this generation as converged.
     was_converged: bool,
 }
 
-/// What stopped something.
+/// An error that stopped a step, classified for the conditions.
 struct Failure {
-    /// The reason of Degraded, for what a person has to mend.
+    /// The reason for Degraded, if the error needs user action.
     degraded_reason: Option<Reason>,
-    /// Whether it is part of a step that takes its time.
+    /// Whether the error only means that a step is still in progress.
     is_pending: bool,
     message: String,
 }
@@ -95,13 +94,14 @@ impl ConditionInputs {
         };
         let group = membership(observed);
         let is_voter = |pod: &str| group.is_some_and(|group| group.iter().any(|member| member.voter && member.name == pod));
-        // Who is on its way in or out is not missed; who voted and is not there is.
+        // A member that is joining or leaving does not count as missing, but an absent voter does.
         let scaling = change.is_some_and(|change| change.cause == ChangeCause::Scaling);
         let leader = primary(observed);
         let is_group_known = leader.is_some_and(|(member, _)| member.report.is_some());
         let pairs = || observed.members.iter().zip(members);
-        let held_message = is_in_grace_period(&observed.status, outcome).then(|| condition_message(&observed.status, ConditionType::AVAILABLE));
-        // No member is ready without a leader. Who was missing before the election, still is.
+        let held_message =
+            is_in_grace_period(&observed.status, outcome).then(|| condition_message(&observed.status, ConditionType::AVAILABLE));
+        // No member is ready during an election, so running members do not count as missing, unless the shard was already degraded.
         let in_election = held_message.is_some() && !is_true(&observed.status, ConditionType::DEGRADED);
         let is_member = |member: &Member| member.report.as_ref().is_some_and(|report| report.state == MemberState::Member);
         let is_quarantined = |member: &&Member| {
@@ -164,7 +164,7 @@ impl ConditionInputs {
                 _ => None,
             },
             change: change.map(|change| {
-                // What the leader said to it tells more than what was to be done.
+                // The leader's response is more informative than the planned action.
                 let detail = match &outcome.error {
                     Some(Error::Pending(response) | Error::Halted { message: response, .. }) => response.clone(),
                     _ => change.action.to_string(),
@@ -186,7 +186,7 @@ impl ConditionInputs {
         }
     }
 
-    /// All four, in the order in which they are shown.
+    /// Returns the four conditions in display order.
     pub fn observations(&self) -> Vec<Observation> {
         let (mut available, mut progressing, mut degraded) = (self.available(), self.progressing(), self.degraded());
         self.maintenance.amend(&mut available, &mut progressing, &mut degraded);
@@ -204,20 +204,20 @@ impl ConditionInputs {
         let quorum = self.voters / 2 + 1;
         match (&self.leader, &self.held_message) {
             (Some(leader), _) if self.ready_voters + self.fenced_voters >= quorum => yes(format!(
-                "{leader} leads, {} of {} members are ready",
+                "{leader} is the primary, {} of {} members are ready",
                 self.ready_voters, self.voters
             )),
             (_, Some(message)) => yes(message.clone()),
-            // Those that were not heard may well be a quorum with those that were.
+            // The unreachable members may form a quorum with the ready ones.
             _ if !self.unreachable.is_empty() && self.ready_voters + self.unreachable.len() >= quorum => {
                 self.unknown(ConditionType::AVAILABLE)
             }
             (Some(leader), _) => lost(format!(
-                "{leader} leads, but {} of {} members are ready and {quorum} are needed: look at the pods that are not",
+                "{leader} is the primary, but {} of {} members are ready and {quorum} are needed: check the pods that are not ready",
                 self.ready_voters, self.voters
             )),
             (None, _) => lost(format!(
-                "no member leads, {} of {} are ready: look at the pods that are not",
+                "there is no primary, {} of {} members are ready: check the pods that are not ready",
                 self.ready_voters, self.voters
             )),
         }
@@ -229,14 +229,14 @@ impl ConditionInputs {
         if let Some(waiting) = &self.paused {
             let waiting = match waiting.is_empty() {
                 true => String::new(),
-                false => format!("; these wait until the pause ends: {}", waiting.join(", ")),
+                false => format!("; deferred until the pause ends: {}", waiting.join(", ")),
             };
-            let message = format!("maintenance.paused is true: only status, the primary's label and the certificates follow{waiting}");
+            let message = format!("maintenance.paused is true: only status, the primary label and certificates are updated{waiting}");
             return no(Reason::PAUSED, message);
         }
         let forming = self.formation != Formation::Formed;
         match &self.failure {
-            // A step of the plan says below what it waits for.
+            // The plan step reports what it is waiting for, below.
             Some(failure) if failure.is_pending && (forming || self.change.is_some() || self.rollout.is_some()) => {}
             Some(failure) if failure.degraded_reason == Some(Reason::CHANGE_REFUSED) && self.change.is_some() => {}
             Some(failure) if !self.is_transient(failure) => return yes(Reason::APPLYING, not_applied(failure)),
@@ -269,16 +269,16 @@ impl ConditionInputs {
             _ => {}
         }
         if !self.is_group_known && !self.was_converged {
-            // What the members still lack of this generation, only their leader can tell.
+            // Only the leader can report whether the members have applied this generation.
             return match self.any_responded || self.unreachable.is_empty() {
                 true => yes(
                     Reason::APPLYING,
-                    "what is left to be done for the members is known once one of them leads".to_owned(),
+                    "waiting for a primary to determine the remaining changes".to_owned(),
                 ),
                 false => self.unknown(ConditionType::PROGRESSING),
             };
         }
-        no(Reason::CONVERGED, "everything is as the spec says".to_owned())
+        no(Reason::CONVERGED, "the cluster matches the spec".to_owned())
     }
 
     fn degraded(&self) -> Observation {
@@ -293,13 +293,13 @@ impl ConditionInputs {
         if let Some(stuck) = &self.stuck {
             return yes(Reason::ROLLOUT_STUCK, self.with_missing(stuck));
         }
-        // A lost volume is why its member is missing; other trouble with volumes is less urgent than a missing member.
+        // A lost volume explains a missing member, so it comes first. Other volume problems are less urgent than a missing member.
         if let Some((Reason::VOLUME_LOST, message)) = &self.volume_problem {
             return yes(Reason::VOLUME_LOST, message.clone());
         }
         if !self.quarantined.is_empty() {
             let damaged = format!(
-                "the data of {} is damaged, and the log of the pod says how: such a member is replaced when all other voters are well",
+                "the data of {} is damaged (see the pod's log): a damaged member is replaced once all other voters are healthy",
                 self.quarantined.join(", ")
             );
             return yes(Reason::QUARANTINED, self.with_missing(&damaged));
@@ -339,7 +339,7 @@ impl ConditionInputs {
             return yes(Reason::CLOCK_SKEW, message);
         }
         let message = match self.failure {
-            Some(_) => "no member is missing; what is not applied yet is said by Progressing",
+            Some(_) => "no member is missing; see Progressing for what is not applied yet",
             None => "nothing is wrong",
         };
         Observation::new(ConditionType::DEGRADED, false, Reason::HEALTHY, message)
@@ -352,7 +352,7 @@ impl ConditionInputs {
             let message = format!("{}; {}", degraded.message, available.message);
             return Observation::new(ConditionType::READY, false, Reason::QUORUM_LOST, message);
         }
-        // A pause may hide a spec that is not carried out: then the members do not run this generation.
+        // If a pause defers part of the spec, the members do not run this generation.
         let has_deferred = self.paused.as_ref().is_some_and(|waiting| !waiting.is_empty());
         let checks = [
             (degraded, degraded.status == ConditionStatus::True),
@@ -376,19 +376,24 @@ impl ConditionInputs {
         }
     }
 
-    /// Whether it may be over in a moment, while everything of this generation has been applied before.
+    /// Whether the failure is ignored for now: it may clear within the grace period, and this generation was fully applied before.
     fn is_transient(&self, failure: &Failure) -> bool {
         self.was_converged && failure.degraded_reason.is_none() && !failure.is_pending && self.failing_for < STATUS_GRACE_PERIOD
     }
 
     fn unknown(&self, type_: ConditionType) -> Observation {
-        Observation::new(type_, ConditionStatus::Unknown, Reason::MEMBERS_UNREACHABLE, self.unreachable_message())
+        Observation::new(
+            type_,
+            ConditionStatus::Unknown,
+            Reason::MEMBERS_UNREACHABLE,
+            self.unreachable_message(),
+        )
     }
 
     fn unreachable_message(&self) -> String {
         format!(
-            "the operator has no answer from members that may well serve: {}; look at the NetworkPolicies between the operator's namespace and \
-             port 9443, and at the Secret {}",
+            "the operator cannot reach members that may still be serving: {}; check the NetworkPolicies between the operator's \
+             namespace and port 9443, and the Secret {}",
             format_blockers(&self.unreachable),
             self.operator_secret
         )
@@ -413,18 +418,20 @@ impl Failure {
     }
 }
 
-/// What waits for the end of a pause.
+/// Lists the work that waits for the end of a pause.
 fn deferred_work(outcome: &Outcome) -> Vec<String> {
     let mut waiting = outcome.drifted.clone();
     match &outcome.step {
         None | Some(Step::StatefulSet | Step::Settings | Step::Converged | Step::MarkFormed | Step::Hibernate) => {}
         Some(Step::Rebuild(_)) => waiting.push("spec.rebuild".to_owned()),
-        Some(Step::Change(change)) => waiting.push(format!("a change of the members ({})", change.action)),
+        Some(Step::Change(change)) => waiting.push(format!("a membership change ({})", change.action)),
         Some(Step::Restart(restart)) => waiting.push(restart.to_string()),
         Some(Step::Volumes(action)) => waiting.push(action.to_string()),
-        Some(Step::Fence { pod, .. }) => waiting.push(format!("the fence of {pod}")),
+        Some(Step::Fence { pod, .. }) => waiting.push(format!("changing the fence of {pod}")),
         Some(Step::Wait(text)) => waiting.push(text.clone()),
-        Some(Step::RecordIntent(_) | Step::RecreateBlank(_) | Step::Initialize { .. }) => waiting.push("the formation of the group".to_owned()),
+        Some(Step::RecordIntent(_) | Step::RecreateBlank(_) | Step::Initialize { .. }) => {
+            waiting.push("the formation of the group".to_owned())
+        }
         Some(Step::FormationLost(text)) => waiting.push(text.clone()),
     }
     let errors = [&outcome.settings_error, &outcome.error].into_iter().flatten();
@@ -432,7 +439,7 @@ fn deferred_work(outcome: &Outcome) -> Vec<String> {
     waiting
 }
 
-/// A member that was not heard, and that may well be there.
+/// Returns the cause if a member has not responded but may still be running.
 fn unreachable(member: &Member) -> Option<PodBlocker> {
     if member.responded_recently {
         return None;
@@ -449,7 +456,7 @@ fn unreachable(member: &Member) -> Option<PodBlocker> {
     })
 }
 
-/// Whether Available has been true and may stay so: an election takes a second.
+/// Whether Available was true and stays true for now, so that a short election does not flip it.
 pub(super) fn is_in_grace_period(status: &KvClusterStatus, outcome: &Outcome) -> bool {
     is_true(status, ConditionType::AVAILABLE) && outcome.unavailable_for < STATUS_GRACE_PERIOD
 }
@@ -463,10 +470,10 @@ fn condition_message(status: &KvClusterStatus, type_: ConditionType) -> String {
 }
 
 fn not_applied(failure: &Failure) -> String {
-    format!("not everything of this spec is applied: {}", failure.message)
+    format!("the spec is not fully applied: {}", failure.message)
 }
 
-/// Pods with the same trouble are named together.
+/// Formats the blockers, grouping pods that have the same cause.
 fn format_blockers(blockers: &[PodBlocker]) -> String {
     let mut groups: Vec<(Vec<&str>, &str)> = Vec::new();
     for PodBlocker { pod, cause } in blockers {

@@ -1,7 +1,5 @@
-//! Events for what has changed of a cluster.
-//!
-//! In: the status before a pass, and after it. Out: an event for each transition. Absent: states. What lasts is told once, when it begins,
-//! however its message moves.
+//! Publishes a Kubernetes event for each transition between two statuses of a cluster. A lasting state is reported once, when it begins,
+//! even if its message changes.
 
 use kube::runtime::events::EventType;
 use kvfleet_crds::{
@@ -43,27 +41,34 @@ fn diff(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<StatusEvent> {
             format!("the certificates now expire at {}", new.certificates_expire_at.0),
         )
     });
-    from_shards.chain(renewed).map(normal).chain(condition_events(before, after)).collect()
+    from_shards
+        .chain(renewed)
+        .map(normal)
+        .chain(condition_events(before, after))
+        .collect()
 }
 
 fn shard_events(old: &ShardStatus, new: &ShardStatus) -> Vec<(&'static str, String)> {
     let mut events = Vec::new();
     let was_formed = old.formation == Formation::Formed;
     if new.formation == Formation::Formed && !was_formed {
-        events.push(("Formed", format!("the group of shard {} runs", new.index)));
+        events.push(("Formed", format!("the group of shard {} is formed", new.index)));
     }
     match (&old.primary, &new.primary) {
-        (Some(previous), Some(current)) if previous != current => events.push(("PrimaryChanged", format!("{current} leads in place of {previous}"))),
-        (None, Some(current)) => events.push(("PrimaryChanged", format!("{current} leads"))),
+        (Some(previous), Some(current)) if previous != current => {
+            events.push(("PrimaryChanged", format!("the primary changed from {previous} to {current}")))
+        }
+        (None, Some(current)) => events.push(("PrimaryChanged", format!("{current} is the primary"))),
         _ => {}
     }
     if let (Some(previous), Some(current)) = (old.level, new.level)
         && current > previous
     {
-        let note = format!("every member knows feature level {current}: it is in use, and a program that knows less can no longer be put back");
+        let note =
+            format!("feature level {current} is active: the members can no longer be rolled back to a release that does not support it");
         events.push(("LevelRaised", note));
     }
-    // Only a primary knows who votes.
+    // The voters are known only while there is a primary.
     if was_formed && old.primary.is_some() && new.primary.is_some() {
         let voters = |shard: &ShardStatus| -> Vec<(String, String)> {
             let voters = shard.members.iter().filter(|member| member.voter);
@@ -71,10 +76,10 @@ fn shard_events(old: &ShardStatus, new: &ShardStatus) -> Vec<(&'static str, Stri
         };
         let (old_voters, new_voters) = (voters(old), voters(new));
         for (pod, id) in old_voters.iter().filter(|voter| !new_voters.contains(voter)) {
-            events.push(("MemberLeft", format!("member {id} in {pod} no longer votes")));
+            events.push(("MemberLeft", format!("member {id} in {pod} is no longer a voter")));
         }
         for (pod, id) in new_voters.iter().filter(|voter| !old_voters.contains(voter)) {
-            events.push(("MemberJoined", format!("member {id} in {pod} votes")));
+            events.push(("MemberJoined", format!("member {id} in {pod} became a voter")));
         }
     }
     events
@@ -92,7 +97,7 @@ fn condition_events(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<St
         let Some(current) = find(&after.conditions, type_) else { continue };
         let previous = find(&before.conditions, type_).map(|old| old.reason.as_str());
         let has_reason = |reasons: &[Reason]| reasons.iter().any(|reason| reason.as_str() == current.reason);
-        // Forming, Formed and Ready say these, and a Ready that is false repeats another condition.
+        // The Forming, Formed and Ready events imply these, and Ready only repeats another condition unless it is true.
         let is_implied = has_reason(&[Reason::NOT_FORMED])
             || previous == Some(Reason::NOT_FORMED.as_str()) && has_reason(&[Reason::QUORUM_AVAILABLE])
             || has_reason(&[Reason::HEALTHY, Reason::CONVERGED]) && (is_ready || previous.is_none())
@@ -117,7 +122,7 @@ mod tests {
 
     use super::*;
 
-    /// Available, Progressing, Degraded and Ready, each as `True Reason`; and the id of the only voter.
+    /// Builds a status from Available, Progressing, Degraded and Ready, each written as `True Reason`, and the id of the only voter.
     fn status(conditions: &str, voter: &str) -> KvClusterStatus {
         let types = ["Available", "Progressing", "Degraded", "Ready"];
         let conditions = types.iter().zip(conditions.split(", ")).map(|(type_, text)| {

@@ -1,7 +1,6 @@
-//! What a first start, a hibernation, a rebuild and a rotation of the authority change about the conditions.
+//! Adjusts the conditions during first start, hibernation, rebuild and CA rotation.
 //!
-//! In: the conditions as the members alone explain them. Out: the same, with members that are absent on purpose not called lost. Trouble that
-//! has another cause is never hidden.
+//! Members that are absent on purpose are not reported as lost. Problems with another cause are never hidden.
 
 use kvfleet_crds::{
     cluster::RebuildPhase,
@@ -20,7 +19,7 @@ const HIBERNATED_MESSAGE: &str = "the members are stopped and their volumes kept
 
 pub(super) struct MaintenanceState {
     hibernation: Option<HibernationPhase>,
-    /// The group was formed a moment ago, and has not been whole yet.
+    /// Whether the group has just been formed and has not had all members ready yet.
     is_starting: bool,
     missing_claims: Vec<String>,
     is_any_pod_ready: bool,
@@ -66,7 +65,7 @@ impl MaintenanceState {
         match &self.hibernation {
             Some(HibernationPhase::Blocked(claim)) => {
                 let message = format!(
-                    "maintenance.hibernated waits: the volume claim {claim} is deleted or lost, and its data would go with its pod"
+                    "hibernation is blocked: the volume claim {claim} is deleted or lost, and stopping its pod would lose the data"
                 );
                 progress(true, Reason::HIBERNATING, &message);
             }
@@ -81,7 +80,7 @@ impl MaintenanceState {
                 let stopped = loss.as_deref().unwrap_or(HIBERNATED_MESSAGE);
                 match phase {
                     HibernationPhase::Hibernated => progress(false, Reason::HIBERNATED, stopped),
-                    _ => progress(true, Reason::HIBERNATING, "the members flush their data and stop"),
+                    _ => progress(true, Reason::HIBERNATING, "the members are flushing their data and stopping"),
                 }
                 if !(is_available && self.is_any_pod_ready) {
                     set(available, false, Reason::HIBERNATED, stopped);
@@ -95,7 +94,7 @@ impl MaintenanceState {
             Some(HibernationPhase::Waking)
                 if !self.is_any_pod_blocked && (members_missing || (!is_available && degraded.reason == Reason::HEALTHY)) =>
             {
-                let message = "the members start after a hibernation";
+                let message = "the members are starting after hibernation";
                 progress(true, Reason::WAKING, message);
                 set(degraded, false, Reason::HEALTHY, "nothing is wrong");
                 if !is_available {
@@ -121,7 +120,7 @@ impl MaintenanceState {
         if available.reason == Reason::QUORUM_LOST {
             available
                 .message
-                .push_str("; if a majority is permanently lost, spec.rebuild goes on from the survivors");
+                .push_str("; if a majority is permanently lost, use spec.rebuild to recover from the survivors");
         }
         match &self.rebuild_rejection {
             Some(rebuild_rejection) if degraded.status == ConditionStatus::True => {

@@ -1,4 +1,4 @@
-//! The members' part of the status.
+//! Builds the per-member entries and the feature levels of a shard's status.
 
 use kvfleet_api::admin::{DiskStats, MemberReport, MemberState, Role};
 use kvfleet_crds::{
@@ -8,7 +8,7 @@ use kvfleet_crds::{
 
 use super::volumes::disk;
 use crate::cluster::observe::{
-    PollResult, Observed,
+    Observed, PollResult,
     members::{is_level_raise_pending, primary},
     volumes::Volumes,
 };
@@ -26,7 +26,7 @@ pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_by
         .iter()
         .map(|member| {
             let before = old.and_then(|shard| shard.members.iter().find(|before| before.pod == member.pod));
-            // Who was heard a moment ago, or could not be asked, is what it was, as far as its pod does not say otherwise.
+            // A member that responded recently or was not polled keeps its previous role and readiness, unless its pod is not ready.
             let (report, kept) = match member.poll_result() {
                 PollResult::Report(report) => (Some(report), None),
                 PollResult::NotPolled(_) => (None, before),
@@ -38,11 +38,11 @@ pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_by
                     let is_voter = membership.iter().any(|entry| entry.voter && Some(entry.id.to_string()) == last_id);
                     (last_id, is_voter)
                 }
-                // While no member leads, one that voted before is not forgotten for the one that is in its place now.
+                // Without a leader, keep the previous voter's id even if its pod runs a different member.
                 (None, Some(before)) if before.voter && before.id.is_some() => (before.id.clone(), true),
                 (None, _) => (last_id, false),
             };
-            // One that is blank has nothing that a person could want to know of.
+            // The usage of a blank member is meaningless.
             let used = report
                 .filter(|report| report.state != MemberState::Blank)
                 .map(|report| report.storage_used);
@@ -55,10 +55,12 @@ pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_by
                     None => kept.and_then(|kept| kept.role),
                 },
                 voter,
-                // Both: the Service sends requests only to a pod that Kubernetes, too, calls ready.
+                // The Service only routes to pods that Kubernetes also considers ready.
                 ready: report.map_or_else(|| kept.is_some_and(|kept| kept.ready), |report| report.ready) && member.is_pod_ready(),
                 storage_used: match (used_before, used) {
-                    (Some(before), Some(used)) if usage_due && is_significant(&before, used, storage_bytes) => Some(rounded(used, storage_bytes)),
+                    (Some(before), Some(used)) if usage_due && is_significant(&before, used, storage_bytes) => {
+                        Some(rounded(used, storage_bytes))
+                    }
                     (None, Some(used)) => Some(rounded(used, storage_bytes)),
                     (before, _) => before,
                 },
@@ -72,9 +74,11 @@ pub(super) fn members(observed: &Observed, old: Option<&ShardStatus>, storage_by
         .collect()
 }
 
-/// In the steps of what is used: finer when little is left.
+/// Returns the free space to report. It changes in the same steps as the usage, which are finer when little space is left.
 fn free_space(before: Option<Quantity>, disk: Option<DiskStats>, usage_due: bool) -> Option<Quantity> {
-    let Some(DiskStats { size, room: free }) = disk else { return before };
+    let Some(DiskStats { size, room: free }) = disk else {
+        return before;
+    };
     let has_changed = |reported: u64| reported.abs_diff(free) >= if reported.min(free) <= size / 5 { size / 100 } else { size / 20 };
     let kept = before.filter(|before| !(usage_due && before.bytes().map_or(true, has_changed)));
     kept.or_else(|| Some(rounded(free, Some(size))))
@@ -88,8 +92,8 @@ fn role(role: Role) -> MemberRole {
     }
 }
 
-/// Whether a person would want to know. The log's segments and the engine's files come and go by some percent of a small volume with
-/// nothing written; how full it is matters to the percent only when it is almost full.
+/// Whether the usage has changed enough to report. Log segments and engine files fluctuate by several percent of a small volume even
+/// without writes, so the threshold is 5%, and 1% only when the volume is at least 80% full.
 fn is_significant(reported: &Quantity, used: u64, storage_bytes: Option<u64>) -> bool {
     let (Ok(reported), Some(total)) = (reported.bytes(), storage_bytes) else {
         return true;
@@ -99,9 +103,9 @@ fn is_significant(reported: &Quantity, used: u64, storage_bytes: Option<u64>) ->
     reported.abs_diff(used) >= step.max(1)
 }
 
-/// The feature level, and the highest one that all members know while one of them knows more than the level.
+/// Returns the feature level and, if any member supports a higher one, the highest level that all members support.
 ///
-/// As long as the leader is about to raise it, the level is as it was: it takes seconds, and is told once, when it is done.
+/// While the leader is about to raise the level, which takes seconds, the previous values are kept so that the change is reported once.
 pub(super) fn levels(observed: &Observed, old: Option<&ShardStatus>) -> (Option<u32>, Option<u32>) {
     let kept = (old.and_then(|shard| shard.level), old.and_then(|shard| shard.supported_level));
     let Some(leader) = primary(observed).and_then(|(leader, _)| leader.report.as_ref()) else {
@@ -112,13 +116,16 @@ pub(super) fn levels(observed: &Observed, old: Option<&ShardStatus>) -> (Option<
     };
     let max_level = |report: &MemberReport| report.supported_levels.highest;
     let reports = || observed.members.iter().filter_map(|member| member.report.as_ref());
-    let common = reports().map(max_level).min().filter(|_| reports().any(|report| max_level(report) > level));
-    // Who does not answer at the moment may be the one that knows less.
+    let common = reports()
+        .map(max_level)
+        .min()
+        .filter(|_| reports().any(|report| max_level(report) > level));
+    // A member that did not respond may be the one with the lowest supported level.
     let all_responded = observed.members.iter().all(|member| member.report.is_some());
     (Some(level), if all_responded || common.is_none() { common } else { kept.1 })
 }
 
-/// Down to a step of 1% of the volume.
+/// Rounds down to a multiple of 1% of the volume size.
 fn rounded(used: u64, storage_bytes: Option<u64>) -> Quantity {
     let step = storage_bytes.map_or(MIB, |bytes| bytes / 100).max(1);
     let stepped = used / step * step;

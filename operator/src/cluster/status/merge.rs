@@ -1,7 +1,4 @@
-//! One status from those of the shards.
-//!
-//! In: the status of each shard, composed as if it were the only one. Out: that of the cluster, which is as well as its worst shard. Absent:
-//! any finding of its own.
+//! Merges the statuses of all shards into the cluster's status. Each condition comes from the shard that is in the worst state.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kvfleet_crds::{
@@ -10,14 +7,14 @@ use kvfleet_crds::{
     conditions::{ConditionType, find},
 };
 
-/// What a look at one shard has found.
+/// The status of one shard, composed as if it were the only one.
 pub struct ShardPart {
     pub status: KvClusterStatus,
-    /// Whether it is being added and holds no tenant yet: the cluster is available without it.
+    /// Whether the shard is being added and has no tenants yet. The cluster is available without it.
     pub is_added: bool,
 }
 
-/// The parts are in the order of their shards. What is the same for all is taken from the first.
+/// Merges `parts`, which must be in shard order. Fields that all shards share are taken from the first.
 pub fn merge(parts: &[ShardPart], previous: &KvClusterStatus, replicas: i32, now: &Time) -> KvClusterStatus {
     let ready: i32 = parts.iter().filter_map(|part| part.status.ready_replicas).sum();
     let ready_members = Some(format!("{ready}/{}", parts.len() * usize::try_from(replicas).unwrap_or_default()));
@@ -39,7 +36,7 @@ pub fn merge(parts: &[ShardPart], previous: &KvClusterStatus, replicas: i32, now
             conditions.extend(worst(parts, &condition.type_));
         }
     }
-    // kstatus believes the first of the two that it meets.
+    // kstatus uses whichever of Stalled and Reconciling it finds first.
     if find(&conditions, ConditionType::STALLED).is_some() {
         conditions.retain(|condition| condition.type_ != ConditionType::RECONCILING.as_str());
     }
@@ -57,7 +54,7 @@ pub fn merge(parts: &[ShardPart], previous: &KvClusterStatus, replicas: i32, now
     };
     KvClusterStatus {
         conditions,
-        // The scale subresource compares it with `spec.replicas`, which counts one shard: they are equal when every shard has arrived.
+        // The scale subresource compares this with `spec.replicas`, which is per shard. They are equal only once every shard has that size.
         replicas: all()
             .filter_map(|status| status.replicas)
             .max_by_key(|pods| pods.abs_diff(replicas)),
@@ -73,7 +70,7 @@ pub fn merge(parts: &[ShardPart], previous: &KvClusterStatus, replicas: i32, now
     }
 }
 
-/// The condition of the shard that is worst off, the first of equals, with the name of that shard.
+/// Returns the worst condition of this type, with its shard named in the message. Ties go to the first shard.
 fn worst(parts: &[ShardPart], type_: &str) -> Option<Condition> {
     let is_available = type_ == ConditionType::AVAILABLE.as_str();
     let true_is_healthy = is_available || type_ == ConditionType::READY.as_str();
@@ -86,7 +83,7 @@ fn worst(parts: &[ShardPart], type_: &str) -> Option<Condition> {
     let found: Vec<(usize, &ShardPart, &Condition)> = counted
         .filter_map(|(index, part)| Some((index, part, part.status.conditions.iter().find(|own| own.type_ == type_)?)))
         .collect();
-    // A shard that only waits must not hide one that needs a person.
+    // A shard that is only waiting must not hide one that needs user action.
     let is_true = |part: &ShardPart, type_| find(&part.status.conditions, type_).is_some_and(|own| own.status == "True");
     let urgency = |part: &ShardPart| (!is_true(part, ConditionType::DEGRADED), is_true(part, ConditionType::AVAILABLE));
     let (index, _, chosen) = *found.iter().min_by_key(|(_, part, own)| (rank(own), urgency(part)))?;
@@ -102,7 +99,7 @@ fn worst(parts: &[ShardPart], type_: &str) -> Option<Condition> {
         format!("shard {index}: {}", chosen.message)
     } else {
         format!(
-            "shard {index}: {} (likewise {}: see status.shards)",
+            "shard {index}: {} (also {}: see status.shards)",
             chosen.message,
             same_reason.join(", ")
         )

@@ -1,7 +1,7 @@
-//! The verdict on `spec.rebuild`, given once, by the first status that sees the request.
+//! Accepts, rejects or ignores `spec.rebuild` when it is first seen, and produces the record that the plan acts on.
 //!
-//! In: the spec and the status before. Out: the record that the plan acts on. A request counts only as the answer to a loss that status has
-//! already shown; that is why one left in a manifest is harmless. It is part of every status, so no failed step can put the verdict off.
+//! A request is valid only in response to a loss that the status has already reported, so one that is left in a manifest is harmless. The
+//! check is part of every status update, so a failed step cannot postpone it.
 
 use kvfleet_crds::{
     cluster::{RebuildPhase, RebuildStatus},
@@ -34,13 +34,13 @@ pub(super) fn record(observed: &Observed) -> Option<RebuildStatus> {
     let reject = |reason: String| (RebuildPhase::Refused, Action::Refuse(reason).to_string());
     let available = find(&observed.status.conditions, ConditionType::AVAILABLE).map_or("", |condition| &condition.reason);
     let (phase, message) = if available.is_empty() || observed.cluster.metadata.generation == Some(1) {
-        let message = "spec.rebuild was set before this shard was created, so it is about an earlier loss: remove it";
+        let message = "spec.rebuild was set before this shard was created, so it refers to an earlier loss: remove it";
         (RebuildPhase::Ignored, message.to_owned())
     } else if observed.status.cluster_id.as_ref() != Some(&request.acknowledge_data_loss) {
         reject("rebuild.acknowledgeDataLoss is not the status.clusterId of this KvCluster".to_owned())
     } else if ![Reason::QUORUM_LOST.as_str(), Reason::NOT_FORMED.as_str()].contains(&available) {
         reject(format!(
-            "the shard had not lost its quorum (Available said {available}), and a request is not kept for a later loss"
+            "the shard had not lost its quorum (Available had reason {available}), and a request is not kept for a later loss"
         ))
     } else {
         (RebuildPhase::Accepted, "the survivors are being compared".to_owned())

@@ -1,6 +1,6 @@
-//! The label of the primary's pod, which `<cluster>-primary` and people follow. It is a hint.
+//! Keeps the role label on the primary's pod only, for users and for the `<cluster>-primary` Service.
 //!
-//! In: the reports. Out: the label on one pod and on no other. While no primary is known, nothing moves. Absent: failover, which is Raft's.
+//! The label is only a hint: Raft handles failover.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
@@ -16,10 +16,7 @@ use crate::{
     runtime::context::Context,
 };
 
-/// Moves the label.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Moves the label to the primary's pod. Does nothing while no primary is known.
 pub async fn update(context: &Context, observed: &Observed) -> Result<(), Error> {
     let Some((leader, _)) = primary(observed) else {
         return Ok(());
@@ -33,11 +30,11 @@ pub async fn update(context: &Context, observed: &Observed) -> Result<(), Error>
             continue;
         }
         let role = is_primary.then_some(ROLE_PRIMARY);
-        // Merged, not applied: whichever manager set the label, it must come off.
+        // A merge patch removes the label whichever field manager set it. Server-side apply would not.
         let patch = Patch::Merge(json!({ "metadata": { "uid": info.uid, "labels": { LABEL_ROLE: role } } }));
         match api.patch_metadata(&member.pod, &PatchParams::apply(MANAGER), &patch).await {
             Ok(_) => {}
-            // The pod has gone, or another has its name: its event causes the next look.
+            // The pod was deleted or replaced. Its watch event triggers the next reconcile.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) || status.message.contains("metadata.uid") => {}
             Err(error) => return Err(Error::kubernetes(format!("label Pod {namespace}/{}", member.pod))(error)),
         }

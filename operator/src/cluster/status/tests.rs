@@ -6,7 +6,7 @@ use kvfleet_crds::conditions::{Reason, find};
 use super::*;
 use crate::cluster::{
     fixtures::{config, observed, pod, report},
-    observe::{Member, PodInfo, PollError, members::is_level_raise_pending, blockers::PodBlocker},
+    observe::{Member, PodInfo, PollError, blockers::PodBlocker, members::is_level_raise_pending},
     outcome::STATUS_GRACE_PERIOD,
     plan::{
         membership::{Action, ChangeCause, MemberChange},
@@ -16,7 +16,7 @@ use crate::cluster::{
 };
 use crate::error::Error;
 
-/// One look at a cluster: what was seen, and what came of the steps.
+/// The observed state and the outcome of one reconcile.
 struct Case {
     observed: Observed,
     outcome: Outcome,
@@ -26,7 +26,6 @@ fn now() -> Time {
     Time("2026-01-01T00:00:00Z".parse().unwrap())
 }
 
-/// A cluster that is as it should be.
 fn healthy() -> Case {
     let mut observed = observed("{storage: {size: 1Gi}}");
     for (ordinal, member) in (0..).zip(&mut observed.members) {
@@ -46,7 +45,7 @@ fn healthy() -> Case {
     Case { observed, outcome }
 }
 
-/// The same, and status has said so.
+/// A healthy cluster whose status has already been written.
 fn recorded() -> Case {
     let mut case = healthy();
     case.observed.status = case.status();
@@ -58,7 +57,7 @@ impl Case {
         compose(&self.observed, &self.outcome, true, &now())
     }
 
-    /// Available, Progressing, Degraded and Ready, each as `True Reason`.
+    /// Returns Available, Progressing, Degraded and Ready, each as `True Reason`.
     fn conditions(&self) -> Vec<String> {
         let conditions = self.status().conditions.into_iter().take(4);
         conditions
@@ -92,14 +91,14 @@ impl Case {
         self.observed.members[ordinal].report.as_mut().unwrap()
     }
 
-    /// The member was asked and does not answer.
+    /// Makes the poll of a member time out.
     fn time_out(&mut self, ordinal: usize) {
         let member = &mut self.observed.members[ordinal];
         member.report = None;
-        member.poll_error = Some(PollError::NoResponse("no answer within 1500 ms".to_owned()));
+        member.poll_error = Some(PollError::NoResponse("no response within 1500 ms".to_owned()));
     }
 
-    /// There is no such pod.
+    /// Removes the member's pod.
     fn lose(&mut self, ordinal: usize) {
         self.observed.members[ordinal] = Member::empty(format!("prod-s0-{ordinal}"));
     }
@@ -174,9 +173,9 @@ fn quarantine_and_clock_skew_are_reported() {
 fn unformed_group_is_not_available() {
     let mut case = healthy();
     case.observed.status.shards.clear();
-    case.outcome.step = Some(Step::Wait("waiting to hear from prod-s0-1".to_owned()));
+    case.outcome.step = Some(Step::Wait("waiting for a response from prod-s0-1".to_owned()));
     case.assert_is("False NotFormed, True Forming, False Healthy, False Forming");
-    assert_eq!(case.message(ConditionType::PROGRESSING), "waiting to hear from prod-s0-1");
+    assert_eq!(case.message(ConditionType::PROGRESSING), "waiting for a response from prod-s0-1");
     case.outcome.step = Some(Step::MarkFormed);
     case.assert_is("True QuorumAvailable, False Converged, False Healthy, True Ready");
 }
@@ -200,7 +199,7 @@ fn pending_settings_are_progressing_and_not_ready() {
     case.assert_is("True QuorumAvailable, True RollingOut, False Healthy, False RollingOut");
 }
 
-/// The member that restarts is not missed; another one that goes meanwhile is.
+/// The restarting member does not count as missing, but any other absent member does.
 #[test]
 fn rolling_restart_is_progressing_and_not_degraded() {
     let mut case = healthy();
@@ -230,7 +229,7 @@ fn image_of_ready_pods_is_recorded() {
     assert_eq!(image(&case).as_deref(), Some("example.org/kvnode:1"));
 }
 
-/// The leader's words are told where people look, for a refusal that time does not alter.
+/// A permanent rejection puts the leader's message into the conditions.
 #[test]
 fn rejected_change_reports_the_leaders_message() {
     let mut case = healthy();
@@ -249,17 +248,20 @@ fn rejected_change_reports_the_leaders_message() {
 #[test]
 fn joining_member_is_not_missing_but_lost_voter_is() {
     let mut case = healthy();
-    // prod-s0-2 is on its way in: two vote, and both are ready.
+    // prod-s0-2 is joining. There are two voters, and both are ready.
     case.reports().for_each(|report| report.members.truncate(2));
     let learner = case.report(2);
     (learner.role, learner.ready) = (Some(Role::Learner), false);
-    case.outcome.step = change(ChangeCause::Scaling, Action::Wait("prod-s0-2 is a learner and catches up".to_owned()));
+    case.outcome.step = change(
+        ChangeCause::Scaling,
+        Action::Wait("prod-s0-2 is a learner and catches up".to_owned()),
+    );
     case.assert_is("True QuorumAvailable, True Scaling, False Healthy, False Scaling");
     assert_eq!(case.message(ConditionType::PROGRESSING), "prod-s0-2 is a learner and catches up");
     assert!(case.message(ConditionType::AVAILABLE).contains("2 of 2 members are ready"));
     assert!(!case.status().shards[0].members[2].voter);
 
-    // prod-s0-2 voted and is another member now.
+    // prod-s0-2 was a voter, and its pod runs a different member.
     let mut case = healthy();
     let other = case.report(2);
     (other.id, other.role, other.ready) = (9, None, false);
@@ -304,14 +306,17 @@ fn paused_cluster_with_deferred_work_is_not_ready() {
     case.outcome.drifted = vec!["Service prod".to_owned()];
     case.assert_is(behind);
     let ready = case.message(ConditionType::READY);
-    assert!(ready.ends_with("; these wait until the pause ends: Service prod"), "{ready}");
+    assert!(ready.ends_with("; deferred until the pause ends: Service prod"), "{ready}");
 
     let mut case = paused();
     case.outcome.settings_error = Some(Error::Pending("the members have the settings of an earlier spec".to_owned()));
     case.assert_is(behind);
 
     let mut case = paused();
-    case.outcome.step = change(ChangeCause::Scaling, Action::Wait("waiting to hear that prod-s0-3 is blank".to_owned()));
+    case.outcome.step = change(
+        ChangeCause::Scaling,
+        Action::Wait("waiting for prod-s0-3 to report that it is blank".to_owned()),
+    );
     case.assert_is(behind);
 }
 
@@ -370,7 +375,7 @@ fn any_error_clears_ready_and_permanent_errors_degrade_immediately() {
         assert_eq!((actual[2].as_str(), actual[1].as_str()), (expected, "True Applying"));
         assert!(actual[3].starts_with("False"), "{expected}: {}", actual[3]);
     }
-    // Not even for a moment where the generation is new: nothing of it has been applied.
+    // A new generation gets no grace period, because none of it has been applied.
     case.observed = recorded().observed;
     Arc::make_mut(&mut case.observed.cluster).metadata.generation = Some(2);
     case.outcome.error = Some(quota_error());
@@ -407,7 +412,7 @@ fn transient_error_is_ignored_once_converged() {
     assert_eq!(case.conditions()[3], "True Ready");
     case.outcome.failing_for = STATUS_GRACE_PERIOD;
     assert_eq!(case.conditions()[3], "False Applying");
-    // Nor is a settings call that the leader did not answer.
+    // A failed settings request gets the same grace period.
     case.outcome.settings_error = case.outcome.error.take();
     case.outcome.failing_for = Duration::from_secs(1);
     assert_eq!(case.conditions()[3], "True Ready");
@@ -420,8 +425,12 @@ fn one_late_response_does_not_change_the_status() {
         case.time_out(late);
         case.observed.members[late].responded_recently = true;
         assert_eq!(case.status(), case.observed.status, "{late}");
-        assert_eq!(primary(&case.observed).unwrap().0.pod, "prod-s0-0", "the others name it");
-        // It has been silent for longer, and its pod says the same.
+        assert_eq!(
+            primary(&case.observed).unwrap().0.pod,
+            "prod-s0-0",
+            "the followers report it as leader"
+        );
+        // The member has been unresponsive for longer, and its pod is not ready.
         let member = &mut case.observed.members[late];
         (member.responded_recently, member.pod_info.as_mut().unwrap().ready) = (false, false);
         assert_eq!(case.conditions()[2], "True MemberMissing", "{late}");
@@ -435,7 +444,7 @@ fn election_keeps_available_for_the_grace_period() {
         (report.role, report.leader, report.ready) = (Some(Role::Follower), None, false);
     }
     case.outcome.unavailable_for = Duration::from_secs(1);
-    // Two looks: the second one sees what the first one wrote.
+    // Reconcile twice, so that the second run reads the status of the first.
     for _ in 0..2 {
         case.assert_is("True QuorumAvailable, False Converged, False Healthy, True Ready");
         case.observed.status = case.status();
@@ -445,14 +454,14 @@ fn election_keeps_available_for_the_grace_period() {
     case.assert_is("False QuorumLost, False Converged, True MemberMissing, False QuorumLost");
     assert_eq!(case.status().shards[0].primary, None);
 
-    // Who is not there, and who has lost its data, is missing at once, election or not.
+    // An absent or blank member is missing immediately, even during an election.
     case.outcome.unavailable_for = Duration::from_secs(1);
     case.report(1).state = MemberState::Blank;
     case.lose(2);
     assert_eq!(case.conditions()[2], "True MemberMissing");
     let missing = case.message(ConditionType::DEGRADED);
     assert!(missing.starts_with("prod-s0-1, prod-s0-2 are"), "{missing}");
-    // And who was missing before is not forgotten for an election.
+    // A shard that was already degraded stays degraded during an election.
     case.observed.status = case.status();
     case.observed.members[2] = case.observed.members[0].clone();
     assert_eq!(case.conditions()[2], "True MemberMissing");
@@ -469,19 +478,19 @@ fn unreachable_members_are_unknown_and_keep_their_status() {
     let all_unknown = format!("{unknown}, False Converged, {unknown}, {unknown}");
     case.assert_is(&all_unknown);
     let before = &case.observed.status.shards;
-    assert_eq!(case.status().shards, *before, "primary and members are what they were");
-    assert!(case.message(ConditionType::AVAILABLE).contains("at the Secret prod-operator-tls"));
-    // Of a new generation it is not known how far it is.
+    assert_eq!(case.status().shards, *before, "primary and members are unchanged");
+    assert!(case.message(ConditionType::AVAILABLE).contains("the Secret prod-operator-tls"));
+    // The progress of a new generation is unknown.
     Arc::make_mut(&mut case.observed.cluster).metadata.generation = Some(2);
     assert_eq!(case.conditions()[1], unknown);
 
-    // Asked without an answer, as behind a NetworkPolicy: Kubernetes calls them ready, which they are only with a quorum.
+    // Polls time out, as behind a NetworkPolicy, but the pods are ready, which requires a quorum.
     let mut case = recorded();
     (0..3).for_each(|ordinal| case.time_out(ordinal));
     case.assert_is(&all_unknown);
     case.pods().for_each(|pod| pod.ready = false);
     assert_eq!(case.conditions()[0], "False QuorumLost");
-    // Without pods there is no quorum, whichever member can be asked.
+    // Without pods there is no quorum, regardless of the polls.
     case.observed.members.iter_mut().for_each(|member| member.pod_info = None);
     assert_eq!(case.conditions()[0], "False QuorumLost");
 }
@@ -506,7 +515,7 @@ fn shard_does_not_become_converged_without_a_leader() {
 fn pod_blockers_are_reported() {
     let mut case = healthy();
     case.observed.status.shards.clear();
-    case.outcome.step = Some(Step::Wait("waiting to hear from prod-s0-1".to_owned()));
+    case.outcome.step = Some(Step::Wait("waiting for a response from prod-s0-1".to_owned()));
     let blocker = |pod: &str| PodBlocker {
         pod: pod.to_owned(),
         cause: "no such image".to_owned(),
@@ -514,7 +523,7 @@ fn pod_blockers_are_reported() {
     case.outcome.blockers = vec![blocker("prod-s0-0"), blocker("prod-s0-1")];
     assert_eq!(case.conditions()[2], "True PodBlocked");
     assert_eq!(case.message(ConditionType::DEGRADED), "prod-s0-0, prod-s0-1: no such image");
-    // Of a group that runs, the member is missing and this is why.
+    // In a formed group, the blocker is reported as the cause of the missing member.
     case.observed = healthy().observed;
     case.lose(1);
     case.outcome.step = Some(Step::Converged);
@@ -534,19 +543,22 @@ fn usage_is_updated_only_when_due() {
     assert_eq!(used(true), "491Mi");
 }
 
-/// Segments and files of the engine come and go with nothing written.
+/// Log segments and engine files fluctuate even without writes.
 #[test]
 fn usage_is_updated_only_on_significant_change() {
     let mut case = healthy();
     let mut report_usage = |percent: u64| {
-        // 1% more than half of the step that it is rounded down to.
+        // Half a step above `percent`, so that it rounds down to `percent`.
         case.report(0).storage_used = (1 << 30) / 1000 * (percent * 10 + 5);
         case.observed.status = case.status();
         let member = &case.observed.status.shards[0].members[0];
         let used = member.storage_used.as_ref().unwrap().bytes().unwrap();
         used.div_ceil((1 << 30) / 100)
     };
-    let reported: Vec<u64> = [10, 12, 14, 11, 8, 15, 79, 81, 82, 81, 80, 60].into_iter().map(&mut report_usage).collect();
+    let reported: Vec<u64> = [10, 12, 14, 11, 8, 15, 79, 81, 82, 81, 80, 60]
+        .into_iter()
+        .map(&mut report_usage)
+        .collect();
     assert_eq!(reported, [10, 10, 10, 10, 10, 15, 79, 81, 82, 82, 80, 60]);
 }
 
@@ -559,7 +571,7 @@ fn blank_member_reports_no_usage() {
     assert!(members[1].storage_used.is_some());
 }
 
-/// A level that rises while a group forms is told once, when it has risen.
+/// A level that is raised during formation is reported once, after the raise.
 #[test]
 fn level_is_reported_once_raised_or_held() {
     let mut case = healthy();
@@ -573,11 +585,11 @@ fn level_is_reported_once_raised_or_held() {
         (shard.level, shard.supported_level, is_level_raise_pending(&case.observed))
     };
     let all = |level| [(Some(level), 2), (Some(level), 2), (Some(level), 2)];
-    assert_eq!(update(all(1), &[]), (None, None, true), "it is about to rise");
+    assert_eq!(update(all(1), &[]), (None, None, true), "a raise is pending");
     assert_eq!(update(all(2), &[]), (Some(2), None, false));
     let newer = [(Some(2), 3), (Some(2), 3), (Some(2), 3)];
     assert_eq!(update(newer, &["the settings hold it"]), (Some(2), Some(3), false));
-    assert_eq!(update(newer, &[]), (Some(2), Some(3), true), "another leader has not looked yet");
+    assert_eq!(update(newer, &[]), (Some(2), Some(3), true), "a new leader has not checked yet");
     let mixed = [(Some(2), 3), (Some(2), 2), (Some(2), 3)];
     assert_eq!(update(mixed, &["prod-s0-1 knows up to level 2"]), (Some(2), Some(2), false));
     let raised = [(Some(3), 3), (Some(3), 3), (Some(2), 3)];

@@ -1,4 +1,4 @@
-//! What is wrong with the volumes, for the condition Degraded. No message holds a figure that moves with traffic.
+//! Finds volume problems for the Degraded condition. Messages contain no numbers that change with traffic.
 
 use kvfleet_api::admin::{DiskStats, MIN_FILE_SYSTEM_BYTES};
 use kvfleet_crds::conditions::{ConditionType, Reason, find};
@@ -6,12 +6,12 @@ use kvfleet_crds::conditions::{ConditionType, Reason, find};
 use crate::cluster::observe::{Member, Observed, volumes::Volumes};
 use crate::cluster::plan::volumes::growth;
 
-/// A volume is nearly full with less room than this, in percent of its size.
+/// A volume is nearly full when its free space is below this percentage of its size.
 const LOW_PERCENT: u64 = 10;
-/// And stays so up to this, because the log and compactions make the room swing.
+/// A nearly full volume recovers only at this percentage, because the log and compactions make the free space fluctuate.
 const RECOVERED_PERCENT: u64 = 15;
 
-/// The gravest finding.
+/// Returns the most severe volume problem.
 pub(super) fn problem(observed: &Observed) -> Option<(Reason, String)> {
     let volumes = Volumes::of(observed);
     let lost = volumes.desired.iter();
@@ -21,23 +21,23 @@ pub(super) fn problem(observed: &Observed) -> Option<(Reason, String)> {
     if !lost.is_empty() {
         return Some((
             Reason::VOLUME_LOST,
-            format!("{}: Progressing says how the replacement goes", lost.join("; ")),
+            format!("{}: see Progressing for the state of the replacement", lost.join("; ")),
         ));
     }
     if let Some(command) = volumes.infra.relabel_commands.first() {
-        let message = format!("a member's volume claim has lost its labels, so the operator cannot look after it: run `{command}`");
+        let message = format!("a member's volume claim has lost its labels, so the operator cannot manage it: run `{command}`");
         return Some((Reason::FOREIGN_VOLUMES, message));
     }
     let failure = growth::failure(&volumes).map(|cause| {
         format!(
-            "{cause}. Remove that cause (the StorageClass needs allowVolumeExpansion), or set storage.size back to status.volumeSize, or, with \
-             3 or more replicas, delete one claim at a time: its member is replaced, on a volume of storage.size"
+            "{cause}. Fix the cause (the StorageClass needs allowVolumeExpansion), or set storage.size back to status.volumeSize, or, \
+             with 3 or more replicas, delete one claim at a time: its member is replaced on a new volume of storage.size"
         )
     });
     let too_small = too_small(observed);
     if !too_small.is_empty() {
         let message = format!(
-            "the volumes of {} are too small for any data, because the log and the storage engine need all of them: {}",
+            "the volumes of {} are too small for any data, because the log and the storage engine need all of the space: {}",
             too_small.join(", "),
             failure.as_deref().unwrap_or("raise storage.size to at least 256Mi")
         );
@@ -54,13 +54,13 @@ pub(super) fn problem(observed: &Observed) -> Option<(Reason, String)> {
         (None, None) => "raise storage.size, set storage.autoGrow, or delete records",
     };
     let message = format!(
-        "the volumes of {} are nearly full, and a full cluster refuses writes that add data: {remedy}",
+        "the volumes of {} are nearly full, and a full cluster rejects writes that add data: {remedy}",
         low.join(", ")
     );
     Some((Reason::STORAGE_LOW, message))
 }
 
-/// A member's file system, cut down to its volume where it is shared with others.
+/// Returns a member's disk stats, capped at the volume's capacity in case the file system is shared.
 pub(super) fn disk(volumes: &Volumes, member: &Member) -> Option<DiskStats> {
     let disk = member.report.as_ref()?.disk?;
     let volume = volumes.desired.iter().find(|volume| volume.pod == member.pod);
@@ -86,7 +86,8 @@ fn too_small(observed: &Observed) -> Vec<&str> {
 }
 
 fn nearly_full<'a>(observed: &'a Observed, volumes: &Volumes) -> Vec<&'a str> {
-    let previous = find(&observed.status.conditions, ConditionType::DEGRADED).filter(|previous| previous.reason == Reason::STORAGE_LOW.as_str());
+    let previous =
+        find(&observed.status.conditions, ConditionType::DEGRADED).filter(|previous| previous.reason == Reason::STORAGE_LOW.as_str());
     let is_low = |member: &&Member| {
         let was_low = previous.is_some_and(|previous| previous.message.contains(&format!(" {}", member.pod)));
         let percent = if was_low { RECOVERED_PERCENT } else { LOW_PERCENT };
@@ -123,7 +124,7 @@ mod tests {
     #[test]
     fn storage_low_has_hysteresis() {
         let mut observed = observed("{storage: {size: 100Gi}}");
-        // The last is a directory of a large file system, which has more room than the volume's size.
+        // The last case is a directory on a large file system, with more free space than the volume's size.
         for (size, free, is_low) in [
             (100, 12, false),
             (100, 9, true),

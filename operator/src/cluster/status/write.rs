@@ -1,6 +1,4 @@
-//! The one way in which a KvCluster's status is written.
-//!
-//! In: a status. Out: the object has it, if it is the one that was read. Absent: what the status says.
+//! Writes a KvCluster's status, conditional on its resource version. All status writes go through this module.
 
 use kube::{
     Api, ResourceExt,
@@ -11,17 +9,17 @@ use serde_json::json;
 
 use crate::{cluster::shard::widen, error::Error, runtime::context::Context};
 
-/// A status, and which versions of the object it came between.
+/// The last status written, with the resource versions before and after the write.
 #[derive(Clone)]
 pub struct WrittenStatus {
-    /// The version on whose sight it was written.
+    /// Resource version of the cached object at the time of the write.
     read_version: Option<String>,
-    /// The version that it made.
+    /// Resource version that the write produced.
     version: Option<String>,
     status: KvClusterStatus,
 }
 
-/// The status as last written: the cache may not show it yet.
+/// Returns the latest status, which the cache may not contain yet.
 pub fn current(cluster: &KvCluster, written: Option<&WrittenStatus>) -> KvClusterStatus {
     match written {
         Some(written) if written.read_version == cluster.resource_version() => written.status.clone(),
@@ -29,7 +27,7 @@ pub fn current(cluster: &KvCluster, written: Option<&WrittenStatus>) -> KvCluste
     }
 }
 
-/// The version that [`current`] speaks of: the cache may be older than our own last write.
+/// Returns the resource version that belongs to [`current`]. The cache may be older than the operator's last write.
 pub fn version(cluster: &KvCluster, written: Option<&WrittenStatus>) -> Option<String> {
     match written {
         Some(written) if written.read_version == cluster.resource_version() => written.version.clone(),
@@ -37,19 +35,24 @@ pub fn version(cluster: &KvCluster, written: Option<&WrittenStatus>) -> Option<S
     }
 }
 
-/// Writes the status of one shard, as [`narrow`](crate::cluster::shard::narrow) gave it. The other shards stay as they are.
+/// Writes the status of one shard, in the form that [`narrow`](crate::cluster::shard::narrow) returns. Other shards are unchanged.
 ///
 /// # Errors
-/// As [`write_merged`].
-pub async fn write(context: &Context, cluster: &KvCluster, written: &mut Option<WrittenStatus>, status: KvClusterStatus) -> Result<(), Error> {
+/// See [`write_merged`].
+pub async fn write(
+    context: &Context,
+    cluster: &KvCluster,
+    written: &mut Option<WrittenStatus>,
+    status: KvClusterStatus,
+) -> Result<(), Error> {
     let merged = widen(current(cluster, written.as_ref()), status);
     write_merged(context, cluster, written, merged).await
 }
 
-/// Writes a status, on the condition that the object is the one that was read.
+/// Writes the status of the whole cluster.
 ///
 /// # Errors
-/// [`Error::Kubernetes`], a conflict when it is not.
+/// [`Error::Kubernetes`], with a conflict if the object has changed since it was read.
 pub async fn write_merged(
     context: &Context,
     cluster: &KvCluster,

@@ -11,10 +11,10 @@ use crate::runtime::lease::guard::ClockReading;
 
 const CLUSTER: &str = "0b0e7c1e-5a3f-4c57-9d56-1f0a6c1d2e3f";
 
-/// Of each call, the number of its connection and its epoch.
+/// The connection number and the epoch of each call.
 type Calls = Arc<Locked<Vec<(u32, u64)>>>;
 
-/// A member that answers everything with an empty list, and a fenced client for it.
+/// Starts a member that responds to every request with an empty list, and returns a fenced client for it.
 async fn fake_member(guard: &LeaseGuard) -> (AdminClient, SocketAddr, Calls) {
     let authority = Authority::create(CLUSTER, None).unwrap();
     let [member_tls, operator] = [Role::Member, Role::Operator].map(|role| {

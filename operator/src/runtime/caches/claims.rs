@@ -1,8 +1,8 @@
-//! What is kept of a volume claim.
+//! Trims PVCs before they are cached.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec, PersistentVolumeClaimStatus};
 
-/// Keeps its metadata, its sizes, its volume, and how an expansion goes.
+/// Keeps the metadata, sizes, volume name, phase and the conditions that report an expansion.
 pub(super) fn trim(claim: &mut PersistentVolumeClaim) {
     claim.metadata.managed_fields = None;
     claim.metadata.finalizers = None;

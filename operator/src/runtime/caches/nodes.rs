@@ -1,7 +1,7 @@
-//! The nodes that are cordoned.
+//! Cache of the names of cordoned nodes. The API server filters the watch, so other nodes cost nothing.
 //!
-//! In: a watch that the API server filters, so that other nodes cost nothing. Out: their names. Absent: triggers, because every cluster
-//! is polled; and everything with `watchNamespaces`, where the operator has no right to nodes.
+//! Changes trigger no reconcile, because every cluster is polled. With `watchNamespaces` the operator may not watch nodes, and the cache is
+//! empty.
 
 use k8s_openapi::api::core::v1::Node;
 use kube::{
@@ -11,8 +11,8 @@ use kube::{
 };
 
 use super::{
-    typed::{TypedCache, WatchTask, open_cache},
     scope::Scope,
+    typed::{TypedCache, WatchTask, open_cache},
 };
 use crate::runtime::watch;
 

@@ -1,8 +1,7 @@
-//! One kind of the objects that were made for KvClusters, kept as JSON (docs/adr/0032).
+//! [`PackedCache`] holds one kind of cluster-owned object as JSON, indexed by name and by cluster (docs/adr/0032).
 //!
-//! In: a watch. Out: [`PackedCache`]: the objects, by name and by cluster; and word of each cluster that a change concerns. The types of
-//! Kubernetes have room for every field that could be set, so a trimmed pod is several times as large as its text. Absent: KvClusters and
-//! Tenants, which are read too often to be parsed each time ([`super::typed`]).
+//! The Kubernetes structs reserve space for every optional field, so a trimmed pod is several times larger than its JSON. KvClusters and
+//! Tenants are read too often to parse each time, and use [`super::typed`] instead.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,14 +36,14 @@ pub struct PackedCache<K> {
 #[derive(Default)]
 struct Table {
     objects: BTreeMap<Arc<Key>, Entry>,
-    /// The name of a cluster, and an object of it.
+    /// Pairs of cluster name and object key.
     by_cluster: BTreeSet<(String, Arc<Key>)>,
 }
 
 struct Entry {
     json: Box<[u8]>,
     cluster: Option<String>,
-    /// Whether it was there before the list that is coming, and has not been in it so far.
+    /// Whether the object was cached before the current relist and has not appeared in it yet.
     is_unlisted: bool,
 }
 
@@ -52,7 +51,7 @@ impl<K> PackedCache<K>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static,
 {
-    /// Keeps the objects of an API, `trim`med, while the watch that it adds is polled. A change is told once it can be looked up.
+    /// Creates a cache of trimmed objects and appends its watch to `watches`. After each change, calls `notify` with the affected clusters.
     pub fn open(
         api: Api<K>,
         config: watcher::Config,
@@ -73,7 +72,7 @@ where
         cache
     }
 
-    /// Resolves when a complete list has come.
+    /// Waits until the initial list is complete.
     pub async fn wait_for_sync(self: Arc<Self>) {
         self.listed.wait().await;
     }
@@ -86,7 +85,7 @@ where
         self.get(key)?.resource_version()
     }
 
-    /// Those that belong to a cluster, by name.
+    /// Returns the objects of a cluster, sorted by name.
     pub fn of_cluster(&self, (namespace, name): &Key) -> Vec<Arc<K>> {
         let table = self.table.lock();
         let from = table
@@ -105,7 +104,8 @@ where
         }
     }
 
-    /// Gives the clusters that it concerns. A list is worked in as it comes: a second copy would double the memory.
+    /// Applies a watch event and returns the affected clusters. A list is applied incrementally, because a second copy would double the
+    /// memory.
     fn apply(&self, event: Event<K>) -> BTreeSet<Key> {
         let mut table = self.table.lock();
         match event {
@@ -152,7 +152,7 @@ impl Table {
         affected.into_iter().flatten().collect()
     }
 
-    /// Gives the cluster that it belonged to.
+    /// Removes an object and returns the cluster that it belonged to.
     fn remove(&mut self, key: &Key) -> Option<Key> {
         let (key, entry) = self.objects.remove_entry(key)?;
         let (cluster, key) = self.by_cluster.take(&(entry.cluster?, key))?;

@@ -1,20 +1,16 @@
-//! Where the operator works: in all namespaces, or in those that it was told.
-//!
-//! In: names of namespaces. Out: [`Scope`]s, each with its own watches. Absent: rights, which the chart gives.
+//! The namespaces that the operator watches: all, or a configured list. Each [`Scope`] has its own watches.
 
 use kube::{Api, Client, Resource, core::NamespaceResourceScope};
 
 /// One namespace, or all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// All namespaces.
     All,
-    /// This one.
     Namespace(String),
 }
 
 impl Scope {
-    /// The scopes to work in: one for all namespaces unless some are named.
+    /// Returns one scope per namespace, or a single cluster-wide scope if the list is empty.
     pub fn from_namespaces(namespaces: &[String]) -> Vec<Scope> {
         if namespaces.is_empty() {
             return vec![Scope::All];
@@ -22,7 +18,6 @@ impl Scope {
         namespaces.iter().cloned().map(Scope::Namespace).collect()
     }
 
-    /// The API of a kind in this scope.
     pub fn api<K>(&self, client: &Client) -> Api<K>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
@@ -33,7 +28,6 @@ impl Scope {
         }
     }
 
-    /// Whether a namespace is in it.
     pub fn contains(&self, namespace: &str) -> bool {
         match self {
             Scope::All => true,

@@ -1,7 +1,5 @@
-//! Everything that is kept of one scope.
-//!
-//! In: a client, and where word of changes is sent. Out: [`Stores`], and the watches that keep them current. Of most kinds only metadata is
-//! kept, and of pods only what is read here. Absent: Secrets, which are read when they are needed.
+//! The caches of one scope ([`Stores`]) and their watches. Most kinds are cached as metadata only, and pods are trimmed to the fields that
+//! the operator reads.
 
 use std::{fmt::Debug, sync::Arc};
 
@@ -20,11 +18,11 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     claims,
-    typed::{Presence, TypedCache, WatchTask},
     nodes::CordonedNodes,
     packed::PackedCache,
     scope::Scope,
     tenants::{self, TenantIndex, cluster_of},
+    typed::{Presence, TypedCache, WatchTask},
     unreadable::open_tolerant,
 };
 use crate::runtime::{
@@ -34,16 +32,14 @@ use crate::runtime::{
     watch,
 };
 
-/// The objects of one scope.
 pub struct Stores {
-    /// Where they are.
     pub scope: Scope,
     pub clusters: TypedCache<KvCluster>,
     pub tenants: TypedCache<Tenant>,
     pub tenant_index: Arc<Locked<TenantIndex>>,
     pub pods: Arc<PackedCache<Pod>>,
     pub service_accounts: Arc<PackedCache<PartialObjectMeta<ServiceAccount>>>,
-    /// The members' files.
+    /// The members' configuration files.
     pub config_maps: Arc<PackedCache<PartialObjectMeta<ConfigMap>>>,
     pub services: Arc<PackedCache<PartialObjectMeta<Service>>>,
     pub stateful_sets: Arc<PackedCache<PartialObjectMeta<StatefulSet>>>,
@@ -54,7 +50,7 @@ pub struct Stores {
 }
 
 impl Stores {
-    /// Empty until the watches are polled.
+    /// Creates the stores, which stay empty until the returned watches are polled.
     pub fn open(client: &Client, scope: Scope, triggers: &Arc<Triggers>) -> (Self, Vec<WatchTask>) {
         let mut watches = Vec::new();
         let tenant_index = Arc::default();
@@ -96,7 +92,7 @@ fn tenants(api: Api<Tenant>, index: Arc<Locked<TenantIndex>>, triggers: Arc<Trig
     })
 }
 
-/// Objects that were made for KvClusters: a change of one concerns its cluster.
+/// Caches objects that the operator created for KvClusters. A change triggers a reconcile of the owning cluster.
 fn managed<K>(api: Api<K>, trim: fn(&mut K), triggers: &Arc<Triggers>, watches: &mut Vec<WatchTask>) -> Arc<PackedCache<K>>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static,
@@ -106,7 +102,7 @@ where
     PackedCache::open(api, ours, trim, watches, move |cluster| triggers.cluster(reference(&cluster)))
 }
 
-/// Keeps only what tells that an object has changed, and whose it is.
+/// Keeps only the metadata needed to detect a change and to find the owning cluster.
 fn keep_version_only<K: Resource<DynamicType = ()>>(object: &mut PartialObjectMeta<K>) {
     let metadata = &mut object.metadata;
     (
@@ -120,7 +116,7 @@ fn keep_version_only<K: Resource<DynamicType = ()>>(object: &mut PartialObjectMe
     }
 }
 
-/// Drops who has set which field, and the copy of the object that `kubectl apply` keeps: neither is read here.
+/// Drops `managedFields` and the last-applied annotation of `kubectl apply`. The operator reads neither.
 fn strip_managed_fields<K: Resource>(object: &mut K) {
     let metadata = object.meta_mut();
     metadata.managed_fields = None;
@@ -129,7 +125,7 @@ fn strip_managed_fields<K: Resource>(object: &mut K) {
     }
 }
 
-/// Drops what is not read here of a pod: most of it.
+/// Drops the pod fields that the operator does not read, which is most of them.
 fn trim_pod(pod: &mut Pod) {
     strip_managed_fields(pod);
     if let Some(spec) = &mut pod.spec {

@@ -1,6 +1,4 @@
-//! Which Tenants of a scope name a cluster, want a tenant name, or are in a namespace.
-//!
-//! In: each Tenant that comes or goes. Out: their keys, without a scan. Absent: the objects, which the store has.
+//! Indexes the keys of a scope's Tenants by cluster, tenant name and namespace, so that lookups need no scan.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -12,24 +10,24 @@ use crate::runtime::key::{Key, key};
 
 #[derive(Default)]
 pub struct TenantIndex {
-    /// The tenant name that each wants, and its key.
+    /// For each cluster, the requested tenant names with the keys of their Tenants.
     by_cluster: HashMap<Key, BTreeSet<(String, Key)>>,
     by_namespace: HashMap<String, BTreeSet<String>>,
 }
 
-/// The KvCluster that a Tenant names.
+/// Returns the KvCluster that a Tenant references.
 pub fn cluster_of(tenant: &Tenant) -> Key {
     let cluster_ref = &tenant.spec.cluster_ref;
     let namespace = cluster_ref.namespace.clone().or_else(|| tenant.namespace());
     (namespace.unwrap_or_default(), cluster_ref.name.clone())
 }
 
-/// The tenant's name in URLs and in the log.
+/// Returns the tenant's name in URLs and in the log.
 pub fn tenant_name(tenant: &Tenant) -> String {
     tenant.spec.tenant_name.clone().unwrap_or_else(|| tenant.name_any())
 }
 
-/// Drops what is never read: the annotation of `kubectl apply` alone is as large as the spec.
+/// Drops metadata that is never read. The annotation of `kubectl apply` alone is as large as the spec.
 pub fn trim(tenant: &mut Tenant) {
     let metadata = &mut tenant.metadata;
     (metadata.managed_fields, metadata.owner_references) = (None, None);
@@ -39,11 +37,16 @@ pub fn trim(tenant: &mut Tenant) {
 impl TenantIndex {
     pub fn update(&mut self, tenant: &Tenant, presence: Presence) {
         let (namespace, name) = key(tenant);
-        update_entry(&mut self.by_cluster, cluster_of(tenant), (tenant_name(tenant), key(tenant)), presence);
+        update_entry(
+            &mut self.by_cluster,
+            cluster_of(tenant),
+            (tenant_name(tenant), key(tenant)),
+            presence,
+        );
         update_entry(&mut self.by_namespace, namespace, name, presence);
     }
 
-    /// Those of a cluster: all, or those that want one tenant name.
+    /// Returns a cluster's Tenants, optionally only those that request `name`.
     pub fn of_cluster<T: AsRef<Tenant>>(&mut self, cluster: &Key, name: Option<&str>, get: impl Fn(&Key) -> Option<T>) -> Vec<T> {
         let Some(entries) = self.by_cluster.get(cluster) else {
             return Vec::new();
@@ -56,7 +59,7 @@ impl TenantIndex {
         {
             match get(&entry.1).filter(|tenant| cluster_of(tenant.as_ref()) == *cluster && tenant_name(tenant.as_ref()) == entry.0) {
                 Some(tenant) => found.push(tenant),
-                // Deleted and made again while the watch was broken: no event said that the first one went.
+                // The Tenant was deleted and recreated while the watch was down, so no delete event arrived.
                 None => replaced.push(entry.clone()),
             }
         }

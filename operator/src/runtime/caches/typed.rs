@@ -1,7 +1,5 @@
-//! One kind of objects, kept in memory as typed values.
-//!
-//! In: a watch. Out: [`TypedCache`]: the objects by name; and word of each that has come, changed or gone, once it can be looked up. Absent: what
-//! a change means.
+//! [`TypedCache`] holds the deserialized objects of one kind. It notifies a callback of each addition, change or deletion after the store
+//! is updated.
 
 use std::{
     collections::HashSet,
@@ -30,27 +28,26 @@ use crate::runtime::{
     watch,
 };
 
-/// What keeps one kind current while it is polled.
+/// A future that keeps one cache up to date while it is polled.
 pub type WatchTask = BoxFuture<'static, ()>;
 
-/// The objects of one kind and scope. Clones share them.
+/// The objects of one kind and scope. Clones share the store.
 #[derive(Clone)]
 pub struct TypedCache<K: Resource<DynamicType = ()> + Clone + 'static> {
     pub store: Store<K>,
-    /// Whether a complete list has come.
+    /// Whether the initial list is complete.
     pub listed: Arc<AtomicBool>,
 }
 
-/// What has happened to an object.
+/// The state of an object after a watch event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Presence {
-    /// It has come or changed, and can be looked up.
+    /// Added or changed, and visible in the store.
     Present,
-    /// It has gone.
     Deleted,
 }
 
-/// Keeps the objects of an API, `trim`med, while the watch that it adds is polled, and tells each change of one.
+/// Creates a cache of trimmed objects and appends its watch to `watches`. Calls `notify` for each change.
 pub fn open_cache<K>(
     api: Api<K>,
     config: watcher::Config,
@@ -64,10 +61,9 @@ where
     from_events(watch::events(api, config).map_ok(WatchItem::Event), trim, watches, notify)
 }
 
-/// What a watch tells.
 pub(super) enum WatchItem<K: Resource<DynamicType = ()>> {
     Event(Event<K>),
-    /// As good as gone: nothing is decided on what it was before.
+    /// Treated as deleted, so that no decision is based on its previous state.
     Unreadable(ObjectRef<K>),
 }
 
@@ -103,17 +99,17 @@ where
     cache
 }
 
-/// A copy has no spare capacity. A list that was read from JSON has room for four items at least.
+/// Trims the object, then clones it to release spare capacity: a `Vec` parsed from JSON has capacity for at least four items.
 fn shrink<K: Clone>(object: &mut K, trim: fn(&mut K)) {
     trim(object);
     *object = object.clone();
 }
 
-/// What keeps a store as a watch tells.
+/// Applies watch events to a store.
 struct CacheWriter<K: Resource<DynamicType = ()> + Clone + 'static, F> {
     cache: TypedCache<K>,
     writer: Writer<K>,
-    /// What there was before the list that is coming, and has not been in it so far.
+    /// Objects that were cached before the current relist and have not appeared in it yet.
     unlisted: HashSet<ObjectRef<K>>,
     notify: F,
 }
@@ -123,14 +119,19 @@ where
     K: Resource<DynamicType = ()> + Clone + 'static,
     F: Fn(&K, Presence),
 {
-    /// The first list is shown when it is complete. A later one is worked in as it comes: a second copy would double the memory.
+    /// The initial list becomes visible when it is complete. A relist is applied incrementally, because a second copy would double the
+    /// memory.
     fn apply(&mut self, event: Event<K>) {
         let is_first = !self.cache.listed.load(Ordering::Relaxed);
         match event {
             Event::Init | Event::InitApply(_) if is_first => self.writer.apply_watcher_event(&event),
             Event::InitDone if is_first => {
                 self.writer.apply_watcher_event(&event);
-                self.cache.store.state().iter().for_each(|object| (self.notify)(object, Presence::Present));
+                self.cache
+                    .store
+                    .state()
+                    .iter()
+                    .for_each(|object| (self.notify)(object, Presence::Present));
                 self.cache.listed.store(true, Ordering::Relaxed);
             }
             Event::Init => {
@@ -214,14 +215,14 @@ mod tests {
         };
         let expected = |name: &str, presence, count| vec![(name.to_owned(), presence, count)];
         assert_eq!(send(Event::Init), []);
-        assert_eq!(send(Event::InitApply(tenant("a", "prod"))), [], "it cannot be looked up yet");
+        assert_eq!(send(Event::InitApply(tenant("a", "prod"))), [], "not visible in the store yet");
         assert_eq!(send(Event::InitDone), expected("a", Presence::Present, 1));
         assert_eq!(send(Event::Apply(tenant("b", "prod"))), expected("b", Presence::Present, 2));
         assert_eq!(send(Event::Delete(tenant("b", "prod"))), expected("b", Presence::Deleted, 1));
         for event in [Event::Init, Event::InitApply(tenant("a", "prod")), Event::InitDone] {
-            assert_eq!(send(event), [], "a list that shows nothing new causes no look");
+            assert_eq!(send(event), [], "an unchanged relist triggers no reconcile");
         }
-        // The watch broke, and meanwhile a was deleted.
+        // Tenant `a` was deleted while the watch was down.
         assert_eq!(send(Event::Init), []);
         assert_eq!(send(Event::InitDone), expected("a", Presence::Deleted, 0));
     }

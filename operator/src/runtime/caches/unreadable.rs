@@ -1,7 +1,7 @@
-//! Stored objects that this operator cannot read, such as one with a value that only a newer version knows.
+//! Handles KvClusters and Tenants that this operator cannot deserialize, such as one with a value that only a newer version knows.
 //!
-//! In: a watch of KvClusters or Tenants. Out: the others are kept as ever; the unreadable one is left out, and its status says
-//! `InvalidSpec`. Absent: any deed on it or on what was made for it. Consent needs no spec: `tenant::orphan` enforces it.
+//! An unreadable object is left out of the cache, and its status reports `InvalidSpec`. Other objects are unaffected. The operator does not
+//! act on it or on the objects that it owns. Namespace consent needs no spec, so `tenant::cleanup::orphan` still enforces it.
 
 use std::{borrow::Cow, collections::HashMap, fmt::Debug, sync::Arc, time::Duration};
 
@@ -33,24 +33,24 @@ use crate::{
     },
 };
 
-/// How often statuses that are owed are written. One is owed until the watch shows it.
+/// Interval between status writes. A patch stays pending until the watch shows its result.
 const PATCH_INTERVAL: Duration = Duration::from_secs(2);
-/// An error quotes the value, which may be of any length; characters.
+/// A serde error quotes the value, which can be of any length.
 const MAX_PROBLEM_CHARS: usize = 300;
 
-/// An object, or why it cannot be read. Unlike kube's `DeserializeGuard` it names the field and keeps the status, which records how the
-/// group was formed.
+/// An object, or the reason why it cannot be deserialized. Unlike kube's `DeserializeGuard`, it names the field and preserves the status,
+/// which records how the group was formed.
 #[derive(Clone, Debug)]
 struct Parsed<K>(Result<K, Box<Unreadable>>);
 
 #[derive(Clone, Debug)]
 struct Unreadable {
     metadata: ObjectMeta,
-    /// What to apply to its status; none when that says it already.
+    /// The status patch, or `None` if the status already reports the error.
     patch: Option<Value>,
 }
 
-/// As [`super::typed::keep`].
+/// Like [`super::typed::open_cache`], but skips and reports unreadable objects.
 pub fn open_tolerant<K>(
     api: Api<K>,
     config: watcher::Config,
@@ -109,7 +109,7 @@ async fn write_statuses(client: Client, path: fn(&(), Option<&str>) -> String, p
                 Err(error) => Err(kube::Error::BuildRequest(error)),
             };
             let error = written.err().map(|error| chain(&error));
-            tracing::warn!(path, name, error, "an object cannot be read and is left alone: see its status");
+            tracing::warn!(path, name, error, "cannot read an object, so it is not reconciled: see its status");
         }
     }
 }
@@ -117,7 +117,7 @@ async fn write_statuses(client: Client, path: fn(&(), Option<&str>) -> String, p
 impl<'de, K: DeserializeOwned> Deserialize<'de> for Parsed<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let object = Value::deserialize(deserializer)?;
-        // By way of text: the program has that parser of `K` anyway, and the line of an error names the field.
+        // Parse from text: the binary already contains that parser for `K`, and the line number of an error identifies the field.
         let text = serde_json::to_string_pretty(&object).map_err(serde::de::Error::custom)?;
         match serde_json::from_str(&text) {
             Ok(read) => Ok(Parsed(Ok(read))),
@@ -129,7 +129,7 @@ impl<'de, K: DeserializeOwned> Deserialize<'de> for Parsed<K> {
     }
 }
 
-/// The field at the error's line of indented JSON, and what is wrong with it.
+/// Formats the error with the path of the field at its line in the indented JSON.
 fn describe_error(text: &str, error: &serde_json::Error) -> String {
     let mut path = Vec::new();
     for line in text.lines().take(error.line()) {
@@ -142,7 +142,7 @@ fn describe_error(text: &str, error: &serde_json::Error) -> String {
         }
     }
     let path: Vec<&str> = path.into_iter().map(|(_, name)| name).collect();
-    // The line moves with each write of the status.
+    // Drop the line number, which changes with each status write.
     let error = error.to_string();
     let detail = error.rsplit_once(" at line ").map_or(error.as_str(), |(detail, _)| detail);
     format!("{}: {detail}", path.join(".")).chars().take(MAX_PROBLEM_CHARS).collect()
@@ -154,8 +154,8 @@ impl Unreadable {
         let metadata = ObjectMeta::deserialize(part("/metadata"))?;
         let before = Vec::<Condition>::deserialize(part("/status/conditions")).unwrap_or_default();
         let message =
-            format!("{problem}; this operator cannot read the object and does not obey it: change the field, or upgrade the operator");
-        // The other conditions go: they are no longer kept true.
+            format!("{problem}; this operator cannot read the object and does not reconcile it: change the field, or upgrade the operator");
+        // Drop the other conditions, because nothing keeps them up to date.
         let ready = Observation::new(ConditionType::READY, false, Reason::INVALID_SPEC, message);
         let conditions = transition(&before, vec![ready], metadata.generation, &Time(Timestamp::now()));
         let mut status = part("/status").as_object().cloned().unwrap_or_default();

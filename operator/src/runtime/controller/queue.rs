@@ -1,8 +1,8 @@
-//! The work queue of a controller: which object is looked at next.
+//! A controller's work queue. A key is queued at most once, and is never dequeued while it is being reconciled.
 //!
-//! In: names, each with the cause of its look. Out: each name once, however often it was added, and never while it is being looked at.
-//! Each [`Cause`] has a lane, and the lanes take turns: an edit does not wait for the ten thousand looks that follow a start, and no object
-//! starves. In a lane the namespaces take turns, and none holds more than its [`max_share`] of the workers. Absent: a clock, and the objects.
+//! Each [`Cause`] has its own queue, and the queues are served round-robin. So an edit does not wait for the thousands of reconciles that
+//! follow a start, and no object starves. Within a queue, namespaces are served round-robin, and none gets more than its [`max_share`] of
+//! the workers.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -11,41 +11,41 @@ use std::{
 };
 
 use crate::runtime::{
-    key::Key,
     fair_queue::{FairQueue, max_share},
+    key::Key,
 };
 
-/// Why an object is looked at, the least pressing first.
+/// The reason for a reconcile, in order of increasing priority.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// Nothing is known to have changed since the last look.
+    /// The requeue delay expired, with no known change.
     Timer,
-    /// It has changed, or something that concerns it.
+    /// The object or a related object changed.
     #[default]
     Change,
-    /// Its status does not speak of its spec yet.
+    /// The spec is newer than `status.observedGeneration`.
     Edit,
 }
 
 #[derive(Clone, Copy, Debug)]
 enum State {
-    /// In the lane of this cause, due from this moment.
+    /// Queued for this cause, and due at this time.
     Waiting(Cause, Instant),
-    /// Being looked at now; with a cause if it has changed meanwhile.
+    /// Being reconciled. Holds a cause if the object has changed since the reconcile started.
     Running(Option<Cause>),
 }
 
-/// One entry for each object at most.
+/// Holds at most one entry per object.
 pub struct WorkQueue {
     states: HashMap<Arc<Key>, State>,
-    /// Timers that are not in their lane yet, the earliest first.
+    /// Timers that have not moved to `timers` yet, earliest first.
     delayed: BTreeSet<(Instant, Arc<Key>)>,
     timers: FairQueue,
     changes: FairQueue,
     edits: FairQueue,
-    /// The lanes, the one whose turn it is first.
+    /// Round-robin order of the queues, starting with the next to be served.
     order: [Cause; 3],
-    /// The looks that are under way.
+    /// The reconciles in progress.
     running: Vec<(Cause, Arc<Key>)>,
     workers: usize,
 }
@@ -83,7 +83,8 @@ impl WorkQueue {
         self.states.insert(state.0, state.1);
     }
 
-    /// The next object, and since when it was due; none while none is due or no worker is free. It is running until it is [`WorkQueue::done`].
+    /// Returns the next object with its cause and due time, or `None` if nothing is due or no worker is free. The object counts as running
+    /// until [`WorkQueue::done`].
     pub fn take(&mut self, now: Instant) -> Option<(Key, Cause, Instant)> {
         while self.next_timer().is_some_and(|due| due <= now) {
             let (due, key) = self.delayed.pop_first()?;
@@ -107,7 +108,7 @@ impl WorkQueue {
         None
     }
 
-    /// A look has ended, and the next is due at `again` unless the object has changed meanwhile.
+    /// Marks a reconcile as finished. The object is due again at `requeue_at`, or immediately if it changed in the meantime.
     pub fn done(&mut self, key: Key, requeue_at: Option<Instant>, now: Instant) {
         let Some(State::Running(changed)) = self.states.remove(&key) else {
             return;
@@ -120,18 +121,18 @@ impl WorkQueue {
         }
     }
 
-    /// When time alone may give [`WorkQueue::take`] something.
+    /// Returns the time at which the earliest timer expires.
     pub fn next_timer(&self) -> Option<Instant> {
         self.delayed.first().map(|(due, _)| *due)
     }
 
-    /// How many are due and wait for a worker.
+    /// Returns the number of objects that are due and waiting for a worker.
     pub fn depth(&self, now: Instant) -> usize {
         let due = self.delayed.iter().take_while(|(due, _)| *due <= now).count();
         self.edits.count() + self.changes.count() + self.timers.count() + due
     }
 
-    /// Some workers are kept for what is more pressing: polls of members that do not answer never take all of them.
+    /// Reserves some workers for higher priorities, so that polls of unresponsive members never occupy all of them.
     fn free_workers(&self, cause: Cause) -> usize {
         let limits = [
             (Cause::Timer, self.workers / 4),
@@ -212,7 +213,7 @@ mod tests {
             (0..1_000).for_each(|number| queue.add(key(index * 1_000 + number), cause, now));
             while queue.take(now).is_some() {}
         }
-        assert_eq!(queue.next_timer(), None, "what waits for a worker wakes no one");
+        assert_eq!(queue.next_timer(), None, "objects waiting for a worker set no timer");
         for cause in causes {
             let other = ("other".to_owned(), format!("{cause:?}"));
             queue.add(other.clone(), cause, now);

@@ -1,4 +1,4 @@
-//! Looks and events in a namespace that is being deleted.
+//! Tests of reconciles and events in a terminating namespace.
 
 use std::sync::atomic::AtomicUsize;
 
@@ -12,7 +12,7 @@ use serde_json::json;
 use super::*;
 use crate::runtime::tests::context;
 
-/// Tries to make something at each look.
+/// Tries to create an object on every reconcile.
 struct Creator(Arc<Context>);
 
 impl Reconciler for Creator {
@@ -29,7 +29,7 @@ impl Reconciler for Creator {
     }
 }
 
-/// With the number of requests that were refused.
+/// Returns a context whose API server rejects every request, and a function that counts the requests.
 fn rejecting_context() -> (Arc<Context>, impl Fn() -> usize) {
     let requests = Arc::new(AtomicUsize::new(0));
     let counted = requests.clone();
@@ -66,9 +66,14 @@ async fn terminating_namespace_is_paused_except_for_finalizers() {
     };
     let mut tenant = created_in(2020);
     assert_eq!(reconcile(&tenant).await, Some(terminating::PAUSE));
-    assert!(reconcile(&tenant).await.is_some(), "it may outlast the rest");
+    assert!(reconcile(&tenant).await.is_some(), "the object may outlast the pause");
     assert_eq!(requests(), 1);
-    assert_eq!(context.terminating.remaining_pause(&tenant, Instant::now() + 2 * terminating::PAUSE), None);
+    assert_eq!(
+        context
+            .terminating
+            .remaining_pause(&tenant, Instant::now() + 2 * terminating::PAUSE),
+        None
+    );
     tenant.metadata.deletion_timestamp = tenant.metadata.creation_timestamp.clone();
     assert!(reconcile(&tenant).await.unwrap() < terminating::PAUSE);
     assert_eq!(requests(), 2);

@@ -1,8 +1,8 @@
-//! The epoch that calls to the members of one cluster carry (docs/adr/0032).
+//! The fencing epoch sent with each call to the members of one cluster (docs/adr/0032).
 //!
-//! In: the term's guard, and the epoch that each member answers with. Out: the epoch to send. A member with a higher one has met either
-//! a successor, or a predecessor whose clock was ahead. The next renewal of the Lease tells which: only then does the epoch rise above the
-//! member's. Absent: other clusters, whose epoch no member of this one can move.
+//! A member that reports a higher epoch has been contacted either by a successor or by a predecessor whose clock was ahead. Only a later
+//! Lease renewal rules out a successor, so only then does the epoch rise above the member's. Each cluster has its own epoch, which members
+//! of other clusters cannot affect.
 
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ pub struct Epoch {
 #[derive(Debug)]
 struct State {
     current: u64,
-    /// A higher one, and when a member told it.
+    /// A higher epoch that a member reported, and the time of the report.
     higher: Option<(u64, Instant)>,
 }
 
@@ -67,7 +67,7 @@ mod tests {
         let sent_before = ClockReading::now();
         epoch.observe(initial + 500);
         guard.renew(sent_before);
-        assert_eq!(epoch.epoch(), initial, "the member may have met a successor");
+        assert_eq!(epoch.epoch(), initial, "a successor may have contacted the member");
         guard.renew(ClockReading::now());
         assert_eq!(epoch.epoch(), initial + 501);
 

@@ -1,6 +1,4 @@
-//! Whether this replica may write now.
-//!
-//! In: the renewals of one term as the Lease's holder. Out: how long a write that begins now may take. Absent: the API server.
+//! Decides from the last Lease renewal whether this replica may write, and how long a write may take.
 
 use std::{
     sync::Arc,
@@ -9,7 +7,7 @@ use std::{
 
 use crate::runtime::locked::Locked;
 
-/// A moment by both clocks: the monotonic one stands still while the machine is suspended, and the time of day may be set back.
+/// A reading of both clocks. The monotonic clock stops while the machine is suspended, and the wall clock may be set back.
 #[derive(Clone, Copy, Debug)]
 pub struct ClockReading {
     monotonic: Instant,
@@ -29,22 +27,22 @@ impl ClockReading {
     }
 }
 
-/// One term as the holder. Clones share it. A later term has another guard, so work left over from this one never writes again.
+/// One term as the Lease holder, shared by all clones. Each term has a new guard, so work left over from an earlier term can never write.
 #[derive(Clone, Debug)]
 pub struct LeaseGuard {
     duration: Duration,
     epoch: u64,
-    /// When the last successful renewal was sent; none once the term is over.
+    /// The send time of the last successful renewal, or `None` once the term has ended.
     renewed: Arc<Locked<Option<ClockReading>>>,
 }
 
-/// A request was stopped because another replica may be active.
+/// A write was blocked because another replica may be active.
 #[derive(Debug, thiserror::Error)]
 #[error("the operator's lease is not held: another replica may be active")]
 pub struct NotHeld;
 
 impl LeaseGuard {
-    /// A term on a Lease of this duration, acquired by a request that was sent at `begun`.
+    /// Starts a term on a Lease that was acquired by a request sent at `sent_at`.
     pub fn new(duration: Duration, sent_at: ClockReading) -> Self {
         let unix = sent_at.wall.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         LeaseGuard {
@@ -54,21 +52,19 @@ impl LeaseGuard {
         }
     }
 
-    /// When the term began, Unix milliseconds. Unlike a counter in the Lease, it goes on rising when the Lease is deleted or restored.
+    /// Returns the start of the term in Unix milliseconds. Unlike a counter in the Lease, it keeps rising if the Lease is deleted or
+    /// restored.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// For how long writes may still begin: two thirds of the duration from the last renewal.
+    /// Returns the time left in which writes may start. The window is two thirds of the Lease duration from the last renewal.
     pub fn remaining(&self) -> Duration {
         let renewed = *self.renewed.lock();
         renewed.map_or(Duration::ZERO, |renewed| (self.duration * 2 / 3).saturating_sub(renewed.elapsed()))
     }
 
-    /// How long a write that begins now may take, so that it has ended before a standby takes over.
-    ///
-    /// # Errors
-    /// [`NotHeld`]
+    /// Returns the timeout for a write that starts now, so that it ends before a standby takes over.
     pub fn check(&self) -> Result<Duration, NotHeld> {
         match self.remaining() {
             Duration::ZERO => Err(NotHeld),
@@ -76,7 +72,7 @@ impl LeaseGuard {
         }
     }
 
-    /// Whether the API server has confirmed this term in answer to a request sent after `moment`.
+    /// Whether a renewal that was sent after `time` has succeeded.
     pub fn is_confirmed_after(&self, time: Instant) -> bool {
         self.renewed.lock().is_some_and(|renewed| renewed.monotonic > time)
     }
@@ -116,6 +112,6 @@ mod tests {
     #[test]
     fn either_clock_expires_the_guard() {
         assert!(renewed_ago(0, 60).check().is_err(), "the machine was suspended");
-        assert!(renewed_ago(9, 0).check().is_err(), "the time of day was set back");
+        assert!(renewed_ago(9, 0).check().is_err(), "the wall clock was set back");
     }
 }

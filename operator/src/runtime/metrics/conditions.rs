@@ -1,4 +1,4 @@
-//! The conditions of each KvCluster, read from the cache at a scrape: a cluster that is gone leaves no series behind.
+//! Exports the conditions of each KvCluster. They are read from the cache on each scrape, so a deleted cluster leaves no series behind.
 
 use std::fmt;
 
@@ -25,7 +25,7 @@ impl Collector for ConditionsCollector {
                     ("status", &condition.status),
                     ("reason", &condition.reason),
                 ];
-                // A status that was written by hand must not spoil the scrape of all others.
+                // A manually edited status must not corrupt the whole scrape.
                 if !labels.iter().any(|(_, value)| value.contains(['"', '\\', '\n'])) {
                     family.encode_family(&labels)?.encode_gauge(&1_i64)?;
                 }

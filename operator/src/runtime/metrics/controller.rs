@@ -12,7 +12,7 @@ const BUCKET_SECONDS: [f64; 13] = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0
 type Labels = Vec<(&'static str, String)>;
 type Histograms = Family<Labels, Histogram, fn() -> Histogram>;
 
-/// Those of all controllers.
+/// The metric families shared by all controllers.
 pub struct ControllerFamilies {
     results: Family<Labels, Counter>,
     errors: Family<Labels, Counter>,
@@ -26,7 +26,6 @@ pub struct ControllerFamilies {
     work_time: Histograms,
 }
 
-/// Those of one.
 pub struct ControllerMetrics {
     pub succeeded: Counter,
     pub requeued: Counter,
@@ -56,19 +55,19 @@ impl ControllerFamilies {
         let runtime = registry.sub_registry_with_prefix("controller_runtime");
         runtime.register("reconcile", "Reconciliations, by result", all.results.clone());
         runtime.register("reconcile_errors", "Reconciliations that failed", all.errors.clone());
-        runtime.register("reconcile_time_seconds", "How long a reconciliation took", all.time.clone());
-        runtime.register("active_workers", "Reconciliations under way", all.workers.clone());
-        runtime.register("max_concurrent_reconciles", "How many may be under way", all.max_workers.clone());
+        runtime.register("reconcile_time_seconds", "Duration of a reconciliation", all.time.clone());
+        runtime.register("active_workers", "Reconciliations in progress", all.workers.clone());
+        runtime.register("Limit of active workers", "How many may be under way", all.max_workers.clone());
         let queue = registry.sub_registry_with_prefix("workqueue");
-        queue.register("depth", "Objects that wait for a worker", all.depth.clone());
+        queue.register("depth", "Objects waiting for a worker", all.depth.clone());
         queue.register("adds", "Objects that were queued", all.adds.clone());
         queue.register("retries", "Objects that were queued again after a failure", all.retries.clone());
-        queue.register("queue_duration_seconds", "How long an object waited", all.queue_time.clone());
-        queue.register("work_duration_seconds", "How long an object was worked on", all.work_time.clone());
+        queue.register("queue_duration_seconds", "Time spent in the queue", all.queue_time.clone());
+        queue.register("work_duration_seconds", "Time spent processing an object", all.work_time.clone());
         all
     }
 
-    /// Every series is there from now on, so that the first error is a rise.
+    /// Creates every series at zero, so that the first error shows as an increase.
     pub fn for_kind(&self, kind: &str, workers: u16) -> ControllerMetrics {
         let name = kind.to_lowercase();
         let labels = vec![("controller", name.clone())];
@@ -107,7 +106,7 @@ impl ControllerMetrics {
     }
 }
 
-/// A standby has no queue.
+/// Resets the gauges, because a standby has no queue.
 impl Drop for ControllerMetrics {
     fn drop(&mut self) {
         self.workers.set(0);

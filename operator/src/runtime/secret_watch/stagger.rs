@@ -1,7 +1,7 @@
-//! The watches of many namespaces take turns, because each open one holds a connection of some 60 KiB.
+//! Staggers the Secret watches when there are many namespaces, because each open watch holds a connection of about 60 KiB.
 //!
-//! In: a client. Out: one whose watches, while there are many, begin once in [`PERIOD`] and end after a few seconds. Each resumes from the
-//! version at which the last ended, so a change is seen later, but never missed. Absent: other requests, which pass at once.
+//! Each watch then starts once per [`PERIOD`] and ends after a few seconds. It resumes from the last resource version, so a change is
+//! delayed but never missed. Other requests are not delayed.
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
@@ -18,13 +18,13 @@ use tower::{BoxError, Service};
 
 use crate::runtime::secret_changes::SecretChanges;
 
-/// So many namespaces are watched without a pause.
+/// Up to this many namespaces are watched continuously.
 const MAX_CONTINUOUS: usize = 64;
 const PERIOD: Duration = Duration::from_secs(30);
-/// kube gives a watch 25 s to start, of which the request may take 10 s. A watch whose turn is further away than this gets an empty
-/// response after a delay, and kube starts it again from the same version.
+/// kube gives a watch 25 s to start, of which the request may take 10 s. A watch whose slot is further away than this gets an empty
+/// response after a delay, and kube restarts it from the same version.
 const MAX_DELAY: Duration = Duration::from_secs(10);
-/// The API server sends a bookmark 2 s before the end, on a timer of 1 s. Without one the version would grow too old to resume from.
+/// The API server sends a bookmark 2 s before the end, on a 1 s timer. Without a bookmark the version would become too old to resume from.
 const SLOT_TIMEOUT: &str = "timeoutSeconds=4";
 
 pub fn wrap(client: Client, secrets: Arc<SecretChanges>) -> Client {
@@ -60,7 +60,7 @@ impl Service<Request<Body>> for StaggerService {
         Box::pin(async move {
             if let Some((wait, uri)) = slot {
                 if wait > MAX_DELAY {
-                    // Half, so that the next start is well before the turn.
+                    // Half, so that the next start is well before the slot.
                     tokio::time::sleep(MAX_DELAY / 2).await;
                     return Ok(Response::new(Body::empty()));
                 }
@@ -72,7 +72,8 @@ impl Service<Request<Body>> for StaggerService {
     }
 }
 
-/// How long a watch waits for its turn, and its shortened form. Each namespace has a place in the round, so that they do not come at once.
+/// Returns the delay until a watch's slot, and its URI with the short timeout. Slots are hashed by namespace to spread them over the
+/// period.
 fn next_slot(uri: &Uri, now: Duration) -> Option<(Duration, Uri)> {
     let query = uri.query().filter(|query| query.contains("watch=true"))?;
     let timeout = query.split('&').find(|parameter| parameter.starts_with("timeoutSeconds="))?;
@@ -95,7 +96,7 @@ mod tests {
     use super::*;
     use crate::runtime::{locked::Locked, watch};
 
-    /// kube drops a watch that has not started in time, and the namespace then loses its turn.
+    /// kube drops a watch that has not started in time, and the namespace would then miss its slot.
     #[tokio::test(start_paused = true)]
     async fn slow_watch_runs_in_every_period() {
         const PERIODS: u32 = 10;
@@ -122,7 +123,7 @@ mod tests {
             let served = *served.lock();
             assert!(
                 (PERIODS - 1..=PERIODS).contains(&served),
-                "{served} turns when a start takes {seconds} s"
+                "{served} watches when a start takes {seconds} s"
             );
         }
     }

@@ -1,4 +1,4 @@
-//! Takeover of the tokens and the Secret of an earlier Tenant with the same namespace and name.
+//! Adopts the tokens and the Secret of an earlier Tenant with the same namespace and name.
 //!
 //! Members bind tokens to the uid in the tenant's configuration. A restored Tenant has a new uid, so it records the stored one in
 //! `status.predecessorUid` and keeps using that. The proof is a Secret without a controller that holds a valid token. A normal deletion
@@ -28,15 +28,15 @@ use crate::{
     },
     tenant::{
         names::{TenantNames, is_own},
-        observe::{input::ReconcileInput, fetch::TenantObservation},
+        observe::{fetch::TenantObservation, input::ReconcileInput},
     },
 };
 
 /// Records the predecessor's uid in status if its Secret holds a valid token. Returns whether status was written.
 ///
 /// # Errors
-/// [`Error::Kubernetes`]; [`Error::Stale`]; those of reading the signing key. The caller must not place the Tenant then, because that
-/// would revoke the tokens.
+/// Fails if a read or the status write fails, or the input is stale. The caller must not place the Tenant then, because that would revoke
+/// the tokens.
 pub async fn inherit_tokens(observed: &TenantObservation<'_>) -> Result<bool, Error> {
     let ReconcileInput { shared, tenant, names, .. } = observed.input;
     let (Some(cluster), Some(stored), Some(shard)) = (&observed.cluster, observed.lookup.stored(), observed.lookup.shard()) else {
@@ -47,14 +47,14 @@ pub async fn inherit_tokens(observed: &TenantObservation<'_>) -> Result<bool, Er
     }
     let context = &shared.context;
     let secret = shared.bindings.with(&names.namespace, read(context, names)).await?;
-    // The Secret is the Tenant's own already if its status was erased after an adoption.
+    // The Tenant already controls the Secret if its status was erased after an adoption.
     let is_controlled =
         |secret: &Secret| controller(&secret.metadata).is_some_and(|owner| Some(&owner.uid) == tenant.metadata.uid.as_ref());
     let Some(secret) = secret.filter(|secret| is_orphan(secret, names) || is_controlled(secret)) else {
         return Ok(false);
     };
     let cluster_id = cluster.status.as_ref().and_then(|status| status.cluster_id.as_deref());
-    let cluster_id = cluster_id.ok_or_else(|| Error::Pending("the cluster has no identity yet".to_owned()))?;
+    let cluster_id = cluster_id.ok_or_else(|| Error::Pending("the cluster has no id yet".to_owned()))?;
     let signer = shared.signers.get(cluster).await?;
     if !holds_valid_token(&secret, claims(cluster_id, stored, shard), stored, &signer) {
         return Ok(false);
@@ -75,10 +75,8 @@ pub async fn inherit_tokens(observed: &TenantObservation<'_>) -> Result<bool, Er
     Ok(true)
 }
 
-/// Makes the Tenant the controller of its Secret if that is an orphan of the same tenant. Returns whether it did.
-///
-/// # Errors
-/// [`Error::Kubernetes`]; [`Error::Pending`] if the Tenant is being deleted.
+/// Makes the Tenant the controller of its Secret if that is an orphan of the same tenant. Returns whether it did. Fails with
+/// [`Error::Pending`] if the Tenant is being deleted.
 pub async fn adopt_secret(input: &ReconcileInput<'_>) -> Result<bool, Error> {
     let ReconcileInput { shared, tenant, names, .. } = input;
     let Some(secret) = read(&shared.context, names).await?.filter(|secret| is_orphan(secret, names)) else {

@@ -1,6 +1,5 @@
-//! How loaded the shards of a cluster are, with the tenants that were just sent to them.
-//!
-//! In: the members' reports. Out: the shard for a new tenant. Absent: whether the name is free.
+//! Chooses the least loaded shard for a new tenant, from the members' reports and the assignments made since. The caller checks that the
+//! name is free.
 
 use std::{
     collections::HashMap,
@@ -12,14 +11,14 @@ use kvfleet_api::admin::MemberReport;
 
 use crate::runtime::{key::Key, locked::Locked};
 
-/// How long the members' figures are counted on from.
+/// Maximum age of the members' reports before they are fetched again.
 const LOAD_TTL: Duration = Duration::from_secs(5);
-/// How long a name keeps its shard: far longer than a write can be under way, or a cache behind.
+/// Time for which a name keeps its shard. Far longer than a write can be in flight or a cache can lag.
 const ASSIGNMENT_TTL: Duration = Duration::from_secs(600);
-/// A volume with less than one part in so many free is nearly full.
+/// A volume is nearly full if less than `1 / MIN_FREE_DIVISOR` of it is free.
 const MIN_FREE_DIVISOR: u64 = 5;
 
-/// The least is the best: the fields are in the order of their weight.
+/// The smallest value is the best shard. Fields are in order of priority for the derived `Ord`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ShardLoad {
     is_unknown: bool,
@@ -41,7 +40,7 @@ impl ShardLoad {
     }
 }
 
-/// A ledger for each cluster of several shards. It is held while the members are asked.
+/// One balancer per multi-shard cluster. Its lock is held while the members' reports are fetched.
 #[derive(Default)]
 pub struct Balancers(Locked<HashMap<Key, Arc<tokio::sync::Mutex<Balancer>>>>);
 
@@ -50,7 +49,7 @@ impl Balancers {
         self.0.lock().entry(cluster.clone()).or_default().clone()
     }
 
-    /// The cluster is gone or is another.
+    /// Drops the state of a cluster that was deleted or replaced.
     pub fn forget(&self, cluster: &Key) {
         self.0.lock().remove(cluster);
     }
@@ -60,7 +59,7 @@ impl Balancers {
 pub struct Balancer {
     updated_at: Option<Instant>,
     loads: Vec<ShardLoad>,
-    /// By tenant name, for [`ASSIGNMENT_TTL`].
+    /// Shard and assignment time by tenant name, kept for [`ASSIGNMENT_TTL`].
     assignments: HashMap<String, (u32, Instant)>,
 }
 
@@ -74,7 +73,7 @@ impl Balancer {
         (self.loads, self.updated_at) = (loads, Some(now));
     }
 
-    /// The shard that was chosen for this name before, here or in a status (`intended`); else the least loaded one.
+    /// Returns the shard already assigned to this name, here or in a Tenant's status (`intended`), or else the least loaded one.
     pub fn choose(&mut self, name: &str, intended: Option<u32>, now: Instant) -> u32 {
         let existing = self.assignments.get(name).map(|(shard, _)| *shard).or(intended);
         let shard = existing.unwrap_or_else(|| {
@@ -124,7 +123,7 @@ mod tests {
         balancer.update(vec![load(0, 1, 50), load(1, 0, 50)], now);
         assert_eq!(balancer.choose("acme", None, now), 1);
         balancer.update(vec![load(0, 1, 50), load(1, 9, 50)], now + LOAD_TTL);
-        assert_eq!(balancer.choose("acme", None, now), 1, "a rival, or a second try");
+        assert_eq!(balancer.choose("acme", None, now), 1, "a competing Tenant, or a retry");
         assert_eq!(balancer.choose("other", Some(1), now), 1, "as an earlier operator intended");
         balancer.update(Vec::new(), now + ASSIGNMENT_TTL);
         assert!(balancer.assignments.is_empty());

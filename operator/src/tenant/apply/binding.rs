@@ -1,7 +1,7 @@
-//! The operator's right to work with Secrets, one namespace at a time: there for as long as the namespace holds a Tenant.
+//! Manages the RoleBinding `kvfleet-tenants`, which grants the operator access to the Secrets of a namespace while it holds a Tenant, and
+//! starts the namespace's Secret watch.
 //!
-//! In: namespaces. Out: the RoleBinding `kvfleet-tenants`, and the namespaces whose Secrets can be watched. Absent: where the operator is
-//! told its namespaces: there the chart has made the bindings, and the operator may not touch them.
+//! With `watchNamespaces`, the chart creates the bindings and the operator must not modify them.
 
 use std::{
     collections::HashSet,
@@ -34,11 +34,11 @@ pub struct RoleBindings {
 
 #[derive(Default)]
 struct State {
-    /// Where the right is, as far as is known.
+    /// Namespaces in which the permission is believed to be in effect.
     bound: HashSet<String>,
-    /// Where a binding was made or found, and has not been deleted.
+    /// Namespaces in which a binding was created or discovered, and not deleted since.
     existing: HashSet<String>,
-    /// Whether bindings have been looked for: those of an operator before this one, and one whose answer was lost.
+    /// Whether existing bindings have been listed. The list finds those of a previous operator, and those whose creation response was lost.
     is_discovered: bool,
 }
 
@@ -50,12 +50,8 @@ impl RoleBindings {
         }
     }
 
-    /// Carries out what needs the right, which is given first and then taken to be there until a Secret is denied: then the binding has
-    /// been taken away, and the next attempt gives it again. A quota or an admission policy says no with the same code, and no binding
-    /// helps against it.
-    ///
-    /// # Errors
-    /// [`Error::Kubernetes`], and those of `work`.
+    /// Ensures the binding, then runs `work`. The binding is assumed to exist until RBAC denies a request, and the next call then recreates
+    /// it. A quota or an admission policy rejects with the same status code, but does not invalidate the binding.
     pub async fn with<T>(&self, namespace: &str, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         self.ensure(namespace).await?;
         let result = work.await;
@@ -79,18 +75,18 @@ impl RoleBindings {
         Ok(())
     }
 
-    /// Gives the right again after it was taken away by hand.
+    /// Recreates a binding that was deleted manually.
     pub async fn restore(&self, namespace: &str) {
         self.state.lock().bound.remove(namespace);
         if let Err(error) = self.ensure(namespace).await {
-            tracing::debug!(namespace, error = %chain(&error), "the right on Secrets could not be given again");
+            tracing::debug!(namespace, error = %chain(&error), "cannot restore the RoleBinding for Secrets");
         }
     }
 
-    /// Finds the bindings that an operator before this one made: the last Tenant of a namespace may have gone while none ran.
+    /// Lists the bindings of a previous operator, because the last Tenant of a namespace may have been deleted while none ran.
     async fn discover(&self) -> Result<(), Error> {
         let api: Api<RoleBinding> = Api::all(self.context.client.clone());
-        // The right to list is given for this name alone, and only a question for this name is answered.
+        // RBAC allows listing only this name, so the request must select it.
         let params = ListParams::default()
             .fields(&format!("metadata.name={NAMESPACE_BINDING_TENANTS}"))
             .labels(&format!("{LABEL_MANAGED_BY}={MANAGER}"));
@@ -98,14 +94,18 @@ impl RoleBindings {
             .list_metadata(&params)
             .await
             .map_err(Error::kubernetes(format!("list the RoleBindings {NAMESPACE_BINDING_TENANTS}")))?;
-        self.state.lock().existing.extend(bindings.items.iter().filter_map(ResourceExt::namespace));
+        self.state
+            .lock()
+            .existing
+            .extend(bindings.items.iter().filter_map(ResourceExt::namespace));
         Ok(())
     }
 
-    /// Where the last Tenant has gone, the right goes too. A Tenant that comes at this very moment is denied once, and gives it again.
+    /// Deletes the bindings of namespaces without Tenants. A Tenant that is created concurrently is denied once, and then recreates the
+    /// binding.
     pub async fn remove_unused(&self) {
         let tenants = self.context.caches.tenant_caches();
-        // An empty store holds no Tenant either.
+        // A cache that has not synced would make every namespace appear empty.
         let is_listed = tenants.iter().all(|tenants| tenants.listed.load(Ordering::Relaxed));
         if !self.context.config.watch_namespaces.is_empty() || !is_listed {
             return;
@@ -113,30 +113,30 @@ impl RoleBindings {
         let is_discovered = std::mem::replace(&mut self.state.lock().is_discovered, true);
         if !is_discovered && let Err(error) = self.discover().await {
             self.state.lock().is_discovered = false;
-            tracing::warn!(error = %chain(&error), "bindings that an operator before this one made cannot be looked for");
+            tracing::warn!(error = %chain(&error), "cannot list existing RoleBindings");
         }
         let mut empty = self.state.lock().existing.clone();
         empty.retain(|namespace| !self.context.caches.has_tenants_in(namespace));
         for namespace in empty {
             if let Err(error) = self.remove_from(&namespace).await {
-                tracing::warn!(namespace, error = %chain(&error), "the right on Secrets could not be given back");
+                tracing::warn!(namespace, error = %chain(&error), "cannot delete the RoleBinding for Secrets");
             }
         }
     }
 
     async fn remove_from(&self, namespace: &str) -> kube::Result<()> {
         let tenants: Api<Tenant> = Api::namespaced(self.context.client.clone(), namespace);
-        // The cache may be from before the first of them.
+        // The cache may predate the namespace's first Tenant.
         if !tenants.list_metadata(&ListParams::default().limit(1)).await?.items.is_empty() {
             return Ok(());
         }
         let api: Api<RoleBinding> = Api::namespaced(self.context.client.clone(), namespace);
-        // Before the request, so that a binding which a look makes meanwhile is not forgotten.
+        // Remove the entry before the request, so that a binding that a reconcile creates meanwhile stays tracked.
         self.state.lock().existing.remove(namespace);
         let deleted = api.delete(NAMESPACE_BINDING_TENANTS, &DeleteParams::default()).await;
         self.state.lock().bound.remove(namespace);
         match deleted {
-            Ok(_) => tracing::info!(namespace, "holds no Tenant any more: the right on its Secrets is given back"),
+            Ok(_) => tracing::info!(namespace, "deleted the RoleBinding for Secrets: the namespace has no Tenants"),
             Err(kube::Error::Api(status)) if status.code == 404 => {}
             Err(error) => {
                 self.state.lock().existing.insert(namespace.to_owned());

@@ -1,6 +1,4 @@
-//! The objects of a Tenant: the Secret with its credentials.
-//!
-//! In: names, the tenant as the log has it, the key that signs. Out: typed objects; equal inputs give equal objects. Absent: a client.
+//! Deterministic builders for a Tenant's Kubernetes objects. They use no client.
 
 mod secret;
 

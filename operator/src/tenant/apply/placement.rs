@@ -1,7 +1,6 @@
-//! The tenant's place in the log: there, as validated, and in force.
+//! Stores a validated tenant configuration in the shard's log and waits until the members enforce it.
 //!
-//! In: what was fetched, and whether the cluster takes the tenant. Out: an [`ApplyOutcome`]. What is stored already is not proposed again, so a
-//! quiet Tenant costs the log nothing. Absent: limits and ceilings, which are decided.
+//! An unchanged configuration is not proposed again, so an idle Tenant adds no log entries.
 
 use std::time::{Duration, Instant};
 
@@ -19,13 +18,13 @@ use super::{
 };
 use crate::{
     error::{Error, ErrorKind, chain},
-    runtime::{key::Key, call_limiter::CallTarget},
+    runtime::{call_limiter::CallTarget, key::Key},
     tenant::{
         cleanup::finalizer,
         observe::{
-            input::{ReconcileInput, Confirmation},
             consent::Consent,
-            fetch::{TenantObservation, Lookup},
+            fetch::{Lookup, TenantObservation},
+            input::{Confirmation, ReconcileInput},
             members::ShardMembers,
         },
         shared::SharedState,
@@ -34,37 +33,35 @@ use crate::{
     },
 };
 
-/// How long a reconciliation waits for every member before it says that some are behind. An edit is in force after some milliseconds.
+/// Maximum wait for all members to apply a configuration before the lagging ones are reported. An edit normally takes milliseconds.
 const ENFORCE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The first and the longest pause between two looks.
+/// Initial and maximum delay between two polls of the members.
 const POLL_BACKOFF: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(100));
 
-/// How often a configuration is offered again to members that cannot store it yet: no watch reports their upgrade.
+/// Retry interval for a configuration that the members cannot store yet. No watch reports their upgrade.
 const UPGRADE_RETRY: Duration = Duration::from_secs(15);
 
-/// What the log is to hold.
 struct DesiredConfig {
     validated: ValidatedTenant,
     tokens: ValidTokens,
 }
 
 enum Placement {
-    /// The log has the configuration.
+    /// The configuration is committed.
     Stored {
-        /// As stored.
         status: Box<TenantStatus>,
         /// Members that do not enforce it yet.
         lagging: Vec<String>,
-        /// Whether the storage or the keys in use are above a quota that was just lowered.
+        /// Whether storage or key usage exceeds a quota that was just lowered.
         over_quota: bool,
     },
-    /// The log has given the name to another Tenant.
+    /// Another Tenant owns the name.
     Rejected(TenantRejection),
-    /// The members could not settle it now, and why.
+    /// The write failed with this transient error.
     Unavailable(String),
 }
 
-/// Step 3: brings the tenant to its place. None: its cluster has no turn for it now, so nothing was looked at, and nothing is told.
+/// Places the tenant on a shard. Returns `None` if the cluster's call limiter is busy: nothing was read, so there is nothing to report.
 pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTenant, TenantRejection>) -> Option<ApplyOutcome> {
     let ReconcileInput { shared, tenant, names, .. } = observed.input;
     let finish = |acceptance, current| {
@@ -72,9 +69,9 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
         outcome.report.shard = observed.lookup.shard().unwrap_or_default();
         Some(outcome)
     };
-    // The finalizer is there before the data can be.
+    // The finalizer must exist before any data can.
     if let Err(error) = finalizer::sync(&shared.context.client, tenant).await {
-        // The Tenant's owner can make that write fail, and must not escape a suspension by it.
+        // The Tenant's owner can make this write fail, and must not avoid a suspension that way.
         if let (Some(cluster), Err(rejection)) = (&observed.cluster, &observed.consent) {
             Box::pin(reject(observed, cluster, rejection.clone())).await?;
         } else if let (Some(cluster), Lookup::Reached { members, .. }) = (&observed.cluster, &observed.lookup)
@@ -112,7 +109,7 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
             Err(error) => return Some(ApplyOutcome::failed(error, tenant, names)),
         },
     };
-    // Another uid would make the members refuse an inherited token.
+    // A different uid would make the members reject an inherited token.
     if let Some(own) = observed.lookup.stored_for(tenant) {
         validated.uid.clone_from(&own.config.uid);
     }
@@ -136,7 +133,7 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
             over_quota,
         }) => {
             let is_rotation_postponed = ValidTokens::of(&status) != tokens;
-            // A group of 0.2.0 stores the default rate limit only from the feature level on that enforces it.
+            // A 0.2.0 group stores the default rate limit only once it reaches the feature level that enforces it.
             let requeue = (status.config.limits.rate_limit != rate_limit).then_some(UPGRADE_RETRY);
             let mut outcome = ApplyOutcome::new(Acceptance::Accepted, Some(status), tenant, names);
             outcome.report.requeue = requeue;
@@ -156,7 +153,7 @@ fn may_write(cluster: &KvCluster) -> bool {
     !cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none()
 }
 
-/// Whether the spec takes away access or a token that the log still grants. Stopping a leak does not wait for the finalizer.
+/// Returns whether the spec revokes access or a token that the members still grant. A revocation does not wait for the finalizer.
 fn revokes(tenant: &Tenant, own: &TenantStatus) -> bool {
     let tokens = ValidTokens::of(own);
     let oldest = tokens.generation.saturating_sub(u64::from(tokens.previous.is_some()));
@@ -167,7 +164,7 @@ fn revokes(tenant: &Tenant, own: &TenantStatus) -> bool {
     own.state == TenantState::Active && (narrows || tenant.spec.credentials.min_generation.is_some_and(|min| oldest < min))
 }
 
-/// A Tenant that is rejected, and may have been accepted before.
+/// Handles a rejected Tenant. If it was accepted before, its access and tokens are still updated.
 async fn reject(observed: &TenantObservation<'_>, cluster: &KvCluster, mut rejection: TenantRejection) -> Option<ApplyOutcome> {
     let ReconcileInput { tenant, names, .. } = observed.input;
     let own = observed.lookup.stored_for(tenant);
@@ -188,7 +185,7 @@ async fn reject(observed: &TenantObservation<'_>, cluster: &KvCluster, mut rejec
         _ => {}
     }
     if observed.consent.is_err() {
-        // It gets no figures and no new Secret.
+        // Without consent, the Tenant gets no usage data and no new Secret.
         stored = None;
         rejection.message.push_str(match is_enforced {
             true => "; the tenant is suspended, and its data is kept",
@@ -201,8 +198,8 @@ async fn reject(observed: &TenantObservation<'_>, cluster: &KvCluster, mut rejec
     Some(outcome)
 }
 
-/// The limits that were accepted last stay in force. Access and credentials have no ceiling and follow the spec, so that a leak can always
-/// be stopped. Without consent nothing follows the spec.
+/// Returns the configuration of a rejected Tenant, which keeps its last accepted limits. Access and credentials have no ceiling and follow
+/// the spec, so that a leaked token can always be revoked. Without consent, the tenant is suspended and the spec is ignored.
 fn fallback_config(tenant: &Tenant, cluster: &KvCluster, own: &TenantStatus, consent: &Consent, now: Timestamp) -> DesiredConfig {
     let (access, tokens) = match consent {
         Ok(()) => (resolve::access(&tenant.spec), rotation::desired(tenant, Some(own), now)),
@@ -217,11 +214,16 @@ fn fallback_config(tenant: &Tenant, cluster: &KvCluster, own: &TenantStatus, con
     DesiredConfig { validated, tokens }
 }
 
-/// Has the log hold what is wanted, and waits a moment until every member enforces it.
-async fn store_config(input: &ReconcileInput<'_>, desired: &DesiredConfig, members: &ShardMembers, stored: Option<&TenantStatus>) -> Result<Placement, Error> {
+/// Stores the desired configuration if it differs, and waits briefly until every member enforces it.
+async fn store_config(
+    input: &ReconcileInput<'_>,
+    desired: &DesiredConfig,
+    members: &ShardMembers,
+    stored: Option<&TenantStatus>,
+) -> Result<Placement, Error> {
     let ReconcileInput { shared, tenant, names, .. } = input;
     let (name, validated) = (names.tenant.as_str(), &desired.validated);
-    // A Tenant of the same namespace and name was deleted and made again before the old one was released.
+    // The Tenant was deleted and recreated before the old one was released.
     if let Some(stored) = stored
         && stored.config.uid != validated.uid
         && stored.state == TenantState::Active
@@ -232,8 +234,7 @@ async fn store_config(input: &ReconcileInput<'_>, desired: &DesiredConfig, membe
     let own = stored.filter(|stored| stored.config.uid == validated.uid);
     let mut over_quota = false;
     let (status, is_enforced) = match own {
-        // What was in force everywhere stays so: members go down, but their logs do not go back. Status is believed for its own Tenant
-        // alone.
+        // A revision that every member has applied stays applied, because logs never move back. Status is trusted only for its own Tenant.
         Some(own) if is_up_to_date(own, validated, desired.tokens) => {
             let applied = tenant.status.as_ref().and_then(|status| status.applied_revision);
             (own.clone(), applied == Some(own.revision))
@@ -242,17 +243,22 @@ async fn store_config(input: &ReconcileInput<'_>, desired: &DesiredConfig, membe
             match put_or_postpone(members, name, desired, own, input.confirm().await?).await {
                 Ok(status) => {
                     over_quota = own.is_some_and(|old| falls_below_use(old, &status));
-                    tracing::info!(tenant = validated.owner, name, revision = status.revision, "placed");
+                    tracing::info!(
+                        tenant = validated.owner,
+                        name,
+                        revision = status.revision,
+                        "stored the tenant configuration"
+                    );
                     (status, false)
                 }
                 Err(Error::Member { source, .. }) if source.code() == Some(Code::TenantNameTaken) => {
                     return Ok(Placement::Rejected(TenantRejection {
                         reason: Reason::TENANT_NAME_TAKEN,
-                        // The member's own words name the other Tenant, which may be of another namespace.
+                        // The member's error names the other Tenant, which may be in another namespace.
                         message: format!("another Tenant has just taken the tenant name {name}: choose another tenantName in a new Tenant"),
                     }));
                 }
-                // Of this Tenant alone: the others must not wait for the level of the cluster.
+                // This affects only this Tenant. Recording a failure would make the others wait for the cluster's feature level.
                 Err(Error::Member { source, .. }) if source.code() == Some(Code::NotYetSupported) => {
                     return Err(Error::Pending(source.to_string()));
                 }
@@ -278,7 +284,8 @@ async fn store_config(input: &ReconcileInput<'_>, desired: &DesiredConfig, membe
     })
 }
 
-/// Whether the log has what is wanted. The generations of both objects do not count: many edits concern no member.
+/// Compares the stored and the desired configuration. Ignores the generations of both objects, because many edits do not affect the
+/// members.
 fn is_up_to_date(stored: &TenantStatus, validated: &ValidatedTenant, tokens: ValidTokens) -> bool {
     let TenantConfig {
         uid,
@@ -293,9 +300,9 @@ fn is_up_to_date(stored: &TenantStatus, validated: &ValidatedTenant, tokens: Val
     stored.state == TenantState::Active && same && ValidTokens::of(stored) == tokens
 }
 
-/// The configuration to be stored. A KvCluster that was deleted and made again counts its generations from the beginning, while its volumes
-/// remember the old ones: then what is stored counts. The same holds for a Tenant after a restore of etcd.
-/// Members therefore cannot refuse an old spec: this is safe only on a confirmed basis.
+/// Builds the configuration to store, with generations no lower than the stored ones. A recreated KvCluster restarts its generation while
+/// its volumes keep the old one, and so does a Tenant after an etcd restore. Members therefore cannot reject an outdated spec, so this is
+/// safe only with a confirmed input.
 fn config(DesiredConfig { validated, tokens }: &DesiredConfig, own: Option<&TenantStatus>) -> TenantConfig {
     TenantConfig {
         uid: validated.uid.clone(),
@@ -308,7 +315,8 @@ fn config(DesiredConfig { validated, tokens }: &DesiredConfig, own: Option<&Tena
     }
 }
 
-/// Members of an older program or feature level accept one token only. A rotation would lock programs out, so it waits; the limits do not.
+/// Stores the configuration. Members of an older release or feature level accept only one token, so a rotation would lock clients out. In
+/// that case the rotation is postponed and only the limits are stored.
 async fn put_or_postpone(
     members: &ShardMembers,
     name: &str,
@@ -331,8 +339,8 @@ async fn put_or_postpone(
     members.put(name, &config, confirmation).await
 }
 
-/// Who does not enforce the stored configuration yet. Those that are down are not waited for: the Tenant is looked at again when all have
-/// it.
+/// Waits briefly for all members to apply `revision`, and returns those that have not. Does not wait for members that are down: the Tenant
+/// is requeued once all have applied it.
 async fn await_enforced(shared: &SharedState, tenant: &Tenant, cluster: &Key, members: &ShardMembers, revision: u64) -> Vec<String> {
     let start = Instant::now();
     let shard = &(cluster.clone(), members.shard());
@@ -347,7 +355,7 @@ async fn await_enforced(shared: &SharedState, tenant: &Tenant, cluster: &Key, me
             shared.waiters.add(shard, ObjectRef::from_obj(tenant), revision);
             return lagging;
         }
-        // Members tell no one when they apply: looking is the only way.
+        // Members send no notification when they apply an entry, so poll.
         tokio::time::sleep(delay).await;
         delay = (delay * 2).min(max_delay);
     }
@@ -418,7 +426,7 @@ mod tests {
         };
         let tokens = ValidTokens::of(&stored_tenant());
         assert!(is_up_to_date(&stored(&|status| status.config.generation = 2), &validated, tokens));
-        // The KvCluster was edited four times since, in what concerns no Tenant; or was made again and counts from one.
+        // The KvCluster had four edits that affect no Tenant, or was recreated and restarted its generation.
         for cluster_generation in [5, 9, 50] {
             assert!(is_up_to_date(
                 &stored(&|status| status.config.cluster_generation = cluster_generation),

@@ -1,8 +1,7 @@
-//! Which tokens of a tenant the members must accept now.
+//! Token rotation: computes which tokens of a tenant the members must accept, and when that changes next.
 //!
-//! In: the Tenant, what the log holds, and the time. Out: [`ValidTokens`], and when they change next. Every period counts from the moment at
-//! which the Secret got the token, so neither an operator that is down nor a Secret that cannot be written locks a program out. Absent:
-//! the members' clocks.
+//! Every period starts when the token was written to the Secret, so neither operator downtime nor a failing Secret write locks clients out.
+//! The members' clocks are not used.
 
 use std::time::Duration;
 
@@ -17,7 +16,7 @@ const MAX_OVERLAP: Duration = Duration::from_secs(24 * 3_600);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ValidTokens {
     pub generation: u64,
-    /// When the generation before was issued, while it is accepted too.
+    /// Issue time of the previous generation, while that is still accepted.
     pub previous: Option<u64>,
 }
 
@@ -37,7 +36,7 @@ impl ValidTokens {
     }
 }
 
-/// `stored` is what the log has under the tenant's name, perhaps of a predecessor.
+/// Returns the tokens that must be valid at `now`. `stored` is the tenant stored under this name, which may be a predecessor's.
 pub fn desired(tenant: &Tenant, stored: Option<&TenantStatus>, now: Timestamp) -> ValidTokens {
     let min = tenant.spec.credentials.min_generation.unwrap_or(1);
     let Some(stored) = stored else { return ValidTokens::only(min) };
@@ -49,7 +48,9 @@ pub fn desired(tenant: &Tenant, stored: Option<&TenantStatus>, now: Timestamp) -
     if tokens.generation == min {
         tokens.previous = None;
     }
-    let Some(written) = written_status(tenant, stored) else { return tokens };
+    let Some(written) = written_status(tenant, stored) else {
+        return tokens;
+    };
     if written.previous_valid_until.as_ref().is_none_or(|until| until.0 <= now) {
         tokens.previous = None;
     }
@@ -62,7 +63,7 @@ pub fn desired(tenant: &Tenant, stored: Option<&TenantStatus>, now: Timestamp) -
     tokens
 }
 
-/// What status says once the Secret holds the token of `stored`.
+/// Returns the credentials status to report once the Secret holds the token of `stored`.
 pub fn delivered_status(tenant: &Tenant, stored: &TenantStatus, now: Timestamp) -> CredentialsStatus {
     let mut status = written_status(tenant, stored).cloned().unwrap_or_else(|| {
         let overlap = period(tenant).map_or(MAX_OVERLAP, |period| (period / 2).min(MAX_OVERLAP));
@@ -78,14 +79,14 @@ pub fn delivered_status(tenant: &Tenant, stored: &TenantStatus, now: Timestamp) 
     status
 }
 
-/// How long until the overlap ends, or else until the next rotation.
+/// Returns the time until the overlap ends, or else until the next rotation.
 pub fn next_change(tenant: &Tenant, written: &CredentialsStatus, now: Timestamp) -> Option<Duration> {
     let until = written.previous_valid_until.as_ref().map(|until| until.0);
     let due = until.or_else(|| next_rotation(tenant, written))?;
     Some(Duration::try_from(due.duration_since(now)).unwrap_or_default())
 }
 
-/// None until the Secret has had the current token.
+/// Returns `None` until the current token has been written to the Secret.
 fn written_status<'a>(tenant: &'a Tenant, stored: &TenantStatus) -> Option<&'a CredentialsStatus> {
     let written = tenant.status.as_ref()?.credentials.as_ref();
     written.filter(|written| written.generation == stored.config.credential_generation)
@@ -115,7 +116,7 @@ mod tests {
         stored
     }
 
-    /// Its Secret got the token of `stored` at hour 0.
+    /// Returns a Tenant whose Secret received the token of `stored` at hour 0.
     fn tenant(credentials: &str, stored: &TenantStatus) -> Tenant {
         let mut tenant = fixtures::tenant("name: acme, uid: u1", &format!("credentials: {{{credentials}}}"));
         tenant.status.get_or_insert_default().credentials = Some(delivered_status(&tenant, stored, hour(0)));
@@ -138,7 +139,7 @@ mod tests {
         assert_eq!(desired(&tenant("", &second), Some(&second), hour(99_999)), ValidTokens::only(2));
     }
 
-    /// The operator stopped between the log and the Secret, for a long time.
+    /// The operator was down for a long time between the write to the log and the write to the Secret.
     #[test]
     fn the_token_in_the_secret_is_never_revoked_by_time() {
         let (tenant, second) = (tenant("rotateEvery: 10h", &stored(1, None)), stored(2, Some(5)));
@@ -178,7 +179,7 @@ mod tests {
             assert_eq!((accepts(Some(5)), accepts(None)), (during, after), "{generation} {issued_at}");
         }
         let body = serde_json::to_string(&stored(3, None).config).unwrap();
-        assert!(!body.contains("previous"), "an older member refuses unknown fields");
+        assert!(!body.contains("previous"), "an older member rejects unknown fields");
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! Which shard holds a tenant, and which one takes a new one.
+//! Finds the shard that holds a tenant, or assigns one to a new tenant.
 //!
-//! In: the status of the KvCluster, and what its shards hold. Out: the members of one shard. The shards' logs are the truth: a tenant is placed
-//! only after every shard has said that it does not hold the name. Absent: routes of requests, which are in the tokens; moves.
+//! The shards' logs are the source of truth: a tenant is placed only after every shard has confirmed that it does not hold the name.
+//! Tenants never move between shards. Requests are routed by the shard in the token, not here.
 
 use std::time::Instant;
 
@@ -23,27 +23,27 @@ use serde_json::json;
 use super::balancer::ShardLoad;
 use crate::{
     error::Error,
-    runtime::{context::Context, key::key, call_limiter::CallTarget},
+    runtime::{call_limiter::CallTarget, context::Context, key::key},
     tenant::observe::{input::ReconcileInput, members::ShardMembers},
 };
 
-/// A slow start is Degraded for a while too, and a placement is final. The survey finds the Tenants whose wait is over.
+/// Time for which a cluster must be Degraded before an unformed shard counts as stuck. A slow start is Degraded for a while too, and
+/// placement is final. The resync requeues the Tenants whose wait has ended.
 const STUCK_SECONDS: i64 = 120;
 
-/// Where a name is.
 pub enum NameLocation {
-    /// The shard that holds it, and what; or any shard, when every one has said that it does not.
+    /// The shard that holds the name, with the stored tenant; or any shard, if all have confirmed that the name is free.
     Shard(ShardMembers, Option<Box<TenantStatus>>),
-    /// A shard that may hold it was not asked, and why.
+    /// A shard that may hold the name was not queried, for this reason.
     Unknown(String),
 }
 
-/// The shard that a Tenant's status names: where it was placed, or was about to be.
+/// Returns the shard in the Tenant's status, on which it was placed or was about to be.
 pub fn recorded_shard(tenant: &Tenant) -> Option<u32> {
     tenant.status.as_ref()?.shard
 }
 
-/// Every shard that the cluster has or is about to have.
+/// Returns the indexes of all existing and requested shards.
 pub fn shards(cluster: &KvCluster) -> std::ops::Range<u32> {
     let listed = cluster.status.as_ref().map_or(0, |status| status.shards.len());
     0..u32::try_from(cluster.spec.shards)
@@ -51,7 +51,7 @@ pub fn shards(cluster: &KvCluster) -> std::ops::Range<u32> {
         .max(u32::try_from(listed).unwrap_or(1))
 }
 
-/// The condition Available of one shard. The only shard of a cluster has none of its own.
+/// Returns a shard's `Available` condition. A single-shard cluster has only the cluster-level condition.
 pub fn available_condition(cluster: &KvCluster, index: u32) -> Option<&Condition> {
     let status = cluster.status.as_ref()?;
     let conditions = match (index, status.shards.as_slice()) {
@@ -62,11 +62,8 @@ pub fn available_condition(cluster: &KvCluster, index: u32) -> Option<&Condition
     find(conditions, ConditionType::AVAILABLE)
 }
 
-/// Whether the members of a shard can be expected to answer: the KvCluster's own reconciliation asks them anyway, so no Tenant has to find it
-/// out.
-///
-/// # Errors
-/// Why they cannot.
+/// Checks whether a shard's members are expected to respond, and returns the reason if not. Uses the KvCluster's status, because its
+/// controller probes the members anyway.
 pub fn availability(cluster: &KvCluster, index: u32) -> Result<(), String> {
     let subject = || match shards(cluster).len() {
         1 => format!("the KvCluster {}", cluster.name_any()),
@@ -79,12 +76,12 @@ pub fn availability(cluster: &KvCluster, index: u32) -> Result<(), String> {
     }
 }
 
-/// The shards that can be asked.
 pub fn available_shards(cluster: &KvCluster) -> Vec<u32> {
     shards(cluster).filter(|shard| availability(cluster, *shard).is_ok()).collect()
 }
 
-/// Whether a shard that was added is not formed, in a cluster that needs a person: `shards` cannot be set back, so it may stay so for long.
+/// Returns whether an added shard is still unformed in a cluster that needs manual intervention. `shards` cannot be decreased, so this can
+/// last long.
 pub fn is_stuck(cluster: &KvCluster, index: u32) -> bool {
     let Some(status) = &cluster.status else { return false };
     let is_started = status
@@ -96,14 +93,14 @@ pub fn is_stuck(cluster: &KvCluster, index: u32) -> bool {
     index > 0 && !is_started && degraded.is_some_and(|degraded| degraded.status == ConditionStatus::True.as_str())
 }
 
-/// Why the silence of the serving shards does not show that a name is free. A shard on its way is waited for, because it is the least loaded;
-/// one that is stuck and has no data is not.
+/// Returns why a name may be taken although no available shard holds it. Placement waits for a starting shard, which is the least loaded,
+/// but not for one that is stuck and has no data.
 fn unqueried_reason(cluster: &KvCluster, has_data: impl Fn(u32) -> bool) -> Option<String> {
     let mut relevant = shards(cluster).filter(|shard| !is_stuck(cluster, *shard) || has_data(*shard));
     relevant.find_map(|shard| availability(cluster, shard).err())
 }
 
-/// By its volume claims: a KvCluster that is made again has shards that are not formed by its status, and hold tenants.
+/// Decides by the shard's volume claims, because a recreated KvCluster has shards that hold tenants although status shows them as unformed.
 fn has_data(context: &Context, cluster: &KvCluster, shard: u32) -> bool {
     let id = cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref());
     context.caches.claims(&key(cluster)).iter().any(|claim| {
@@ -112,14 +109,14 @@ fn has_data(context: &Context, cluster: &KvCluster, shard: u32) -> bool {
     })
 }
 
-/// Why no member need be asked for this Tenant now.
+/// Returns the reason why no member can be queried for this Tenant now, if any.
 pub fn unavailable_reason(cluster: &KvCluster, tenant: &Tenant) -> Option<String> {
     let own = recorded_shard(tenant).filter(|shard| shards(cluster).contains(shard) && !is_stuck(cluster, *shard));
     let needed = own.or_else(|| available_shards(cluster).first().copied());
     availability(cluster, needed.unwrap_or(0)).err()
 }
 
-/// Where to look for the name: on the Tenant's own shard, so that no other is needed for a tenant that is placed; then on all.
+/// Returns the targets to search for the name: first the Tenant's own shard, so that a placed tenant depends on no other, then all shards.
 pub fn search_targets(cluster: &KvCluster, tenant: &Tenant) -> (Option<CallTarget>, CallTarget) {
     if shards(cluster).len() == 1 {
         return (None, CallTarget::Shard(0));
@@ -128,8 +125,7 @@ pub fn search_targets(cluster: &KvCluster, tenant: &Tenant) -> (Option<CallTarge
     (own.map(CallTarget::Shard), CallTarget::All)
 }
 
-/// # Errors
-/// [`Error::Member`]; [`Error::Waits`]
+/// Looks up a tenant name on the available shards that `target` selects.
 pub async fn find_name(context: &Context, cluster: &KvCluster, target: CallTarget, name: &str) -> Result<NameLocation, Error> {
     let (read_from, others): (Vec<u32>, Vec<u32>) = available_shards(cluster)
         .into_iter()
@@ -141,7 +137,7 @@ pub async fn find_name(context: &Context, cluster: &KvCluster, target: CallTarge
             None => any = Some(members),
         }
     }
-    // A write that an earlier operator left under way may have put the name on a second shard. No token was made for that one, so it is empty.
+    // An in-flight write of a previous operator may have put the name on a second shard. No token was issued for that copy, so it is empty.
     if let Some((members, stored)) = holders.into_iter().max_by_key(|(_, stored)| stored.usage.keys) {
         return Ok(NameLocation::Shard(members, Some(Box::new(stored))));
     }
@@ -151,7 +147,7 @@ pub async fn find_name(context: &Context, cluster: &KvCluster, target: CallTarge
     Ok(match (unqueried_reason(cluster, |shard| has_data(context, cluster, shard)), any) {
         (None, Some(members)) => NameLocation::Shard(members, None),
         (cause, _) => NameLocation::Unknown(format!(
-            "every shard must say whether it holds the tenant, and {}",
+            "every shard must confirm whether it holds the tenant, but {}",
             cause.unwrap_or_default()
         )),
     })
@@ -163,11 +159,9 @@ async fn read(context: &Context, cluster: &KvCluster, shard: u32, name: &str) ->
     Ok((members, stored))
 }
 
-/// The shard for a name that no shard holds. It is written into the Tenant's status first: a write whose outcome is unknown is then repeated on
-/// the same shard, also by the next operator, and by another Tenant that claims the name, so that one log decides between them.
-///
-/// # Errors
-/// [`Error::Kubernetes`]; [`Error::Waits`]; [`Error::Stale`]
+/// Assigns a shard to a name that no shard holds. The shard is written to the Tenant's status first. A write with an unknown outcome is
+/// then retried on the same shard, also by the next operator or by another Tenant that claims the name, so that one log decides between
+/// them.
 pub async fn assign(input: &ReconcileInput<'_>, cluster: &KvCluster) -> Result<ShardMembers, Error> {
     let ReconcileInput { shared, tenant, names, .. } = input;
     let (context, serving) = (&*shared.context, available_shards(cluster));
@@ -215,7 +209,7 @@ mod tests {
     use super::*;
     use crate::tenant::fixtures::tenant;
 
-    /// Two shards, of which the first serves.
+    /// Returns a cluster with two shards, of which the first is available.
     fn cluster(formation: &str, available: &str, degraded: &str) -> KvCluster {
         let condition = |type_, status| json!([{"type": type_, "status": status, "reason": "R", "message": "m", "lastTransitionTime": "2020-01-01T00:00:00Z"}]);
         let shards = [

@@ -1,6 +1,5 @@
-//! The keys that sign tokens, one for each cluster.
-//!
-//! In: the Secret `<cluster>-jwt`. Out: a [`Signer`], kept until the Secret changes: many Tenants want the same one. Absent: the making of keys.
+//! Caches each cluster's token [`Signer`], loaded from the Secret `<cluster>-jwt`, until that Secret changes. All Tenants of a cluster
+//! share it.
 
 use std::{
     collections::HashMap,
@@ -22,12 +21,12 @@ use crate::{
     },
 };
 
-/// How long a signing key is taken from memory while its Secret is not watched.
+/// Cache lifetime of a signing key while its Secret is not watched.
 const KEY_TTL: Duration = Duration::from_secs(10);
-/// The same while no token is signed.
+/// Cache lifetime of such a key while no token is being signed.
 const IDLE_KEY_TTL: Duration = Duration::from_secs(300);
 
-/// By cluster: the KvCluster's uid, when the Secret was read, and what it holds.
+/// The KvCluster's uid, the time of the read, and the signer, by cluster.
 type Entries = HashMap<Key, (Option<String>, Instant, Arc<Signer>)>;
 
 pub struct SignerCache {
@@ -47,7 +46,7 @@ impl SignerCache {
         self.entries.lock().remove(cluster);
     }
 
-    /// Tells one key from another, by what was read last. A key that may have changed is read first.
+    /// Returns a hash that identifies the signing key. Reloads the key first if it may have changed.
     pub async fn fingerprint(&self, cluster: &KvCluster) -> Option<String> {
         let cached = self.entries.lock().get(&key(cluster)).cloned();
         let signer = match cached {
@@ -57,10 +56,7 @@ impl SignerCache {
         Some(crate::hash::short(&serde_json::to_vec(&signer.published()).ok()?))
     }
 
-    /// The key that signs a cluster's tokens.
-    ///
-    /// # Errors
-    /// [`Error::Pending`] while its Secret is not there; [`Error::Certificate`] when it holds no key; [`Error::Kubernetes`].
+    /// Returns the signer for a cluster's tokens. Fails with [`Error::Pending`] while the Secret or its key is missing.
     pub async fn get(&self, cluster: &KvCluster) -> Result<Arc<Signer>, Error> {
         let key = key(cluster);
         let namespace = &key.0;
@@ -77,7 +73,7 @@ impl SignerCache {
             .get_opt(&name)
             .await
             .map_err(Error::kubernetes(format!("read Secret {namespace}/{name}")))?
-            .ok_or_else(|| Error::Pending(format!("the Secret {name} is not there yet")))?;
+            .ok_or_else(|| Error::Pending(format!("the Secret {name} does not exist yet")))?;
         let pem = secret
             .data
             .as_ref()

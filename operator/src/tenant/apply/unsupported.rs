@@ -1,11 +1,11 @@
-//! Explains why members of 0.1.0 refuse a Tenant: it has limits that were added later.
+//! Explains why 0.1.0 members reject a Tenant: it sets limits that later releases added.
 
 use kvfleet_api::{Code, tenant::TenantLimits};
 use kvfleet_crds::conditions::Reason;
 
 use crate::{error::Error, tenant::validate::rejection::TenantRejection};
 
-/// The rejection of a Tenant with these limits, if `error` says that the members do not know one of them.
+/// Returns a rejection if `error` shows that the members do not support one of these limits.
 pub fn rejection(error: &Error, limits: &TenantLimits) -> Option<TenantRejection> {
     let Error::Member { source, .. } = error else { return None };
     if source.code() != Some(Code::InvalidBody) || !source.to_string().contains("unknown field") {

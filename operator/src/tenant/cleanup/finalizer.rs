@@ -1,7 +1,6 @@
-//! The finalizer `kvfleet.dev/tenant-data`, which only a Tenant carries whose data is to be destroyed with it.
+//! Manages the finalizer `kvfleet.dev/tenant-data` on Tenants whose data is deleted with them.
 //!
-//! In: a Tenant as read. Out: it carries the finalizer, or does not; others' finalizers stay. It is there before the data can be, and goes
-//! last.
+//! It is added before any data can exist and removed last. Other finalizers are preserved.
 
 use kube::{
     Api, Client, Resource, ResourceExt,
@@ -16,10 +15,7 @@ pub fn is_present(tenant: &impl Resource) -> bool {
     tenant.finalizers().iter().any(|finalizer| finalizer == FINALIZER_TENANT_DATA)
 }
 
-/// The finalizer is there before the data can be, and goes when the policy no longer asks for it.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Adds or removes the finalizer according to the deletion policy.
 pub async fn sync(client: &Client, tenant: &Tenant) -> Result<(), Error> {
     match tenant.spec.deletion_policy {
         DeletionPolicy::Delete => add(client, tenant).await?,
@@ -28,7 +24,7 @@ pub async fn sync(client: &Client, tenant: &Tenant) -> Result<(), Error> {
     Ok(())
 }
 
-/// Puts it on; false when it was there.
+/// Adds the finalizer. Returns false if it was already present.
 async fn add(client: &Client, tenant: &Tenant) -> Result<bool, Error> {
     if is_present(tenant) {
         return Ok(false);
@@ -38,10 +34,7 @@ async fn add(client: &Client, tenant: &Tenant) -> Result<bool, Error> {
     write(client, tenant, finalizers).await.map(|()| true)
 }
 
-/// Takes it off; false when it was not there.
-///
-/// # Errors
-/// [`Error::Kubernetes`]: a conflict when the Tenant has changed since it was read.
+/// Removes the finalizer. Returns false if it was absent. Fails with a conflict if the Tenant has changed since it was read.
 pub async fn remove(client: &Client, tenant: &impl Resource) -> Result<bool, Error> {
     if !is_present(tenant) {
         return Ok(false);
@@ -51,10 +44,7 @@ pub async fn remove(client: &Client, tenant: &impl Resource) -> Result<bool, Err
     write(client, tenant, finalizers).await.map(|()| true)
 }
 
-/// The Tenant's metadata as it is now, unless it is gone or another object has its name.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Reads the Tenant's current metadata. Returns `None` if it was deleted or replaced by another object of the same name.
 pub async fn read_metadata(client: &Client, tenant: &PartialObjectMeta<Tenant>) -> Result<Option<PartialObjectMeta<Tenant>>, Error> {
     let live = api(client, tenant)
         .get_metadata_opt(&tenant.name_any())
@@ -63,7 +53,7 @@ pub async fn read_metadata(client: &Client, tenant: &PartialObjectMeta<Tenant>) 
     Ok(live.filter(|live| live.uid() == tenant.uid()))
 }
 
-/// The list is written whole, under the version that was read: two writers cannot undo each other.
+/// Replaces the whole list, conditional on the resource version, so that concurrent writers cannot undo each other's changes.
 async fn write(client: &Client, tenant: &impl Resource, finalizers: Vec<String>) -> Result<(), Error> {
     let name = tenant.name_any();
     let change = json!({ "metadata": {

@@ -1,7 +1,7 @@
-//! A tenant that the members serve, and whose Tenant is not in the cache: it is gone, or this operator cannot read it.
+//! Handles a tenant that the members serve but whose Tenant is not in the cache, because it was deleted or cannot be parsed.
 //!
-//! In: what the log holds. Out: released when its Tenant is gone, suspended when the cluster no longer consents. A cache may lag behind, and
-//! access is not refused on a guess: the API server itself is asked. Absent: the end of a suspension, which needs the Tenant's spec.
+//! The tenant is released if its Tenant is deleted, and suspended if the cluster no longer allows its namespace. Caches can lag, so access
+//! is revoked only after a read from the API server. A suspension is never lifted here, because that needs the Tenant's spec.
 
 use kube::{
     Api,
@@ -26,13 +26,11 @@ enum Step {
     Suspend,
 }
 
-/// # Errors
-/// [`Error::Kubernetes`]; [`Error::Member`]
 pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &ShardMembers, stored: &TenantStatus) -> Result<(), Error> {
     let Some(step) = next_step(shared, cluster, stored).await? else {
         return Ok(());
     };
-    // With a stale KvCluster the step is left to the next survey.
+    // If the cached KvCluster is stale, leave the step to the next resync.
     let Some(confirmation) = confirm_cluster(&shared.context, cluster).await? else {
         return Ok(());
     };
@@ -56,7 +54,7 @@ pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &Shar
     Ok(())
 }
 
-/// A pause is waited out. A tenant of a namespace that is not watched is left as it is.
+/// Returns no step while the cluster is paused, or for a tenant of an unwatched namespace.
 async fn next_step(shared: &SharedState, cluster: &KvCluster, stored: &TenantStatus) -> Result<Option<Step>, Error> {
     let context = &shared.context;
     let Some((namespace, name)) = stored.config.owner.split_once('/') else {

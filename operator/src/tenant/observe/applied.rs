@@ -1,7 +1,6 @@
-//! What every voter of a shard has applied, asked once for all Tenants that want to know.
+//! Tracks the revision that each voter of a shard has applied, and the Tenants that wait for a revision.
 //!
-//! In: the members. Out: a [`AppliedRevisions`]. Of those that ask at the same time one asks the members and the others get its answer: at most one
-//! question is under way for each shard, and it serves all that came before it began. Absent: Kubernetes.
+//! Concurrent requests are coalesced: at most one fetch per shard is in flight, and it serves all callers that arrived before it started.
 
 use std::{collections::HashMap, sync::Arc, time::Instant};
 
@@ -11,19 +10,19 @@ use kvfleet_crds::Tenant;
 
 use crate::runtime::{key::Key, locked::Locked, triggers::Triggers};
 
-/// A cluster and one of its shards: each counts revisions of its own.
+/// A cluster and a shard index. Each shard has its own revision counter.
 pub type ShardKey = (Key, u32);
 
-/// The standings of all shards, one each.
+/// The latest applied revisions of each shard.
 #[derive(Default)]
 pub struct AppliedCache {
     shards: Locked<HashMap<ShardKey, Arc<Slot>>>,
 }
 
-/// The last standing of a shard, and when its question began. Held while the members are asked.
+/// The start time and result of a shard's last fetch. The lock is held during a fetch.
 type Slot = tokio::sync::Mutex<Option<(Instant, Arc<AppliedRevisions>)>>;
 
-/// The voters as the most advanced report names them, and what each has applied. Some hundred bytes.
+/// The voters in the most advanced report, and the revision that each has applied. A few hundred bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppliedRevisions {
     voters: Vec<Voter>,
@@ -32,13 +31,13 @@ pub struct AppliedRevisions {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Voter {
     name: String,
-    /// None when it did not answer.
+    /// `None` if the voter did not respond.
     applied: Option<u64>,
 }
 
 impl AppliedCache {
-    /// A standing that shows `revision` applied everywhere, however old it is, since logs do not go back; or else one whose question began
-    /// no earlier than `since`. `ask` is called when there is none.
+    /// Returns the cached result if its fetch started at or after `since`, or if it shows `revision` applied on every voter. Age does not
+    /// matter in that case, because logs never move back. Otherwise calls `fetch`.
     pub async fn get<F>(&self, shard: &ShardKey, revision: u64, since: Instant, fetch: impl FnOnce() -> F) -> Arc<AppliedRevisions>
     where
         F: Future<Output = Vec<MemberReport>>,
@@ -59,14 +58,15 @@ impl AppliedCache {
         revisions
     }
 
-    /// The cluster is gone or is another.
+    /// Drops the entries of a cluster that was deleted or replaced.
     pub fn forget(&self, cluster: &Key) {
         self.shards.lock().retain(|(own, _), _| own != cluster);
     }
 }
 
 impl AppliedRevisions {
-    /// The voters are those that the most advanced report names: one that lags may know an older group. A learner answers no client.
+    /// Takes the voters from the most advanced report, because a lagging member may have an older membership. Learners serve no clients, so
+    /// they are ignored.
     fn of(reports: &[MemberReport]) -> Self {
         let applied: HashMap<u64, u64> = reports.iter().map(|report| (report.id, report.applied_revision)).collect();
         let newest = reports.iter().max_by_key(|report| report.applied_index);
@@ -78,7 +78,7 @@ impl AppliedRevisions {
         AppliedRevisions { voters: voters.collect() }
     }
 
-    /// The voters that have not applied `revision`, or did not answer. None: it is in force everywhere.
+    /// Returns the voters that have not applied `revision` or did not respond. An empty list means that it is enforced everywhere.
     pub fn lagging(&self, revision: u64) -> Vec<String> {
         if self.voters.is_empty() {
             return vec!["every member".to_owned()];
@@ -90,19 +90,19 @@ impl AppliedRevisions {
         lagging.map(|voter| voter.name.clone()).collect()
     }
 
-    /// Up to which revision every voter has applied; none while one does not answer.
+    /// Returns the highest revision that every voter has applied, or `None` if one did not respond.
     pub fn min_applied(&self) -> Option<u64> {
         let applied: Option<Vec<u64>> = self.voters.iter().map(|voter| voter.applied).collect();
         applied?.into_iter().min()
     }
 
-    /// Whether every voter answered, so that a short wait may show them all there.
+    /// Returns whether every voter responded, in which case a short wait may be enough for all to catch up.
     pub fn all_responded(&self) -> bool {
         self.min_applied().is_some()
     }
 }
 
-/// Tenants that not every member enforces yet, by shard, each with the revision that it waits for. At most one entry for each Tenant.
+/// Tenants that wait for every member of their shard to apply a revision. Holds at most one entry per Tenant.
 pub struct RevisionWaiters {
     shards: Locked<HashMap<ShardKey, HashMap<ObjectRef<Tenant>, u64>>>,
     triggers: Arc<Triggers>,
@@ -116,12 +116,12 @@ impl RevisionWaiters {
         }
     }
 
-    /// Has a Tenant looked at when every member of its shard has applied a revision.
+    /// Registers a Tenant to be requeued once every member of its shard has applied `revision`.
     pub fn add(&self, shard: &ShardKey, tenant: ObjectRef<Tenant>, revision: u64) {
         self.shards.lock().entry(shard.clone()).or_default().insert(tenant, revision);
     }
 
-    /// The shards with Tenants that wait, and the lowest revision that one waits for.
+    /// Returns each shard that has waiters, with the lowest awaited revision.
     pub fn min_revisions(&self) -> Vec<(ShardKey, u64)> {
         let lowest = |tenants: &HashMap<_, u64>| tenants.values().min().copied().unwrap_or_default();
         self.shards
@@ -131,7 +131,7 @@ impl RevisionWaiters {
             .collect()
     }
 
-    /// Every member of a shard has applied a revision.
+    /// Requeues and removes the waiters for revisions up to `min_applied`.
     pub fn wake(&self, shard: &ShardKey, min_applied: u64) {
         self.retain_in(
             |own| own == shard,
@@ -144,7 +144,7 @@ impl RevisionWaiters {
         );
     }
 
-    /// Forgets the Tenants of a cluster that `waits` denies.
+    /// Drops the waiters of a cluster for which `keep` returns false.
     pub fn retain(&self, cluster: &Key, keep: impl Fn(&ObjectRef<Tenant>, u64) -> bool) {
         self.retain_in(|(own, _)| own == cluster, keep);
     }
@@ -171,7 +171,7 @@ mod tests {
     use super::*;
     use crate::cluster::fixtures;
 
-    /// What a member of three says that has applied so much, and that knows so many of them.
+    /// Returns the report of a member that has applied `applied` and knows `member_count` of the three members.
     fn report(ordinal: u64, applied: u64, member_count: usize) -> MemberReport {
         let mut report = fixtures::report(ordinal, Role::Follower);
         (report.applied_index, report.applied_revision) = (Some(applied), applied);
@@ -185,7 +185,7 @@ mod tests {
             (vec![report(0, 7, 3), report(1, 8, 3), report(2, 7, 3)], vec![], Some(7)),
             (vec![report(0, 7, 3), report(1, 6, 3), report(2, 7, 3)], vec!["prod-s0-1"], Some(6)),
             (vec![report(0, 7, 3), report(2, 7, 3)], vec!["prod-s0-1"], None),
-            // One that lags knows only itself; one that is blank knows none.
+            // A lagging member knows only itself, and a blank one knows no members.
             (vec![report(0, 3, 1), report(1, 7, 3), report(2, 7, 3)], vec!["prod-s0-0"], Some(3)),
             (vec![report(0, 0, 0)], vec!["every member"], None),
             (vec![], vec!["every member"], None),
@@ -198,7 +198,7 @@ mod tests {
         }
     }
 
-    /// Two hundred Tenants that want to know at once are two questions at most: that which is under way, and one that began after all came.
+    /// 200 concurrent callers cause at most two fetches: the one in flight, and one that starts after all have arrived.
     #[tokio::test]
     async fn concurrent_callers_share_one_fetch() {
         let cache = AppliedCache::default();
@@ -213,7 +213,7 @@ mod tests {
         let results = futures::future::join_all(all).await;
         assert!(results.iter().all(|revisions| revisions.lagging(9) == ["prod-s0-0"]));
         assert!(fetches.load(Ordering::Relaxed) <= 2, "{fetches:?}");
-        // What has been seen applied is not asked for again.
+        // A revision that is known to be applied needs no new fetch.
         let before = fetches.load(Ordering::Relaxed);
         cache.get(&cluster, 7, Instant::now(), fetch).await;
         assert_eq!(fetches.load(Ordering::Relaxed), before);

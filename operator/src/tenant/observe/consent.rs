@@ -1,7 +1,7 @@
-//! Whether a cluster allows the Tenants of a namespace.
+//! Decides whether a cluster's `tenancy.allowedNamespaces` allows the Tenants of a namespace, and requeues Tenants when namespace labels
+//! change.
 //!
-//! In: `tenancy.allowedNamespaces`, and a watch of the labels of namespaces. Out: consent, or a [`TenantRejection`] that says nothing about the
-//! cluster; and the Tenants to look at when labels change. Absent: the suspension, which is [`crate::tenant::apply::place`]'s.
+//! A [`TenantRejection`] reveals nothing about the cluster. The placement step carries out the suspension.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -26,13 +26,12 @@ use crate::{
 
 type Labels = BTreeMap<String, String>;
 
-/// Given, or refused.
 pub type Consent = Result<(), TenantRejection>;
 
 pub struct ConsentChecker {
     context: Arc<Context>,
     labels: Locked<HashMap<String, Labels>>,
-    /// Namespaces are watched from the first selector on: most fleets have none.
+    /// Starts the namespace watch when the first selector is evaluated. Most installations have none.
     start_watch: Notify,
 }
 
@@ -45,15 +44,12 @@ impl ConsentChecker {
         }
     }
 
-    /// By what is in memory.
+    /// Checks consent against the cached labels.
     pub fn is_allowed(&self, cluster: &KvCluster, namespace: &str) -> bool {
         allows(cluster, namespace, self.labels.lock().get(namespace))
     }
 
-    /// A refusal suspends a tenant, so one that rests on labels is confirmed by an uncached read.
-    ///
-    /// # Errors
-    /// [`Error::Kubernetes`]
+    /// Checks consent. A denial suspends the tenant, so one that depends on labels is confirmed by an uncached read.
     pub async fn check(&self, cluster: &KvCluster, namespace: &str) -> Result<Consent, Error> {
         if self.is_allowed(cluster, namespace) {
             return Ok(Ok(()));
@@ -61,10 +57,7 @@ impl ConsentChecker {
         self.check_live(cluster, namespace).await
     }
 
-    /// By the labels that the API server has, where labels decide.
-    ///
-    /// # Errors
-    /// [`Error::Kubernetes`]
+    /// Checks consent, and reads the namespace's labels from the API server if a selector applies.
     pub async fn check_live(&self, cluster: &KvCluster, namespace: &str) -> Result<Consent, Error> {
         if allows(cluster, namespace, None) {
             return Ok(Ok(()));
@@ -92,7 +85,7 @@ impl ConsentChecker {
         }))
     }
 
-    /// Watches for as long as it is polled.
+    /// Watches namespace labels until the future is dropped.
     pub async fn run(&self) {
         self.start_watch.notified().await;
         let api: Api<PartialObjectMeta<Namespace>> = Api::all(self.context.client.clone());
@@ -103,7 +96,7 @@ impl ConsentChecker {
                 Ok(Event::InitApply(namespace) | Event::Apply(namespace)) => self.update_labels(&namespace.name_any(), namespace.labels()),
                 Ok(Event::Delete(namespace)) => drop(self.labels.lock().remove(&namespace.name_any())),
                 Ok(Event::InitDone) => {}
-                Err(error) => tracing::warn!(error = %chain(&error), "the watch of namespaces broke and is begun again"),
+                Err(error) => tracing::warn!(error = %chain(&error), "the namespace watch failed; restarting it"),
             }
         }
     }
@@ -121,7 +114,7 @@ impl ConsentChecker {
     }
 }
 
-/// Labels that are not known match no selector, not even one that asks for the absence of a label.
+/// Unknown labels match no selector, not even one that requires the absence of a label.
 fn allows(cluster: &KvCluster, namespace: &str, labels: Option<&Labels>) -> bool {
     if cluster.metadata.namespace.as_deref() == Some(namespace) {
         return true;

@@ -1,6 +1,6 @@
-//! What a reconciliation has to know: the cluster, what its members hold under the tenant's name, and which other Tenants want that name.
+//! Observes a Tenant's cluster, the tenant that its members store under the name, and the other Tenants that claim that name.
 //!
-//! In: a [`ReconcileInput`]. Out: [`TenantObservation`]. A cluster that cannot be asked is a finding, not a failure: status says so. Absent: any judgement.
+//! An unreachable cluster is not an error here. It is part of the observation, and status reports it.
 
 use std::{
     sync::Arc,
@@ -11,12 +11,12 @@ use kube::ResourceExt;
 use kvfleet_api::tenant::TenantStatus;
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
-use super::{input::ReconcileInput, consent::Consent, members::ShardMembers};
+use super::{consent::Consent, input::ReconcileInput, members::ShardMembers};
 use crate::{
     error::chain,
     runtime::{
+        call_limiter::{CallPermit, CallTarget, PermitResult},
         key::key,
-        call_limiter::{CallTarget, CallPermit, PermitResult},
     },
     tenant::{
         apply::route::{self, NameLocation},
@@ -28,49 +28,47 @@ use crate::{
 
 pub struct TenantObservation<'a> {
     pub input: &'a ReconcileInput<'a>,
-    /// None also for a Tenant that has no consent and no data there: what is not fetched cannot leak.
+    /// Also `None` for a Tenant without consent and without data in the cluster, so that nothing about the cluster can leak.
     pub cluster: Option<Arc<KvCluster>>,
     pub consent: Consent,
     pub lookup: Lookup,
-    /// Other Tenants of the cluster with the same name, of allowed namespaces.
+    /// Other Tenants of the cluster, in allowed namespaces, that claim the same name.
     pub competitors: Vec<Arc<Tenant>>,
 }
 
-/// The members of the cluster, as far as they can be asked.
+/// Result of looking up the tenant name on the members.
 pub enum Lookup {
-    /// The KvCluster says that it is not available, and why; no member was asked. That it is available again is watched.
+    /// The KvCluster's status rules out a lookup, for this reason. A watch reports when the cluster becomes available.
     Unavailable(String),
-    /// They were asked in vain.
+    /// The requests to the members failed.
     Unreachable {
-        /// What they said last.
+        /// The last error.
         cause: String,
-        /// When they are asked again.
         requeue: Duration,
     },
-    /// Other Tenants ask them at the moment.
+    /// Other Tenants hold all call permits.
     Busy {
-        /// When to look again at the latest.
+        /// Maximum delay until the next reconcile.
         requeue: Duration,
     },
-    /// They answer.
     Reached {
-        /// Whom to ask: the shard that holds the name, if one does.
+        /// The shard that holds the name, or any shard if none does.
         members: ShardMembers,
-        /// What they hold under the tenant's name.
+        /// The tenant stored under the name.
         stored: Option<Box<TenantStatus>>,
-        /// The turn, which lasts as long as this is held.
+        /// Released on drop.
         _permit: CallPermit,
     },
 }
 
 impl Lookup {
-    /// What the members hold for this very Tenant.
+    /// Returns the stored tenant if it belongs to this Tenant.
     pub fn stored_for(&self, tenant: &Tenant) -> Option<&TenantStatus> {
         self.stored().filter(|stored| is_own(tenant, stored))
     }
 
-    /// Whose name it is, by what the members hold. A Tenant of the same namespace and name has it whatever its uid: it was deleted and made
-    /// again, and takes its data up.
+    /// Returns the owner of the name according to the members. A Tenant with the same namespace and name owns it regardless of uid, because
+    /// a recreated Tenant adopts its data.
     pub fn name_owner(&self, names: &TenantNames) -> NameOwner<'_> {
         match (self, self.stored()) {
             (Lookup::Reached { .. }, stored) => name_owner(&names.owner, stored),
@@ -78,16 +76,16 @@ impl Lookup {
         }
     }
 
-    /// When to look again because of what was found here; none where the rest decides.
+    /// Returns the requeue delay that this result requires, if any.
     pub fn requeue(&self) -> Option<Duration> {
         match self {
             Lookup::Unreachable { requeue, .. } | Lookup::Busy { requeue } => Some(*requeue),
-            // That the cluster is available again is watched.
+            // A watch reports when the cluster becomes available.
             Lookup::Unavailable(_) | Lookup::Reached { .. } => None,
         }
     }
 
-    /// The shard that holds the name.
+    /// Returns the shard that holds the name.
     pub fn shard(&self) -> Option<u32> {
         match self {
             Lookup::Reached {
@@ -129,13 +127,13 @@ pub async fn fetch<'a>(input: &'a ReconcileInput<'a>) -> TenantObservation<'a> {
             observed.consent = Err(TenantRejection {
                 reason: Reason::CLUSTER_NOT_FOUND,
                 message: format!(
-                    "clusterRef.namespace is {namespace}, where the operator does not work: add it to the chart's watchNamespaces"
+                    "clusterRef.namespace is {namespace}, which the operator does not watch: add it to the chart's watchNamespaces"
                 ),
             });
         }
         return observed;
     };
-    // A stranger costs the members no request and the cluster's Tenants no turn.
+    // A Tenant without consent must not cause requests to the members or take a call permit from other Tenants.
     if observed.consent.is_err() && !was_placed(shared, tenant, names) {
         observed.cluster = None;
         return observed;
@@ -143,11 +141,13 @@ pub async fn fetch<'a>(input: &'a ReconcileInput<'a>) -> TenantObservation<'a> {
     observed.lookup = look_up(shared, tenant, names, &cluster).await;
     observed.competitors = caches.tenants_named(&names.cluster, Some(&names.tenant));
     let is_allowed = |other: &Tenant| shared.consents.is_allowed(&cluster, &other.namespace().unwrap_or_default());
-    observed.competitors.retain(|other| other.uid() != tenant.uid() && is_allowed(other));
+    observed
+        .competitors
+        .retain(|other| other.uid() != tenant.uid() && is_allowed(other));
     observed
 }
 
-/// Status says so; or, where that was never written or was erased, the last survey.
+/// Checks the Tenant's status, and the last resync in case status was never written or was erased.
 fn was_placed(shared: &SharedState, tenant: &Tenant, names: &TenantNames) -> bool {
     let stats = shared.stats.get(&names.cluster, tenant.metadata.uid.as_deref());
     stats.is_some() || tenant.status.as_ref().is_some_and(|status| status.shard.is_some())
@@ -167,7 +167,7 @@ async fn look_up(shared: &SharedState, tenant: &Tenant, names: &TenantNames, clu
     search(shared, tenant, names, cluster, all).await
 }
 
-/// In a turn of its own, so that a failure counts against those that were asked and no others.
+/// Looks up the name under a permit for `target`, so that a failure counts only against the queried shards.
 async fn search(shared: &SharedState, tenant: &Tenant, names: &TenantNames, cluster: &KvCluster, target: CallTarget) -> Lookup {
     let limiter = &shared.limiter;
     let permit = match limiter.acquire(&names.cluster, target, key(tenant), Instant::now()) {
@@ -200,7 +200,7 @@ mod tests {
     use super::*;
     use crate::tenant::fixtures::stored_tenant;
 
-    /// Whatever its uid: it was deleted and made again. Released or not: the survey may not have come by yet.
+    /// The uid is ignored because the Tenant may have been recreated. The state is ignored because the resync may not have released it yet.
     #[test]
     fn name_owner_follows_the_stored_tenant() {
         for state in [TenantState::Active, TenantState::Released] {

@@ -1,7 +1,7 @@
-//! What a look decides on. It is read again from the API server before the look writes to members or issues a Secret.
+//! The objects on which a reconcile decides. They are read again from the API server before it writes to members or issues a Secret.
 //!
-//! In: a Tenant. Out: a [`ReconcileInput`], and [`Confirmation`], which every write to members asks for. It costs two reads for a look that writes, three
-//! under a namespace selector. Absent: the Tenant's status, whose writes name its version.
+//! Every write to members requires a [`Confirmation`] of the [`ReconcileInput`]. It costs two reads per writing reconcile, or three with a
+//! namespace selector. The Tenant's status is not compared, because status writes are conditional on the resource version.
 
 use std::sync::Arc;
 
@@ -19,11 +19,10 @@ use crate::{
     tenant::{names::TenantNames, shared::SharedState},
 };
 
-/// Only this module makes one.
+/// Proof that the input matched the API server. Only this module can create one.
 #[derive(Clone, Copy, Debug)]
 pub struct Confirmation(());
 
-/// What one look decides on.
 pub struct ReconcileInput<'a> {
     pub shared: &'a SharedState,
     pub tenant: Arc<Tenant>,
@@ -35,8 +34,7 @@ pub struct ReconcileInput<'a> {
 }
 
 impl<'a> ReconcileInput<'a> {
-    /// # Errors
-    /// [`Error::Kubernetes`] when it cannot be found out whether the cluster consents.
+    /// Builds the input from the caches. Fails if the cluster's consent cannot be determined.
     pub async fn cached(shared: &'a SharedState, tenant: Arc<Tenant>) -> Result<Self, Error> {
         let names = TenantNames::of(&tenant);
         let cluster = shared.context.caches.cluster(&names.cluster);
@@ -54,10 +52,7 @@ impl<'a> ReconcileInput<'a> {
         })
     }
 
-    /// The same as the API server has it, which needs no confirmation. None: the Tenant is gone.
-    ///
-    /// # Errors
-    /// [`Error::Kubernetes`]
+    /// Reads the same input from the API server, so it needs no confirmation. Returns `None` if the Tenant was deleted.
     pub async fn live(&self) -> Result<Option<Self>, Error> {
         let shared = self.shared;
         let api = Api::<Tenant>::namespaced(shared.context.client.clone(), &self.names.namespace);
@@ -88,30 +83,20 @@ impl<'a> ReconcileInput<'a> {
             && self.consent.is_ok() == other.consent.is_ok()
     }
 
-    /// Compares with the API server, and remembers the result.
-    ///
-    /// # Errors
-    /// [`Error::Stale`]; [`Error::Kubernetes`]
+    /// Compares the input with the API server, and caches the result. Fails with [`Error::Stale`] if they differ.
     pub async fn confirm(&self) -> Result<Confirmation, Error> {
-        let compare = || async {
-            Box::pin(self.live())
-                .await
-                .map(|live| live.is_some_and(|live| self.matches(&live)))
-        };
+        let compare = || async { Box::pin(self.live()).await.map(|live| live.is_some_and(|live| self.matches(&live))) };
         let is_current = self.is_current.get_or_try_init(compare).await?;
         is_current.then_some(Confirmation(())).ok_or(Error::Stale)
     }
 
-    /// Whether a confirmation was refused.
+    /// Returns whether a confirmation has found the input stale.
     pub fn is_stale(&self) -> bool {
         self.is_current.get() == Some(&false)
     }
 }
 
-/// For a decision that took nothing but the cluster from a cache. None: it is stale.
-///
-/// # Errors
-/// [`Error::Kubernetes`]
+/// Confirms a decision whose only cached input is the cluster. Returns `None` if that is stale.
 pub async fn confirm_cluster(context: &Context, cached: &KvCluster) -> Result<Option<Confirmation>, Error> {
     let live = read_cluster(context, &key(cached)).await?;
     Ok((live.as_deref().map(cluster_version) == Some(cluster_version(cached))).then_some(Confirmation(())))
@@ -127,20 +112,20 @@ async fn read_cluster(context: &Context, (namespace, name): &Key) -> Result<Opti
         .map(Arc::new))
 }
 
-/// Not the resource version, which moves with every write of status.
+/// Identifies a version of the spec. The resource version would change with every status write.
 fn spec_version(object: &impl Resource) -> impl PartialEq {
     let metadata = object.meta();
     (&metadata.uid, metadata.generation, metadata.deletion_timestamp.is_some())
 }
 
-/// Of its status only this counts: which shards may hold data.
+/// Adds the only relevant part of the cluster's status: which shards may hold data.
 fn cluster_version(cluster: &KvCluster) -> impl PartialEq {
     let shards = cluster.status.iter().flat_map(|status| &status.shards);
     let pending: Vec<bool> = shards.map(|shard| shard.formation == Formation::Pending).collect();
     (spec_version(cluster), pending)
 }
 
-/// `clusterRef.name` is free text, and goes into a URL unescaped: `?watch=true` would make a read that does not end.
+/// `clusterRef.name` is free text and goes into a URL unescaped. `?watch=true` would start a read that never ends.
 fn is_valid_cluster_name(name: &str) -> bool {
     name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }

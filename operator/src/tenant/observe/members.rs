@@ -1,7 +1,5 @@
-//! The members of one shard of a Tenant's cluster: whom to ask, and in which order.
-//!
-//! In: the pods and the operator's certificate. Out: the first answer that settles a question, and what every member says of itself. Any
-//! member may be asked anything, so a question moves on from one that cannot be reached. Absent: what to write.
+//! Admin client for the members of one shard. Any member can serve any request, so a request fails over to the next member on a retryable
+//! error.
 
 use std::{
     net::SocketAddr,
@@ -27,9 +25,9 @@ use crate::{
     },
 };
 
-/// A member that is alive says within this what it has applied; one that is not must not hold up the others' answers.
+/// Timeout for a member's report. A live member responds within it, and a dead one must not delay the other reports.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Past this no further member is asked one question: each may take some seconds to say that there is no leader.
+/// No further member is tried after this time. Each may take several seconds to report that there is no leader.
 const RETRY_BUDGET: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug)]
@@ -40,10 +38,7 @@ pub struct ShardMembers {
 }
 
 impl ShardMembers {
-    /// Those that have an address now.
-    ///
-    /// # Errors
-    /// [`Error::Pending`] when there are none, or no certificate to ask them with.
+    /// Returns the members whose pods have an address. Fails with [`Error::Pending`] if there are none, or there is no client certificate.
     pub async fn of(context: &Context, cluster: &KvCluster, shard: u32) -> Result<Self, Error> {
         let client = context.admins.get(cluster).await?.in_shard(shard);
         let key = key(cluster);
@@ -69,52 +64,44 @@ impl ShardMembers {
         self.shard
     }
 
-    /// # Errors
-    /// [`Error::Member`]
     pub async fn tenant(&self, name: &str) -> Result<Option<TenantStatus>, Error> {
         self.try_each("read the tenant", |address| self.client.tenant(address, name)).await
     }
 
-    /// # Errors
-    /// [`Error::Member`]
     pub async fn tenants(&self) -> Result<Vec<TenantStatus>, Error> {
         self.try_each("list the tenants", |address| self.client.tenants(address)).await
     }
 
-    /// # Errors
-    /// [`Error::Member`]
     pub async fn put(&self, name: &str, config: &TenantConfig, _: Confirmation) -> Result<TenantStatus, Error> {
         self.try_each("put the tenant", |address| self.client.put_tenant(address, name, config))
             .await
     }
 
-    /// Refuses access to a tenant and keeps its data.
-    ///
-    /// # Errors
-    /// [`Error::Member`]
+    /// Revokes access to a tenant and keeps its data.
     pub async fn release(&self, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmation) -> Result<(), Error> {
         let release = |address| self.client.delete_tenant(address, name, &config.uid, DeleteMode::Release);
         self.try_each("release the tenant", release).await?;
-        tracing::info!(tenant = config.owner, name, "released: its Tenant is gone, its data stays");
+        tracing::info!(
+            tenant = config.owner,
+            name,
+            "released the tenant of a deleted Tenant; its data is retained"
+        );
         Ok(())
     }
 
-    /// Deletes a tenant with its data.
-    ///
-    /// # Errors
-    /// [`Error::Member`]
+    /// Deletes a tenant and its data.
     pub async fn destroy(&self, TenantStatus { name, config, .. }: &TenantStatus, _: Confirmation) -> Result<(), Error> {
         let delete = |address| self.client.delete_tenant(address, name, &config.uid, DeleteMode::Delete);
         match self.try_each("delete the tenant", delete).await {
-            Ok(()) => tracing::info!(tenant = config.owner, name, "its data is deleted"),
-            // Another Tenant has the name by now: this one's data is gone.
+            Ok(()) => tracing::info!(tenant = config.owner, name, "deleted the tenant's data"),
+            // Another Tenant owns the name by now, so this one's data is already deleted.
             Err(Error::Member { source, .. }) if source.code() == Some(Code::Conflict) => {}
             Err(error) => return Err(error),
         }
         Ok(())
     }
 
-    /// Asks one member after the other until the question is settled. An error holds what the last one said.
+    /// Tries each member in order until one succeeds or fails with a non-retryable error. Returns the last error otherwise.
     async fn try_each<T, F, A>(&self, action: &str, request: F) -> Result<T, Error>
     where
         F: Fn(SocketAddr) -> A,
@@ -137,7 +124,7 @@ impl ShardMembers {
         Err(last_error)
     }
 
-    /// What each member says of itself, of those that answer in time.
+    /// Returns the reports of the members that respond in time.
     pub async fn reports(&self) -> Vec<MemberReport> {
         let responses = self.ports.iter().map(async |(_, address, _)| {
             let response = tokio::time::timeout(REPORT_TIMEOUT, self.client.members(*address)).await;
@@ -147,7 +134,7 @@ impl ShardMembers {
     }
 }
 
-/// The primary first, which saves a forwarding, then the ready ones.
+/// Puts the primary first, which avoids forwarding, and then the ready members.
 fn sort(ports: &mut [MemberPort], primary: Option<&str>) {
     ports.sort_by_key(|(pod, _, ready)| (Some(pod.as_str()) != primary, !ready));
 }

@@ -1,6 +1,4 @@
-//! Which changes of a KvCluster concern its Tenants: most do not.
-//!
-//! In: a KvCluster as it is now. Out: whether its Tenants are to be looked at. Absent: what they make of it.
+//! Filters KvCluster changes down to the few that affect Tenants, and requeues the Tenants for those.
 
 use std::collections::HashMap;
 
@@ -13,13 +11,13 @@ use crate::{
     tenant::{apply::route, shared::SharedState},
 };
 
-/// What was seen of each cluster last.
+/// Holds the last observed summary of each cluster.
 #[derive(Default)]
 pub struct ClusterFilter {
     summaries: HashMap<Key, ClusterSummary>,
 }
 
-/// What of a cluster concerns its Tenants.
+/// The fields of a KvCluster that affect its Tenants.
 #[derive(PartialEq)]
 struct ClusterSummary {
     uid: Option<String>,
@@ -33,15 +31,15 @@ struct ClusterSummary {
 
 #[derive(PartialEq)]
 struct ShardSummary {
-    /// The member that formed the group: another one has formed another group, whose log begins again.
+    /// The member that formed the group. A different id means a new group with a new log.
     bootstrap_id: Option<String>,
     available: Option<String>,
-    /// Two changes may be seen as none, while a Tenant was looked at between them and waits for the second.
+    /// Detects two transitions that cancel out. A Tenant that was reconciled between them is waiting for the second.
     available_since: Option<Time>,
 }
 
 impl ClusterFilter {
-    /// A KvCluster has changed, or gone: if it concerns its Tenants, they are looked at.
+    /// Handles a changed or deleted KvCluster. Requeues its Tenants and returns true if the change affects them.
     pub fn handle_change(&mut self, shared: &SharedState, key: &Key) -> bool {
         let cluster = shared.context.caches.cluster(key);
         let summary = ClusterSummary::of(cluster.as_deref());

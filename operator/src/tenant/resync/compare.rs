@@ -1,7 +1,7 @@
-//! Compares what the members of one cluster hold with the Tenants that there are.
+//! Compares the tenants that a cluster's members store with its Tenant objects, using one `GET /admin/tenants` per shard.
 //!
-//! In: `GET /admin/tenants`: one call for all tenants of a shard. Out: what has no Tenant any more is released, so that a deletion that no watch saw
-//! counts too; Tenants whose figures or place have moved are looked at, and no others. Absent: deletion of data; when to survey.
+//! A stored tenant without a Tenant is released, which covers deletions that no watch reported. Only Tenants whose usage or stored
+//! configuration has changed are requeued. Data is never deleted here.
 
 use std::{collections::HashMap, time::Instant};
 
@@ -17,30 +17,29 @@ use crate::{
     error::Error,
     runtime::{
         caches::tenants::tenant_name,
+        call_limiter::CallTarget,
         context::Context,
         key::{Key, key},
-        call_limiter::CallTarget,
     },
     tenant::{
         apply::route::{self, availability},
         cleanup::{finalizer, orphan},
         names::{is_own, owner},
-        observe::{members::ShardMembers, applied::ShardKey},
+        observe::{applied::ShardKey, members::ShardMembers},
         shared::SharedState,
-        status::{stats::TenantStats, has_usage_changed},
+        status::{has_usage_changed, stats::TenantStats},
     },
 };
 
-/// What a survey found.
 #[derive(Default)]
 pub struct ResyncResult {
-    /// Whether a Tenant needed a look.
+    /// Whether any Tenant was requeued.
     pub has_changes: bool,
     /// The fingerprint of the key that signs the cluster's tokens.
     pub signer: Option<String>,
 }
 
-/// Sees whether every member has applied what Tenants wait for.
+/// Polls a shard's applied revisions, and requeues the Tenants whose revision every member has applied.
 pub async fn poll_applied(shared: &SharedState, key: &ShardKey) {
     let cluster = shared.context.caches.cluster(&key.0);
     let Some(cluster) = cluster.filter(|cluster| availability(cluster, key.1).is_ok()) else {
@@ -58,19 +57,16 @@ pub async fn poll_applied(shared: &SharedState, key: &ShardKey) {
     }
 }
 
-/// None: the cluster is in no state to be asked.
-///
-/// # Errors
-/// [`Error::Member`]; [`Error::Pending`]; [`Error::Kubernetes`]
+/// Resyncs one cluster. Returns `None` if it is missing, is being deleted or has no available shard.
 pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<Option<ResyncResult>, Error> {
     let context = &shared.context;
     let Some(cluster) = context.caches.cluster(cluster_key) else {
         return Ok(None);
     };
     if !context.caches.tenants_synced(&cluster_key.0) {
-        return Err(Error::Pending("the Tenants are not listed yet".to_owned()));
+        return Err(Error::Pending("the Tenant cache has not synced yet".to_owned()));
     }
-    // One that has gone waits for nothing.
+    // Drop the waiters of deleted Tenants.
     shared.waiters.retain(cluster_key, |waiting, _| {
         let waiting = (waiting.namespace.clone().unwrap_or_default(), waiting.name.clone());
         context.caches.tenant(&waiting).is_some()
@@ -79,7 +75,7 @@ pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<O
     if cluster.metadata.deletion_timestamp.is_some() || serving.is_empty() {
         return Ok(None);
     }
-    // A shard that does not answer keeps no other from being surveyed.
+    // An unresponsive shard must not block the resync of the others.
     let mut lists = join_all(serving.into_iter().map(|shard| list(context, &cluster, shard))).await;
     if lists.iter().all(Result::is_ok) {
         shared.limiter.record_success(cluster_key, CallTarget::All);
@@ -119,7 +115,7 @@ pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<O
         let own = holder.filter(|holder| is_own(tenant, holder));
         let is_outdated = match (shared.consents.is_allowed(&cluster, &key(&**tenant).0), paused) {
             (true, false) => needs_reconcile(tenant, own, holder),
-            // Nothing but the figures in status can follow now.
+            // During a pause, only the usage in status can be updated.
             (true, true) => own.is_some_and(|own| has_usage_changed(tenant, own)),
             (false, _) => !paused && own.is_some_and(|own| own.config.limits.access != Access::Suspended),
         };
@@ -141,13 +137,13 @@ async fn list(context: &Context, cluster: &KvCluster, shard: u32) -> Result<(Sha
     Ok((members, stored))
 }
 
-/// `holder` is what the log has under the tenant's name, and `own` the same if it is this Tenant's.
+/// `holder` is the tenant stored under the name, and `own` is the same tenant if it belongs to this Tenant.
 fn needs_reconcile(tenant: &Tenant, own: Option<&TenantStatus>, holder: Option<&TenantStatus>) -> bool {
     let Some(status) = &tenant.status else { return true };
     let rejected = find(&status.conditions, ConditionType::ACCEPTED).filter(|accepted| accepted.status == ConditionStatus::False.as_str());
     match (own, rejected) {
         (None, None) => true,
-        // What ends any other rejection is watched.
+        // Watches report the end of every other rejection.
         (None, Some(rejected)) => rejected.reason == Reason::TENANT_NAME_TAKEN.as_str() && holder.is_none(),
         (Some(own), None) => {
             own.state != TenantState::Active || status.applied_revision != Some(own.revision) || has_usage_changed(tenant, own)
@@ -168,7 +164,8 @@ fn may_inherit(successor: &Tenant, stored: &TenantStatus) -> bool {
     is_waiting && successor.metadata.deletion_timestamp.is_none() && tenant_name(successor) == stored.name
 }
 
-/// Deleted, and held only by the finalizers of others. It follows neither consent nor revocation any more, so it counts as gone.
+/// Returns whether a deleted Tenant is held only by other controllers' finalizers. Consent and revocation no longer reach it, so it counts
+/// as deleted.
 fn has_only_foreign_finalizers(tenant: &Tenant) -> bool {
     tenant.metadata.deletion_timestamp.is_some() && !finalizer::is_present(tenant)
 }
@@ -190,11 +187,17 @@ mod tests {
 
     #[test]
     fn only_changed_tenants_are_reconciled() {
-        let (same, other) = (stored_tenant(), TenantStatus { revision: 9, ..stored_tenant() });
+        let (same, other) = (
+            stored_tenant(),
+            TenantStatus {
+                revision: 9,
+                ..stored_tenant()
+            },
+        );
         let (ready, waiting) = (tenant("True", "Accepted"), tenant("False", "TenantNameTaken"));
         assert!(!needs_reconcile(&ready, Some(&same), Some(&same)));
         assert!(needs_reconcile(&ready, Some(&other), Some(&other)));
-        assert!(needs_reconcile(&ready, None, None), "the log has lost it");
+        assert!(needs_reconcile(&ready, None, None), "the members have lost the tenant");
         assert!(!needs_reconcile(&waiting, None, Some(&other)));
         assert!(needs_reconcile(&waiting, None, None), "the name is free");
         assert!(!needs_reconcile(&tenant("False", "ExceedsCeiling"), None, None));

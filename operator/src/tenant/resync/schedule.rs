@@ -1,7 +1,6 @@
-//! When each cluster is surveyed: soon after a Tenant went or the cluster changed, and otherwise at a calm pace.
+//! Schedules the resync of each cluster: promptly after a Tenant is deleted or the cluster changes, and periodically otherwise.
 //!
-//! In: changes, and time. Out: surveys, each cluster by itself, so that one whose members are slow holds up no other. Absent: what a survey
-//! does.
+//! Clusters are resynced concurrently, so that slow members of one do not delay the others.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -21,22 +20,22 @@ use crate::{
     tenant::{observe::applied::ShardKey, shared::SharedState},
 };
 
-/// Between two surveys of a cluster: after one that failed or found a change, and after one that found none.
+/// Resync intervals: active after a resync that failed or found a change, idle after one that found none.
 const ACTIVE_INTERVAL: Duration = Duration::from_secs(10);
 const IDLE_INTERVAL: Duration = Duration::from_secs(20);
-/// How often due surveys are begun, and members are asked what they have applied while a Tenant waits for one of them.
+/// Interval for starting due resyncs, and for polling the applied revisions of shards that Tenants wait for.
 const TICK: Duration = Duration::from_millis(500);
-/// Surveys that one tick begins. After a start all are due at once: this spreads them, and they stay spread.
+/// Maximum number of resyncs started per tick. All are due at startup; the limit spreads them out, and they stay spread.
 const MAX_PER_TICK: usize = 32;
 
-/// One thing to do. Each is under way at most once.
+/// A background task. At most one instance of each is in flight.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Task {
-    /// Compare a cluster's tenants with the Tenants.
+    /// Compare the tenants that a cluster stores with its Tenants.
     Resync(Key),
-    /// See whether every member has applied what Tenants wait for.
+    /// Check whether every member has applied the revisions that Tenants wait for.
     PollApplied(ShardKey),
-    /// Give rights back where no Tenant is.
+    /// Delete the RoleBindings of namespaces without Tenants.
     RemoveBindings,
 }
 
@@ -44,16 +43,16 @@ struct Scheduler<'a> {
     shared: &'a SharedState,
     running: FuturesUnordered<BoxFuture<'a, (Task, Option<ResyncResult>)>>,
     in_flight: HashSet<Task>,
-    /// The next survey of each cluster. Many Tenants that are deleted together cause one for each tick at most.
+    /// Time of each cluster's next resync. Many simultaneous Tenant deletions cause at most one resync per tick.
     due: HashMap<Key, Instant>,
-    /// The fingerprint of each cluster's signing key at its last survey.
+    /// The fingerprint of each cluster's signing key at its last resync.
     signers: HashMap<Key, String>,
 }
 
-/// Surveys for as long as it is polled.
+/// Runs the scheduler until the future is dropped.
 pub async fn run(shared: &SharedState, mut changes: UnboundedReceiver<ClusterChange>) {
     let caches = &shared.context.caches;
-    // No cluster and no pod is missing before all are known. What changes meanwhile waits in its queue.
+    // Until the caches have synced, clusters and pods would appear to be missing. Changes stay queued meanwhile.
     caches.wait_for_sync().await;
     let (mut tick, mut cleanup) = (interval(TICK), interval(ACTIVE_INTERVAL));
     let mut filter = ClusterFilter::default();
@@ -73,7 +72,7 @@ pub async fn run(shared: &SharedState, mut changes: UnboundedReceiver<ClusterCha
             }
             change = changes.next() => match change {
                 Some(ClusterChange::Cluster(cluster)) if !filter.handle_change(shared, &cluster) => {}
-                // Anyone can name any number of clusters that do not exist.
+                // Anyone can reference any number of nonexistent clusters, so these must not be scheduled.
                 Some(ClusterChange::TenantDeleted(cluster)) if caches.cluster(&cluster).is_none() => {}
                 Some(ClusterChange::Cluster(cluster) | ClusterChange::TenantDeleted(cluster)) => scheduler.schedule(cluster, Duration::ZERO),
                 None => return,
@@ -89,18 +88,22 @@ fn interval(period: Duration) -> tokio::time::Interval {
     interval
 }
 
-/// The surveys that one tick begins: the oldest of each namespace, then the second oldest of each, and so on.
+/// Selects the resyncs for one tick, round-robin over namespaces: the oldest of each, then the second oldest of each, and so on.
 fn next_batch<'a>(due: impl Iterator<Item = (&'a Key, &'a Instant)>) -> Vec<Key> {
     let mut due: Vec<_> = due.collect();
     due.sort_unstable_by_key(|&(cluster, due)| (&cluster.0, due));
     let namespaces = due.chunk_by(|(one, _), (other, _)| one.0 == other.0);
     let mut ranked: Vec<_> = namespaces.flat_map(|own| own.iter().copied().enumerate()).collect();
     ranked.sort_unstable_by_key(|&(rank, (_, due))| (rank, due));
-    ranked.into_iter().take(MAX_PER_TICK).map(|(_, (cluster, _))| cluster.clone()).collect()
+    ranked
+        .into_iter()
+        .take(MAX_PER_TICK)
+        .map(|(_, (cluster, _))| cluster.clone())
+        .collect()
 }
 
 impl Scheduler<'_> {
-    /// Has a cluster surveyed after this long at the latest.
+    /// Schedules a resync of the cluster within `delay`.
     fn schedule(&mut self, cluster: Key, delay: Duration) {
         let latest = Instant::now() + delay;
         let due = self.due.entry(cluster).or_insert(latest);
@@ -119,7 +122,7 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Unless it is under way.
+    /// Starts the task unless it is already in flight.
     fn start(&mut self, task: Task) {
         if self.in_flight.insert(task.clone()) {
             self.running.push(run_task(self.shared, task).boxed());
@@ -139,7 +142,7 @@ impl Scheduler<'_> {
             self.shared.stats.forget(&cluster);
             return self.schedule(cluster, ACTIVE_INTERVAL);
         };
-        // Tokens that another key signed are signed again.
+        // Reissue the tokens if the signing key has changed.
         if let Some(signer) = signer
             && self
                 .signers
@@ -159,7 +162,7 @@ async fn run_task(shared: &SharedState, task: Task) -> (Task, Option<ResyncResul
         Task::Resync(cluster) => match resync_cluster(shared, cluster).await {
             Ok(result) => return (task, result),
             Err(error) => {
-                tracing::debug!(namespace = cluster.0, name = cluster.1, error = %chain(&error), "a cluster could not be surveyed")
+                tracing::debug!(namespace = cluster.0, name = cluster.1, error = %chain(&error), "cannot resync the cluster's tenants")
             }
         },
         Task::PollApplied(shard) => poll_applied(shared, shard).await,

@@ -1,6 +1,5 @@
-//! What a change of a credentials Secret means: one which is deleted or edited is put back at once.
-//!
-//! In: word from [`crate::runtime::secret_watch`]. Out: the Tenants to be looked at. Absent: the Secrets' data.
+//! Requeues Tenants on events from [`crate::runtime::secret_watch`], so that a deleted or edited credentials Secret is restored at once.
+//! Only metadata is watched.
 
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::OwnerReference};
 use kube::{Resource, ResourceExt, core::PartialObjectMeta};
@@ -23,7 +22,7 @@ impl CredentialsHandler for SharedState {
         if let Some(owner) = secret.owner_references().iter().find(is_owner) {
             return self.invalidate_secret(&(namespace.to_owned(), owner.name.clone()));
         }
-        // The edit took its owner away.
+        // The edit may have removed the owner reference, so match by name.
         for tenant in self.context.caches.tenants_in(namespace) {
             if tenant
                 .status

@@ -1,7 +1,6 @@
-//! Each tenant's usage and limits as metrics.
+//! Exports each tenant's usage and limits as metrics.
 //!
-//! In: the cache and the last surveys, at a scrape. Out: up to eight series for each Tenant; one that is gone leaves none. Absent: requests: a
-//! scrape costs neither the API server nor a member anything.
+//! Each existing Tenant has up to eight series. A scrape reads only caches, and sends no request to the API server or to a member.
 
 use std::{
     fmt,
@@ -15,7 +14,7 @@ use kvfleet_crds::{
 };
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, metrics::MetricType};
 
-use super::stats::{TenantStats, StatsCache};
+use super::stats::{StatsCache, TenantStats};
 use crate::{runtime::caches::tenants::cluster_of, tenant::shared::SharedState};
 
 /// Name, help and value.
@@ -34,7 +33,7 @@ const GAUGES: [Gauge; 5] = [
 /// Name and help of a series that is 1 for the Tenants that match, and absent for the others.
 type Flag = (&'static str, &'static str, fn(&Tenant) -> bool);
 
-/// States that a user has asked for, and that the alerts exclude.
+/// States that a user has requested, and that the alerts exclude.
 const FLAGS: [Flag; 2] = [
     (
         "kvfleet_tenant_cluster_on_hold",
@@ -55,7 +54,7 @@ fn is_on_hold(tenant: &Tenant) -> bool {
     ready.is_some_and(|ready| reasons.contains(&ready.reason.as_str()))
 }
 
-/// Weak, because the registry is a part of what it refers to.
+/// Holds a weak reference, because the shared state owns the registry.
 #[derive(Debug)]
 pub struct TenantMetrics(pub Weak<SharedState>);
 
@@ -100,7 +99,7 @@ fn encode(tenants: &[Arc<Tenant>], cache: &StatsCache, mut encoder: DescriptorEn
 }
 
 fn labels(tenant: &Tenant) -> [(&'static str, &str); 3] {
-    // `clusterRef.name` is free text, and one Tenant must not spoil the scrape of all.
+    // `clusterRef.name` is free text, and one invalid label value must not break the whole scrape.
     let cluster = tenant.spec.cluster_ref.name.as_str();
     let is_name = cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     [

@@ -1,10 +1,8 @@
-//! What came of one look at a Tenant, for status to tell.
-//!
-//! In: the steps. Out: an [`ApplyOutcome`]. Absent: the words for people.
+//! Results of the placement and apply steps, from which status is built.
 
 use std::time::Duration;
 
-use kvfleet_api::tenant as placed;
+use kvfleet_api::tenant as api;
 use kvfleet_crds::{Tenant, tenant::CredentialsStatus};
 
 use crate::{
@@ -12,84 +10,78 @@ use crate::{
     tenant::{names::TenantNames, validate::rejection::TenantRejection},
 };
 
-/// What came of the steps before status.
 #[derive(Debug)]
 pub struct ApplyOutcome {
-    /// What status tells.
     pub report: StatusReport,
-    /// Whether a quota was just set below what is in use.
+    /// Whether a quota was just lowered below the current usage.
     pub over_quota: bool,
-    /// Whether a rotation is due that the members cannot carry out.
+    /// Whether a rotation is due that the members do not support.
     pub is_rotation_postponed: bool,
-    /// What stopped a step.
+    /// The error that stopped a step.
     pub failure: Option<Error>,
 }
 
-/// What status tells.
+/// The inputs of a Tenant's status.
 #[derive(Clone, Debug)]
 pub struct StatusReport {
-    /// Whether the cluster takes the tenant.
     pub acceptance: Acceptance,
-    /// The tenant as the log has it for this very Tenant, perhaps with an earlier generation.
-    pub stored: Option<Box<placed::TenantStatus>>,
-    /// The shard whose log that is.
+    /// The stored tenant that belongs to this Tenant, possibly of an earlier generation.
+    pub stored: Option<Box<api::TenantStatus>>,
+    /// The shard that holds `stored`.
     pub shard: u32,
-    /// Whether `placed` is this generation, and which members do not enforce it yet.
+    /// Whether `stored` is the current generation, and which members do not enforce it yet.
     pub progress: ConfigProgress,
-    /// How the Secret stands.
     pub credentials: CredentialsState,
-    /// The token that this look found in the Secret, or wrote there.
+    /// The token that this reconcile found in the Secret or wrote to it.
     pub token: Option<CredentialsStatus>,
-    /// When a step wants another look, for work that the conditions do not show.
+    /// Requeue delay for pending work that the conditions do not show.
     pub requeue: Option<Duration>,
 }
 
-/// Whether the cluster takes the tenant.
+/// Whether the cluster accepts the tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Acceptance {
-    /// It does.
     Accepted,
-    /// It does not.
     Rejected(TenantRejection),
-    /// It cannot be asked, and why.
+    /// The cluster is unavailable, for this reason.
     Unknown(String),
-    /// It is paused: nothing is asked of it.
+    /// The cluster is paused, so nothing is written to it.
     Paused,
     /// The cluster's members are stopped on purpose.
     Hibernated,
-    /// It may, but something stopped the way there, and what.
+    /// A step failed with this error before acceptance was decided.
     Failed(String),
 }
 
-/// How far this generation has come.
+/// Progress of the Tenant's current generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConfigProgress {
-    /// It is in force on every member.
+    /// Enforced by every member.
     Enforced,
-    /// It is in the log; these members do not enforce it yet.
+    /// Committed, but not yet enforced by these members.
     Lagging(Vec<String>),
-    /// It is not in the log, or cannot be.
+    /// Not in the log.
     NotStored,
 }
 
-/// How the Secret stands.
+/// State of the credentials Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CredentialsState {
-    /// As it should be.
+    /// The Secret is up to date.
     Written,
-    /// It holds a valid token, which is overdue for rotation.
+    /// The Secret holds a valid token that is overdue for rotation.
     Overdue,
-    /// Not there yet, and why.
+    /// The Secret is not written yet, for this reason.
     Pending(String),
     /// A Secret of this name belongs to another owner.
     NotOwned(String),
-    /// It could not be written, and why.
+    /// The write failed with this error.
     Failed(String),
 }
 
 impl ApplyOutcome {
-    /// Of a Tenant that is not placed, or not in its present generation.
-    pub fn new(acceptance: Acceptance, stored: Option<Box<placed::TenantStatus>>, tenant: &Tenant, names: &TenantNames) -> Self {
+    /// Returns the outcome for a Tenant whose current generation is not stored.
+    pub fn new(acceptance: Acceptance, stored: Option<Box<api::TenantStatus>>, tenant: &Tenant, names: &TenantNames) -> Self {
         ApplyOutcome {
             report: StatusReport {
                 acceptance,
@@ -106,7 +98,7 @@ impl ApplyOutcome {
         }
     }
 
-    /// Something stopped the way into the cluster's log.
+    /// Returns the outcome for an error that prevented placement.
     pub fn failed(error: Error, tenant: &Tenant, names: &TenantNames) -> Self {
         let mut outcome = ApplyOutcome::new(Acceptance::Failed(chain(&error)), None, tenant, names);
         outcome.failure = Some(error);
@@ -114,12 +106,12 @@ impl ApplyOutcome {
     }
 }
 
-/// Nothing is known of the Secret while the cluster cannot be asked: what was written is still what it should be.
+/// Derives the Secret's state from the previous status. While the cluster is unavailable, a written Secret is assumed to be still correct.
 fn previous_credentials(tenant: &Tenant, names: &TenantNames) -> CredentialsState {
     let written = tenant.status.as_ref().and_then(|status| status.credentials_secret.as_ref());
     if written == Some(&names.secret) {
         CredentialsState::Written
     } else {
-        CredentialsState::Pending("the Secret is written once the cluster has taken the tenant".to_owned())
+        CredentialsState::Pending("the Secret is written once the cluster has accepted the tenant".to_owned())
     }
 }

@@ -1,6 +1,5 @@
-//! What each tenant used and was allowed at the last survey of its cluster.
-//!
-//! In: surveys. Out: [`TenantStats`]s, at most one for each Tenant. Absent: clusters that cannot be asked: an old figure is not passed off as new.
+//! Caches each tenant's usage and limits from the last resync of its cluster. An unreachable cluster's entries are dropped, so that stale
+//! values are not reported.
 
 use std::collections::HashMap;
 
@@ -30,7 +29,7 @@ impl TenantStats {
     }
 }
 
-/// By cluster, and by the uid of the Tenant.
+/// Keyed by cluster and Tenant uid.
 #[derive(Default)]
 pub struct StatsCache(Locked<HashMap<Key, HashMap<String, TenantStats>>>);
 

@@ -18,7 +18,7 @@ fn build_status(tenant: &Tenant, report: &StatusReport, now: &Time) -> TenantSta
     status(tenant, &TenantNames::of(tenant), report, now)
 }
 
-fn with_usage(storage: u64, keys: u64) -> Box<placed::TenantStatus> {
+fn with_usage(storage: u64, keys: u64) -> Box<api::TenantStatus> {
     let mut stored = fixtures::stored_tenant();
     let limits = &mut stored.config.limits;
     (limits.quota_storage, limits.quota_keys) = (1_000, 10);
@@ -45,7 +45,8 @@ fn rejected(reason: Reason) -> Acceptance {
     })
 }
 
-/// Acceptance, progress and credentials, and what Ready says then. Accepted and CredentialsReady say what stands beside theirs.
+/// Each row holds acceptance, progress, credentials and the expected Ready condition. Acceptance and credentials are paired with their own
+/// expected condition.
 #[test]
 fn conditions_reflect_the_report() {
     let cause = || "why".to_owned();
@@ -130,7 +131,11 @@ fn varying_cluster_errors_do_not_change_status() {
         ..ready_report()
     };
     let first = build_status(&tenant(None), &unreachable("refused"), &time("2026-01-01T00:00:00Z"));
-    let second = build_status(&tenant(Some(first.clone())), &unreachable("timed out"), &time("2026-01-02T00:00:00Z"));
+    let second = build_status(
+        &tenant(Some(first.clone())),
+        &unreachable("timed out"),
+        &time("2026-01-02T00:00:00Z"),
+    );
     assert_eq!(first, second);
 }
 
@@ -145,7 +150,7 @@ fn usage_is_written_at_most_every_thirty_seconds() {
         };
         let mut new = build_status(&tenant(Some(status.clone())), &report, &time("2026-01-01T00:00:00Z"));
         let requeue = throttle_usage(&status, &mut new, &state, now);
-        assert_eq!(requeue.is_some(), new == status, "what is held back is written later");
+        assert_eq!(requeue.is_some(), new == status, "a throttled update is requeued");
         if new != status {
             (status, state.usage_written) = (new, Some(now));
             writes.push(second);

@@ -1,11 +1,10 @@
-//! Why a cluster does not take a tenant.
+//! The reason why a cluster rejects a tenant.
 
 use kvfleet_crds::conditions::Reason;
 
-/// For programs and for people.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TenantRejection {
     pub reason: Reason,
-    /// For people: what is so, and what to do about it.
+    /// Human-readable description of the problem and its remedy.
     pub message: String,
 }

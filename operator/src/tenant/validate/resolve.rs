@@ -1,8 +1,6 @@
-//! What a Tenant's members must enforce: its own fields, where they are missing the cluster's defaults, where those are missing the
-//! built-in ones.
+//! Resolves a Tenant's limits from its own fields, then the cluster's defaults, then the built-in defaults.
 //!
-//! In: the Tenant's spec and the cluster's tenancy. Out: the limits, or the first field that is above a ceiling. A default above its
-//! ceiling counts as the ceiling; what a Tenant asks for itself does not. Absent: anything but arithmetic.
+//! A default above its ceiling is clamped to the ceiling. An explicit value above its ceiling is rejected.
 
 use kvfleet_api::tenant::{Access, Eviction, RateLimit, TenantLimits, bounds};
 use kvfleet_crds::{
@@ -16,26 +14,27 @@ use kvfleet_crds::{
 
 use super::rejection::TenantRejection;
 
-/// A value as a number and as a person wrote it.
+/// A parsed number and its original text.
 #[derive(Clone, Debug)]
 struct Value {
     number: u64,
     text: String,
 }
 
-/// One field at its three places.
+/// One limit, as set in the Tenant, the cluster's defaults and the cluster's ceilings.
 struct Field {
-    /// Its path, the same in `spec`, `tenancy.defaults` and `tenancy.ceilings`.
+    /// The field's path, which is the same in `spec`, `tenancy.defaults` and `tenancy.ceilings`.
     path: &'static str,
     own: Option<Value>,
     default: Option<Value>,
     ceiling: Option<Value>,
 }
 
-/// The limits of a Tenant.
+/// Returns the effective limits of a Tenant.
 ///
 /// # Errors
-/// [`Reason::EXCEEDS_CEILING`] with the field and the ceiling; [`Reason::INVALID_SPEC`] for a text that the schema should have refused.
+/// [`Reason::EXCEEDS_CEILING`] names the first field above its ceiling. [`Reason::INVALID_SPEC`] reports a value that the schema should
+/// have rejected.
 pub fn resolve(spec: &TenantSpec, tenancy: &Tenancy) -> Result<TenantLimits, TenantRejection> {
     let own = TenantPolicy {
         quota: spec.quota.clone(),
@@ -80,7 +79,7 @@ pub fn resolve(spec: &TenantSpec, tenancy: &Tenancy) -> Result<TenantLimits, Ten
     })
 }
 
-/// It has neither default nor ceiling.
+/// Returns the access mode, which has no cluster default or ceiling.
 pub fn access(spec: &TenantSpec) -> Access {
     match spec.access {
         tenant::Access::ReadWrite => Access::ReadWrite,
@@ -89,14 +88,14 @@ pub fn access(spec: &TenantSpec) -> Access {
     }
 }
 
-/// The default and the longest life. None means without an end, which is above every ceiling.
+/// Returns the default and the maximum TTL in milliseconds. `None` means no expiry, which is above every ceiling.
 fn ttl(policies: [&TenantPolicy; 3]) -> Result<(Option<u64>, Option<u64>), TenantRejection> {
     let max = Field::of("ttl.max", policies, |policy| duration("ttl.max", &policy.ttl.max))?;
     let default = Field::of("ttl.default", policies, |policy| duration("ttl.default", &policy.ttl.default))?;
     let max_ms = max.resolve_optional()?;
     let default_ms = default.resolve_optional()?;
     match (default_ms, max_ms, &default.own) {
-        // The schema has compared the two where the Tenant gives both; here the longest life is the cluster's.
+        // The schema compares the two if the Tenant sets both, so this maximum comes from the cluster.
         (Some(default_ms), Some(max_ms), Some(own)) if default_ms > max_ms => Err(TenantRejection {
             reason: Reason::EXCEEDS_CEILING,
             message: format!(
@@ -111,7 +110,7 @@ fn ttl(policies: [&TenantPolicy; 3]) -> Result<(Option<u64>, Option<u64>), Tenan
 }
 
 impl Field {
-    /// The field of the Tenant's own policy, of the cluster's defaults and of its ceilings.
+    /// Reads the field from the Tenant's policy, the cluster's defaults and its ceilings.
     fn of(
         path: &'static str,
         policies: [&TenantPolicy; 3],
@@ -126,13 +125,13 @@ impl Field {
         })
     }
 
-    /// With a built-in default.
+    /// Resolves a field that has a built-in default.
     fn resolve(mut self, built_in: u64) -> Result<u64, TenantRejection> {
         self.default.get_or_insert_with(|| number(built_in));
         Ok(self.resolve_optional()?.unwrap_or(built_in))
     }
 
-    /// Without a built-in default: nothing set means no bound.
+    /// Resolves a field without a built-in default. `None` means unlimited.
     fn resolve_optional(&self) -> Result<Option<u64>, TenantRejection> {
         let number = |value: &Option<Value>| value.as_ref().map(|value| value.number);
         match (self.checked_own()?, number(&self.default), number(&self.ceiling)) {
@@ -228,7 +227,7 @@ mod tests {
                 quota_keys: 7,
                 max_key_length: 32,
                 max_value_size: 16 << 10,
-                // The default of the cluster is longer than the longest life that the Tenant allows.
+                // The cluster's default exceeds the Tenant's maximum TTL.
                 ttl_default_ms: Some(2 * 3_600_000),
                 ttl_max_ms: Some(2 * 3_600_000),
                 access: Access::ReadOnly,
@@ -255,7 +254,7 @@ mod tests {
             ),
             limit(5, 7, Some(1 << 20))
         );
-        // Without a limit of its own the tenant is below the ceiling, not above it.
+        // An unset limit is clamped to the ceiling instead of being rejected.
         assert_eq!(
             rate("", "ceilings: {rateLimit: {requestsPerSecond: 10, burst: 15, bytesPerSecond: 1Ki}}"),
             limit(10, 15, Some(1 << 10))

@@ -1,4 +1,4 @@
-//! An API server and Kubernetes' own controllers, with the chart's CRDs, rights and policies, three Nodes and a StorageClass.
+//! A real API server and controller manager, with the chart's CRDs, RBAC objects and admission policies, three Nodes and a StorageClass.
 
 use std::{
     path::PathBuf,
@@ -17,7 +17,7 @@ use crate::objects::{JsonExt, RestClient, SERVICE_ACCOUNT};
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 pub const NAMESPACE: &str = "kvfleet-system";
 pub const NODE_COUNT: u64 = 3;
-/// The name of the release, and so of the operator's account.
+/// The name of the Helm release and of the operator's ServiceAccount.
 pub const RELEASE: &str = "kvfleet";
 
 pub struct ControlPlane {
@@ -40,7 +40,7 @@ impl WorkDir {
 impl Drop for WorkDir {
     fn drop(&mut self) {
         if let Err(error) = self.script("down") {
-            eprintln!("the control plane may still run: {error:#}");
+            eprintln!("the control plane may still be running: {error:#}");
         }
     }
 }
@@ -73,7 +73,7 @@ impl ControlPlane {
         self.dir.0.path().join(name)
     }
 
-    /// A kubeconfig of the operator's account, which leads to the API server or to a proxy.
+    /// Writes a kubeconfig for the operator's ServiceAccount that points to `proxy`, or else to the API server.
     pub async fn kubeconfig(&self, proxy: Option<&str>) -> Result<PathBuf> {
         let mut config: Value = serde_yaml::from_str(&std::fs::read_to_string(self.file("kubeconfig"))?)?;
         let path = format!("{}/token", SERVICE_ACCOUNT.path(NAMESPACE, RELEASE));
@@ -90,7 +90,7 @@ impl ControlPlane {
         Ok(file)
     }
 
-    /// The operator's writes but those of its Lease that the audit log has from this moment (RFC 3339) on.
+    /// Returns the operator's writes in the audit log at or after `since` (RFC 3339), except those to its Lease.
     pub fn writes_since(&self, since: &str) -> Result<Vec<String>> {
         let user = format!("system:serviceaccount:{NAMESPACE}:{RELEASE}");
         let log = std::fs::read_to_string(self.file("audit.log"))?;
@@ -103,7 +103,7 @@ impl ControlPlane {
     }
 }
 
-/// It repeats nothing by itself: the proxy has to pass a refused eviction on.
+/// Creates a client without automatic retries, because the proxy must pass a rejected eviction on to the operator.
 pub async fn client(kubeconfig: PathBuf) -> Result<kube::Client> {
     let mut config = kube::Config::from_custom_kubeconfig(Kubeconfig::read_from(kubeconfig)?, &KubeConfigOptions::default()).await?;
     config.default_retry = false;

@@ -1,7 +1,8 @@
-//! Kills the operator at its writes, to the API server and to members alike.
+//! Kills the operator at its writes, both to the API server and to members.
 //!
-//! At a write's first attempt the operator dies and nothing is written. At the next it is written, and the operator dies without the
-//! answer. The same write again passes: an operator may repeat one at every start. So one run visits both sides of every write.
+//! On the first attempt at a write, the operator is killed and nothing is written. On the second, the write is performed and the operator
+//! is killed before it gets the response. Later identical writes pass, because the operator may repeat a write at every start. One run
+//! therefore covers a crash before and after every write.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -19,7 +20,7 @@ pub struct CrashPoints {
 struct Armed {
     rng: fastrand::Rng,
     one_in: u64,
-    /// By method and path alone: the next attempt may have another body, such as a new key.
+    /// Keyed by method and path only, because the next attempt may have a different body, such as a new key.
     killed_before: HashSet<String>,
     killed_after: HashSet<String>,
     kills: u64,
@@ -33,7 +34,7 @@ impl CrashPoints {
         }
     }
 
-    /// From now on it dies at one in so many writes.
+    /// Starts killing the operator at one in `one_in` writes.
     pub async fn arm(&self, rng: fastrand::Rng, one_in: u64) {
         *self.armed.lock().await = Some(Armed {
             rng,
@@ -44,19 +45,19 @@ impl CrashPoints {
         });
     }
 
-    /// Returns how often it died.
+    /// Stops killing the operator, and returns the number of kills.
     pub async fn disarm(&self) -> u64 {
         self.armed.lock().await.take().map_or(0, |armed| armed.kills)
     }
 
-    /// Carries out a write of the process `sender`, or does not. An error says that the sender is dead.
+    /// Performs or drops a write of the process `sender`. Returns an error if that process has been killed.
     pub async fn intercept<T>(&self, sender: Option<u32>, target: String, body: &[u8], write: impl Future<Output = T>) -> Result<T> {
         let mut guard = self.armed.lock().await;
         let Some(armed) = guard.as_mut() else {
             drop(guard);
             return Ok(write.await);
         };
-        ensure!(sender == self.operator.pid(), "the sender died at another write");
+        ensure!(sender == self.operator.pid(), "the sender was killed at another write");
         let mut content = serde_json::from_slice(body).unwrap_or_default();
         strip_volatile_fields(&mut content);
         let signature = format!("{target} {content}");
@@ -74,7 +75,7 @@ impl CrashPoints {
         armed.kills += 1;
         self.operator.kill();
         self.operator.start();
-        bail!("the sender died at this write")
+        bail!("the sender was killed at this write")
     }
 }
 

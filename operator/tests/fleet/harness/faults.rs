@@ -1,4 +1,4 @@
-//! What the proxy does wrong, and how often.
+//! The faults that the proxy injects, and their probabilities.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,19 +11,19 @@ pub enum Fault {
     Internal,
     Quota,
     Webhook,
-    /// The write is done, and answered with 500.
+    /// The write succeeds, but the response is a 500.
     LostResponse,
-    /// A request, or a watch's event and all behind it.
+    /// Delays a request, or a watch event and all events after it.
     Delay,
-    /// A cache is filled with what the list before it answered, so it goes back in time.
+    /// A list returns the previous response again, so a cache goes back in time.
     StaleList,
-    /// The watch says nothing for a while and ends with 410: only a new list tells what happened.
+    /// The watch stalls and then ends with 410, so only a new list shows what changed.
     DroppedEvents,
-    /// The watch ends in place of an event.
+    /// The watch closes instead of delivering an event.
     ClosedWatch,
 }
 
-/// Each with how many of a thousand it meets.
+/// Faults with their probabilities, per thousand.
 pub type FaultRates = &'static [(Fault, u32)];
 
 pub const READ_FAULTS: FaultRates = &[(Fault::Throttled, 15), (Fault::Internal, 15), (Fault::Delay, 10)];
@@ -40,7 +40,7 @@ pub const WRITE_FAULTS: FaultRates = &[
 ];
 
 impl Fault {
-    /// The Status that the operator gets, in the API server's words.
+    /// Returns the `Status` object that the operator receives, worded as by a real API server.
     pub fn status(self) -> Option<Value> {
         let (code, reason, message) = match self {
             Fault::Conflict => (409, "Conflict", "Operation cannot be fulfilled: the object has been modified"),
@@ -65,15 +65,15 @@ impl Fault {
 
 #[derive(Default)]
 pub struct FaultInjector {
-    /// None: there are no faults.
+    /// `None` disables random faults.
     pub rng: Option<fastrand::Rng>,
-    /// These meet all that they can, each for 100 ms.
+    /// Faults that are injected wherever they apply, each with a duration of 100 ms.
     pub forced: Vec<Fault>,
     pub injected: BTreeMap<Fault, u64>,
 }
 
 impl FaultInjector {
-    /// With how long it lasts, if it is one that lasts.
+    /// Picks a fault to inject, if any. The duration matters only for faults that delay or stall.
     pub fn pick(&mut self, rates: FaultRates) -> Option<(Fault, Duration)> {
         if let Some((fault, _)) = rates.iter().find(|(fault, _)| self.forced.contains(fault)) {
             *self.injected.entry(*fault).or_default() += 1;

@@ -1,4 +1,4 @@
-//! The operator's process: `KVFLEET_OPERATOR_BIN`, or the program that was built with this test.
+//! Controls the operator process: `KVFLEET_OPERATOR_BIN`, or the binary that was built with this test.
 
 use std::{
     fs::File,
@@ -16,7 +16,7 @@ pub struct OperatorProcess {
     child: Mutex<Option<Child>>,
 }
 
-/// The program, with this kubeconfig and nothing else of the test's environment.
+/// Returns a command for the operator binary with only `KUBECONFIG` in its environment.
 pub fn command(kubeconfig: &Path) -> Command {
     let binary = std::env::var("KVFLEET_OPERATOR_BIN").or_else(|_| std::env::var("CARGO_BIN_EXE_kvfleet-operator"));
     let mut command = Command::new(binary.expect("run the test with cargo, or set KVFLEET_OPERATOR_BIN"));
@@ -33,7 +33,7 @@ impl OperatorProcess {
         }
     }
 
-    /// Always under the same name, as a container that is restarted: it need not wait for its own Lease.
+    /// Starts the process. It always has the same pod name, like a restarted container, so it need not wait for its own Lease to expire.
     pub fn start(&self) {
         let log = || File::options().create(true).append(true).open(&self.log).unwrap();
         let mut command = command(&self.kubeconfig);
@@ -53,7 +53,7 @@ impl OperatorProcess {
         *self.child.lock().unwrap() = Some(child.unwrap_or_else(|error| panic!("{command:?} cannot be started: {error}")));
     }
 
-    /// By SIGKILL.
+    /// Kills the process with `SIGKILL`.
     pub fn kill(&self) {
         if let Some(mut child) = self.child.lock().unwrap().take() {
             child.kill().unwrap();
@@ -77,7 +77,7 @@ impl OperatorProcess {
         File::create(&self.log).unwrap();
     }
 
-    /// The last lines of its log, without those of other namespaces.
+    /// Returns the last lines of the log, without those about other namespaces.
     pub fn log_of(&self, namespace: &str) -> String {
         let log = std::fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<_> = log
@@ -87,14 +87,14 @@ impl OperatorProcess {
         lines[lines.len().saturating_sub(20)..].join("\n")
     }
 
-    /// `VmRSS` or `VmHWM`.
+    /// Returns `VmRSS` or `VmHWM` in MiB.
     pub fn memory_mib(&self, field: &str) -> f64 {
         let status = self.read_proc("status");
         let line = status.lines().find(|line| line.starts_with(field)).unwrap();
         line.split_whitespace().nth(1).unwrap().parse::<f64>().unwrap() / 1024.0
     }
 
-    /// `utime` and `stime` of proc_pid_stat(5), which count hundredths of a second.
+    /// Returns the sum of `utime` and `stime`, which `proc_pid_stat(5)` counts in hundredths of a second.
     pub fn cpu_time(&self) -> Duration {
         let stat = self.read_proc("stat");
         let fields = stat.rsplit_once(')').unwrap().1.split_whitespace();

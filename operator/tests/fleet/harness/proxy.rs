@@ -1,4 +1,4 @@
-//! Stands between the operator and the API server: the place of crashes, faults and outages.
+//! HTTP proxy between the operator and the API server that injects crashes, faults and outages.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -32,9 +32,10 @@ pub struct FaultProxy {
     pub faults: Mutex<FaultInjector>,
     /// While true, every connection is closed.
     pub is_down: watch::Sender<bool>,
-    /// The resource, such as `tenants`, whose lists of all namespaces repeat the last one, and whose new watches wait until this is none.
+    /// A resource, such as `tenants`, whose cluster-wide lists repeat the last response. Its new watches block until this is reset to
+    /// `None`.
     pub frozen: watch::Sender<Option<&'static str>>,
-    /// What the API server itself refused, for the report of a test that fails: rights that the chart lacks show here.
+    /// Requests that the API server itself rejected. They are printed when a test fails, and reveal permissions that the chart lacks.
     pub rejections: Mutex<BTreeSet<String>>,
     upstream: kube::Client,
     crash_points: Arc<CrashPoints>,
@@ -81,7 +82,8 @@ impl FaultProxy {
         head.headers.remove("host");
         let (uri, target) = (head.uri.to_string(), format!("{} {}", head.method, head.uri.path()));
         let (is_write, is_watch) = (head.method != Method::GET, uri.contains("watch=true"));
-        // Other reads are consistent by the API's contract, and the operator relies on that before it deletes.
+        // Only lists that fill a cache may be stale. The API guarantees that other reads are consistent, and the operator relies on that
+        // before it deletes.
         let fills_cache = !is_watch && uri.contains("limit=") && !uri.contains("continue=") && !uri.contains("/namespaces/");
         let last_list = self.lists.lock().unwrap().get(&uri).cloned();
         if self
@@ -122,7 +124,7 @@ impl FaultProxy {
             let (events, stream) = mpsc::channel(16);
             let (guard, dropped) = tokio::sync::oneshot::channel::<()>();
             let relay = self.clone().relay(response.into_body(), events);
-            // The watches of an operator that was killed end with their answers, not with their next event.
+            // End the relay when the response is dropped, so that the watches of a killed operator do not stay open until their next event.
             tokio::spawn(futures::future::select(Box::pin(relay), dropped));
             let frames = futures::StreamExt::map(stream, move |line| {
                 let _guard = &guard;

@@ -1,4 +1,4 @@
-//! A mutating admission webhook on loopback. It moves images to a mirror, sets a CPU limit and injects a sidecar.
+//! A mutating admission webhook on loopback. It rewrites images to a mirror, sets a CPU limit and injects a sidecar.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ use crate::objects::{JsonExt, RestClient};
 
 pub const MIRROR: &str = "mirror.example/";
 
-/// Registers the webhook for the pods of every namespace, and for the StatefulSets of one.
+/// Starts the webhook, and registers it for pods in all namespaces and for StatefulSets in `statefulset_namespace`.
 pub async fn start(rest: &RestClient, statefulset_namespace: &str) -> Result<()> {
     let ca = Authority::create("webhook", None)?;
     let leaf = ca.issue("kvfleet://webhook/member", &["127.0.0.1".to_owned()], None)?;

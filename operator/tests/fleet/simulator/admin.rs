@@ -1,4 +1,4 @@
-//! What a played member answers. A call that does harm is carried out and recorded: the operator must not have sent it.
+//! Admin API of a simulated member. An unsafe request is executed and recorded as a violation, because the operator must not send it.
 
 use hyper::http::request::Parts;
 use k8s_openapi::jiff::Timestamp;
@@ -75,8 +75,10 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
         }
         ("DELETE", ["tenants", name]) => delete_tenant(state, process.shard, name, head.uri.query().unwrap_or_default()),
         _ => {
-            state.violations.insert(format!("{route:?} is not played: add it to {}", file!()));
-            reject(Code::RouteNotFound, "not played")
+            state
+                .violations
+                .insert(format!("{route:?} is not simulated: add it to {}", file!()));
+            reject(Code::RouteNotFound, "not simulated")
         }
     }
 }
@@ -121,7 +123,7 @@ fn report(state: &SimState, process: &SimProcess) -> Value {
 
 fn initialize(state: &mut SimState, process: &SimProcess, body: &Value) -> AdminResult {
     if body.number("/bootstrap") != state.id_of(process) || body["clusterId"] != process.cluster_id {
-        return reject(Code::Conflict, "another member was meant");
+        return reject(Code::Conflict, "the request is for another member");
     }
     if state.group_of(process).is_none()
         && state
@@ -134,7 +136,7 @@ fn initialize(state: &mut SimState, process: &SimProcess, body: &Value) -> Admin
     Ok(Value::Null)
 }
 
-/// Absent: the fence. The other members of the old group are blank in every test.
+/// Fencing is not simulated: the other members of the old group are blank in every test.
 fn rebuild(state: &mut SimState, process: &SimProcess, body: &Value) -> AdminResult {
     let (old, new, term) = (state.id_of(process), fastrand::u64(1..), body.number("/term"));
     let group = state.groups.get_mut(&process.shard).unwrap();
@@ -142,7 +144,7 @@ fn rebuild(state: &mut SimState, process: &SimProcess, body: &Value) -> AdminRes
         return Ok(Value::Null);
     }
     if body.number("/survivor") != old {
-        return reject(Code::Conflict, "another member was meant");
+        return reject(Code::Conflict, "the request is for another member");
     }
     if group.leader.is_some() {
         state
@@ -161,17 +163,17 @@ fn change_members(group: &mut SimGroup, method: &str, path: &[&str], body: &Valu
         ("POST", []) => _ = group.add(body),
         ("POST", [_, "promote"]) => match group.members.get_mut(&id).filter(|member| member.caught_up) {
             Some(member) => member.voter = true,
-            None => return reject(Code::Conflict, "it is no learner that has caught up"),
+            None => return reject(Code::Conflict, "the member is not a caught-up learner"),
         },
         ("POST", [_, "replace"]) if group.is_voter(id) => group.add(body).replaces = Some(id),
         ("POST", [_, "replace"]) if group.is_voter(body.number("/id")) => {}
         ("DELETE", [_]) => group.remove(id),
-        _ => return reject(Code::Conflict, "the group cannot change so"),
+        _ => return reject(Code::Conflict, "invalid membership change"),
     }
     Ok(json!({ "done": group.members.values().all(|member| member.voter), "voters": group.voters().count() }))
 }
 
-/// The rules of `node/src/state/tenants/commands.rs`.
+/// Follows the rules of `node/src/state/tenants/commands.rs`.
 fn put_tenant(group: &mut SimGroup, name: &str, config: &Value) -> AdminResult {
     let (mut id, mut issued) = (group.revision + 1, json!(Timestamp::now().as_second()));
     if let Some(stored) = group.tenants.get(name) {
@@ -206,7 +208,7 @@ fn delete_tenant(state: &mut SimState, shard: u64, name: &str, query: &str) -> A
     };
     let uid = stored.text("/config/uid").to_owned();
     if !query.contains(&format!("uid={uid}")) {
-        return reject(Code::Conflict, "the stored uid is another");
+        return reject(Code::Conflict, "the uid does not match the stored one");
     }
     group.revision += 1;
     let allowed = if query.contains("mode=delete") {
@@ -219,7 +221,7 @@ fn delete_tenant(state: &mut SimState, shard: u64, name: &str, query: &str) -> A
     if !allowed.contains(&uid) {
         state
             .violations
-            .insert(format!("the tenant {name} was taken away unasked: {query}"));
+            .insert(format!("the tenant {name} was released or deleted unexpectedly: {query}"));
     }
     Ok(Value::Null)
 }

@@ -1,4 +1,4 @@
-//! A played member's admin port: an address of its own in 127.0.0.0/8, and mutual TLS with the certificates that its pod mounts.
+//! Admin port of a simulated member. It has its own address in 127.0.0.0/8, and uses mutual TLS with the certificates that its pod mounts.
 
 use std::{
     io::ErrorKind,
@@ -31,13 +31,13 @@ struct AdminPort {
     pod: String,
 }
 
-/// It closes, with all its connections, when the process of the pod with this uid ends.
+/// Opens the port and returns its address. The port and its connections close when the process of the pod with the UID `pod` exits.
 pub fn open(shared: SharedState, crash_points: Arc<CrashPoints>, pod: String) -> IpAddr {
     let bind = |_| std::net::TcpListener::bind((Ipv4Addr::from(fastrand::u32(0x7f10_0000..0x7ff0_0000)), PORT_ADMIN));
     let free = (0..100)
         .map(bind)
         .find(|bound| !bound.as_ref().is_err_and(|error| error.kind() == ErrorKind::AddrInUse));
-    let listener = free.expect("another program listens on the admin port of all addresses").unwrap();
+    let listener = free.expect("another process listens on the admin port of all addresses").unwrap();
     listener.set_nonblocking(true).unwrap();
     let address = listener.local_addr().unwrap().ip();
     tokio::spawn(AdminPort { shared, crash_points, pod }.serve(TcpListener::from_std(listener).unwrap()));
@@ -59,7 +59,13 @@ impl AdminPort {
     async fn serve_connection(&self, stream: TcpStream) -> Result<()> {
         stream.set_nodelay(true)?;
         let sender = self.crash_points.operator.pid();
-        let process = self.shared.borrow().processes.get(&self.pod).cloned().context("it has ended")?;
+        let process = self
+            .shared
+            .borrow()
+            .processes
+            .get(&self.pod)
+            .cloned()
+            .context("the member has exited")?;
         let config = material(&process.certificates)?.server(&process.cluster_id, &[Role::Operator])?;
         let stream = TlsAcceptor::from(Arc::new(config)).accept(stream).await?;
         let service = service_fn(|request| self.handle(sender, request));
@@ -90,7 +96,7 @@ impl AdminPort {
             }
             false => call.await,
         };
-        let (status, content) = match result.context("it has ended")? {
+        let (status, content) = match result.context("the member has exited")? {
             Ok(content) => (200, content),
             Err(problem) => (problem.status, json!(problem)),
         };

@@ -1,10 +1,10 @@
-//! The TLS files that a member mounts, from the data of their Secret.
+//! Reads the TLS files that a member mounts from the data of their Secret.
 
 use k8s_openapi::ByteString;
 use kvfleet_identity::{Certificate, MaterialError, TlsMaterial};
 use serde_json::Value;
 
-/// Empty if it is missing.
+/// Returns the decoded file, or an empty string if it is missing.
 pub fn file(data: &Value, key: &str) -> String {
     let bytes: ByteString = serde_json::from_value(data[key].clone()).unwrap_or_default();
     String::from_utf8(bytes.0).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! The model of a Raft group: one state that all its members share. Absent: a log, partitions, and members that disagree.
+//! Model of a Raft group as one state that all members share. It has no log and no partitions, and members never disagree.
 
 use std::{
     collections::BTreeMap,
@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 
 use crate::objects::JsonExt;
 
-/// How long a member that has started or joined lags: longer than the operator needs for its next step, should it not wait.
+/// Time for which a member lags after it starts or joins. It is longer than the operator needs for its next step, so an operator that fails
+/// to wait is caught.
 const CATCH_UP_TIME: Duration = Duration::from_millis(300);
 
 #[derive(Debug)]
@@ -18,7 +19,7 @@ pub struct SimMember {
     pub name: String,
     pub peer: String,
     pub voter: bool,
-    /// The voter whose place this learner takes when it has caught up.
+    /// The voter that this learner replaces once it has caught up.
     pub replaces: Option<u64>,
     pub running_since: Option<Instant>,
     pub caught_up: bool,
@@ -27,12 +28,12 @@ pub struct SimMember {
 #[derive(Debug)]
 pub struct SimGroup {
     pub members: BTreeMap<u64, SimMember>,
-    /// Ids that were taken out. Their members start again as blank ones.
+    /// Ids of removed members. Those members restart blank.
     pub removed: Vec<u64>,
     pub leader: Option<u64>,
     pub term: u64,
     pub revision: u64,
-    /// As the admin port answers them.
+    /// The settings in the format of the admin API.
     pub settings: Value,
     pub tenants: BTreeMap<String, Value>,
 }
@@ -80,7 +81,7 @@ impl SimGroup {
         self.members.get(&id).is_some_and(|member| member.voter)
     }
 
-    /// Whether time alone will change something.
+    /// Returns whether a running member is catching up, so that the state will change with time alone.
     pub fn is_catching_up(&self) -> bool {
         self.leader.is_some()
             && self
@@ -89,7 +90,7 @@ impl SimGroup {
                 .any(|member| member.running_since.is_some() && !member.caught_up)
     }
 
-    /// What a group does by itself: it catches members up, completes a replacement, and elects.
+    /// Performs the group's own work: catches members up, completes a replacement and elects a leader.
     pub fn advance(&mut self, running: &[u64]) {
         for (id, member) in &mut self.members {
             member.running_since = running.contains(id).then(|| member.running_since.unwrap_or_else(Instant::now));

@@ -1,6 +1,6 @@
-//! Scheduler and kubelet of one pod. It starts when all that it mounts is there.
+//! Simulated scheduler and kubelet for one pod. The pod starts once all its volume sources exist.
 //!
-//! The image tag `missing` cannot be pulled, the tag `crashing` ends at every start, and no Node has the label `nowhere`. A tag that
+//! The image tag `missing` cannot be pulled, the tag `crashing` exits at every start, and no Node has the label `nowhere`. A tag that
 //! starts with `0.1.0` behaves like that release.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
@@ -86,7 +86,7 @@ impl Kubelet {
                     .await;
             }
             if claim(&self.shared.borrow(), &self.pod).is_none() {
-                // The claim's event may be just behind the pod's.
+                // The PVC's watch event may arrive just after the pod's.
                 sleep(TICK).await;
             }
             if claim(&self.shared.borrow(), &self.pod).is_none() {
@@ -112,7 +112,8 @@ impl Kubelet {
         self.pod.number("/metadata/labels/apps.kubernetes.io~1pod-index")
     }
 
-    /// Each pod gets a changed Secret at another time, so a rotation that does not wait for all parts the members.
+    /// Delivers a changed Secret to each pod at a different time, so that a rotation that does not wait for all pods partitions the
+    /// members.
     async fn renew_certificates(&self) {
         let renewed = |state: &SimState| {
             let mounted = &state.processes.get(self.pod.uid())?.certificates;
@@ -216,7 +217,7 @@ fn claim<'a>(state: &'a SimState, pod: &Value) -> Option<&'a Value> {
     state.get(PVC, name).filter(|claim| !claim.is_deleted())
 }
 
-/// A member keeps the certificates that it has when their files are spoilt.
+/// Returns the Secret data to mount, or `None` if it is missing or corrupt. A running member then keeps its current certificates.
 fn certificates<'a>(state: &'a SimState, pod: &Value) -> Option<&'a Value> {
     let name = volume_sources(pod, "/secret/secretName").find(|name| name.ends_with("-peer-tls"))?;
     let data = &state.get(SECRET, name)?["data"];

@@ -1,4 +1,4 @@
-//! What Ready promises: that the members are as this generation says.
+//! Verifies the guarantee of the `Ready` condition: the members match the spec of that generation.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
@@ -6,16 +6,16 @@ use serde_json::Value;
 use super::state::SimState;
 use crate::objects::{CLUSTER, JsonExt, ObjectKind, TENANT};
 
-/// Called at the moment at which an object first says Ready of a generation.
+/// Records a violation if the members do not match the spec when the object first reports `Ready` for a generation.
 pub fn check_ready(state: &mut SimState, kind: ObjectKind, object: &Value) {
     let result = match kind {
         CLUSTER => check_cluster_applied(state, object),
-        // A site knows the members of its own namespace only.
+        // The state covers only the members of its own namespace.
         TENANT if object["spec"]["clusterRef"]["namespace"].is_string() => return,
         TENANT => check_tenant_applied(state, object),
         _ => return,
     };
-    // Later the test may have broken something that the operator cannot know yet.
+    // Check only the first report: later, the test may have broken something that the operator cannot have noticed yet.
     let is_first = state.checked_ready.insert((object.uid().to_owned(), object.generation()));
     if let (Err(error), true) = (result, is_first) {
         state.violations.insert(format!(
@@ -34,7 +34,7 @@ pub fn check_cluster_applied(state: &SimState, cluster: &Value) -> Result<()> {
         let members = group.members.len();
         ensure!(
             spec["replicas"] == running && running == members,
-            "shard {shard} has {members} members, and {running} vote and run"
+            "shard {shard} has {members} members and {running} running voters"
         );
         ensure_matches(spec.at("/logging/level"), group.settings.at("/settings/logLevel"), "the log level")?;
         ensure_matches(spec.at("/limits/scanItems"), group.settings.at("/settings/scanItems"), "scanItems")?;
@@ -52,7 +52,7 @@ pub fn check_tenant_applied(state: &SimState, tenant: &Value) -> Result<()> {
         stored["state"] == "Active" && [tenant.uid(), tenant.text("/status/predecessorUid")].contains(&stored.text("/config/uid")),
         "the members do not serve {name}"
     );
-    // Members of 0.1.0 do not evict, and store no such limit.
+    // Members of 0.1.0 do not support eviction, and do not store this limit.
     let mut limits = stored["config"]["limits"].clone();
     if limits["eviction"].is_null() {
         limits["eviction"] = "Reject".into();

@@ -1,4 +1,4 @@
-//! The differences of a member of release 0.1.0: the fields that it knows, and the members that it can run beside.
+//! Behaviour specific to members of release 0.1.0: the fields that they support and the members that they can run with.
 
 use serde_json::{Map, Value};
 
@@ -16,7 +16,7 @@ pub fn runs_in(process: &SimProcess) -> bool {
     process.version.starts_with("0.1.0")
 }
 
-/// Today's report without the fields that were added since.
+/// Reduces a member report to the fields of 0.1.0.
 pub fn report(current: &Value) -> Value {
     let select = |object: &Value, fields: &str| -> Map<String, Value> {
         let entries = fields
@@ -29,12 +29,12 @@ pub fn report(current: &Value) -> Value {
     report.into()
 }
 
-/// The first field of a request for which the release refuses it.
+/// Returns the first field of a request that 0.1.0 rejects as unknown.
 pub fn unknown_field(route: (&str, &[&str]), body: &Value) -> Option<String> {
     let unknown = |object: &Value, fields: &str| {
         let names = object.as_object()?.keys();
         let unknown = names.filter(|name| !fields.split(' ').any(|field| field == *name));
-        // The parsed body is sorted by name. On the wire this one comes first.
+        // The parsed body is sorted by name, but on the wire `maxListLength` comes first.
         unknown.min_by_key(|name| *name != "maxListLength").cloned()
     };
     match route {
@@ -44,10 +44,10 @@ pub fn unknown_field(route: (&str, &[&str]), body: &Value) -> Option<String> {
     }
 }
 
-/// Records a violation if the process starts beside members of the other release, or as 0.1.0 on a migrated volume.
+/// Records a violation if the process starts alongside members of the other release, or as 0.1.0 on a migrated volume.
 pub fn check_start(state: &mut SimState, process: &SimProcess) {
     if let Some(other) = state.processes.values().find(|other| runs_in(other) != runs_in(process)) {
-        let violation = format!("{} started {} beside {}", process.name, process.version, other.version);
+        let violation = format!("{} started {} alongside {}", process.name, process.version, other.version);
         state.violations.insert(violation);
     }
     if !runs_in(process) {

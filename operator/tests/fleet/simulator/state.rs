@@ -1,4 +1,4 @@
-//! One namespace with one KvCluster: its objects, volumes, processes and groups, and what must never have happened to them.
+//! Simulated state of one namespace with one KvCluster: its objects, volumes, processes and Raft groups, and any invariant violations.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -13,41 +13,41 @@ pub const PROD: &str = "prod";
 
 pub type SharedState = watch::Sender<SimState>;
 
-/// A member that runs.
+/// A running member process.
 #[derive(Clone, Debug)]
 pub struct SimProcess {
     pub name: String,
     pub cluster_id: String,
     pub shard: u64,
     pub version: String,
-    /// The uid of its claim.
+    /// The UID of the member's PVC.
     pub volume: String,
-    /// The data of the Secret with its certificate, as it was last mounted.
+    /// The data of the TLS Secret, as last mounted.
     pub certificates: Value,
 }
 
 #[derive(Default)]
 pub struct SimState {
     pub objects: BTreeMap<ObjectKind, BTreeMap<String, Value>>,
-    /// The member id on each volume.
+    /// The member id on each volume, by PVC UID.
     pub volumes: HashMap<String, u64>,
-    /// By the uid of the pod.
+    /// Running processes, by pod UID.
     pub processes: BTreeMap<String, SimProcess>,
-    /// How many processes were started.
+    /// The number of process starts so far.
     pub starts: u64,
-    /// The uids of pods whose kubelet has died: their status stays as it is, and no deletion is confirmed.
+    /// UIDs of pods whose kubelet has died. Their status is frozen, and their deletion is never confirmed.
     pub unreachable_pods: HashSet<String>,
-    /// By shard.
+    /// Raft groups, by shard.
     pub groups: BTreeMap<u64, SimGroup>,
-    /// The uids of what the test itself has deleted, or asked to have stopped.
+    /// UIDs of objects that the test has deleted, or has allowed to be deleted.
     pub deletable: HashSet<String>,
-    /// The uids of Tenants that the test has deleted under `deletionPolicy: Delete`.
+    /// UIDs of Tenants that the test has deleted under `deletionPolicy: Delete`.
     pub erasable: HashSet<String>,
-    /// The uids and generations for which Ready was seen.
+    /// UIDs and generations for which `Ready` has been observed.
     pub checked_ready: HashSet<(String, u64)>,
-    /// Whether the members are a program from before the overlap of credentials.
+    /// Whether the members act like a release that predates overlapping credentials.
     pub rejects_token_overlap: bool,
-    /// The volumes that a program after 0.1.0 has opened.
+    /// Volumes that a release after 0.1.0 has opened.
     pub migrated: HashSet<String>,
     pub violations: BTreeSet<String>,
 }
@@ -57,7 +57,7 @@ impl SimState {
         self.objects.get(&kind)?.get(name)
     }
 
-    /// The present state of this very object, not of another with its name.
+    /// Returns the current state of the object with this UID, ignoring any other of the same name.
     pub fn current(&self, kind: ObjectKind, object: &Value) -> Option<&Value> {
         self.get(kind, object.name()).filter(|current| current.uid() == object.uid())
     }
@@ -81,7 +81,7 @@ impl SimState {
         self.volumes[&process.volume]
     }
 
-    /// None while it is blank.
+    /// Returns the member's group, or `None` while the member is blank.
     pub fn group_of(&self, process: &SimProcess) -> Option<&SimGroup> {
         self.groups
             .get(&process.shard)
@@ -112,7 +112,7 @@ impl SimState {
         }
     }
 
-    /// An object is gone, or marked for deletion.
+    /// Handles an object that was deleted or marked for deletion.
     pub fn on_deleted(&mut self, kind: ObjectKind, object: &Value) {
         if !self.deletable.contains(object.uid()) {
             self.violations.extend(self.deletion_violation(kind, object));
@@ -131,7 +131,7 @@ impl SimState {
                 let group = self.group_of(process).filter(|group| group.is_voter(id))?;
                 let (_, other) = group.voters().find(|(other, member)| *other != id && !member.caught_up)?;
                 Some(format!(
-                    "two voters down: {name} was stopped while {} was away or behind",
+                    "two voters down: {name} was stopped while {} was down or lagging",
                     other.name
                 ))
             }

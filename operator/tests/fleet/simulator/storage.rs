@@ -1,4 +1,4 @@
-//! Provisioner and resizer: a claim is bound, and has the size that it asks for. An expansion to tebibytes never ends.
+//! Simulated provisioner and resizer: binds a PVC and gives it the requested size. An expansion to a size in `Ti` never completes.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A migration that is refused or interrupted leaves the data to release 0.1.0, which then takes more writes.
+//! After a refused or interrupted migration, release 0.1.0 must still serve the data and accept writes.
 
 use std::{fs, io::ErrorKind, path::Path};
 
@@ -19,7 +19,7 @@ async fn killed_under_load(fleet: &mut Fleet) -> Result<MigrationLoad> {
     Ok(load)
 }
 
-/// Starts a program that must end with status 1 and this text.
+/// Starts `binary`, which must exit with status 1 and log `text`.
 fn assert_refuses(fleet: &mut Fleet, binary: &Binary, text: &str) -> Result<()> {
     let from = fleet.member(0).read_log().len();
     start(fleet, 0, binary)?;
@@ -28,7 +28,7 @@ fn assert_refuses(fleet: &mut Fleet, binary: &Binary, text: &str) -> Result<()> 
     println!("{}", log.lines().last().unwrap_or_default());
     ensure!(
         status.code() == Some(1) && log.contains(text),
-        "{status}, and `{text}` is wanted in: {log}"
+        "{status}; expected status 1 and `{text}` in: {log}"
     );
     Ok(())
 }
@@ -92,7 +92,8 @@ fn old_release_still_serves_after_a_migration_fails_on_a_full_disk_or_damage() {
     });
 }
 
-/// The stop comes a moment after the log line, so it may hit a later step. The tests of `node/src/migration` hit each step exactly.
+/// The member is stopped shortly after the log line, so a later step may be interrupted. The tests in `node/src/migration` interrupt each
+/// step exactly.
 #[test]
 fn exactly_one_release_accepts_the_data_after_an_interrupted_migration() {
     for mode in [StopMode::Kill, StopMode::PowerCut] {

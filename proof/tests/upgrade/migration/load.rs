@@ -1,4 +1,4 @@
-//! A write load that release 0.1.0 can take, and the check of what it acknowledged.
+//! A write load that release 0.1.0 supports, and the verification of its acknowledged writes.
 
 use std::{
     collections::BTreeMap,
@@ -31,14 +31,14 @@ struct Progress {
     stopping: AtomicBool,
     writes: AtomicU64,
     quota_rejections: AtomicU64,
-    /// Writes of `tight` after its first refusal, for which records have expired.
+    /// Permanent writes of `tight` after its first rejection. They succeed only because other records have expired.
     after_expiry: AtomicU64,
 }
 
 pub struct MigrationLoad {
     /// By tenant and member, with the tokens that release 0.1.0 wrote.
     clients: BTreeMap<(&'static str, usize), Client>,
-    /// The member that takes the writes.
+    /// Index of the member that receives the writes.
     target: usize,
     progress: Arc<Progress>,
     writers: JoinSet<Acknowledged>,
@@ -85,7 +85,7 @@ impl MigrationLoad {
         Ok(())
     }
 
-    /// Waits for quota refusals and expiry, then deletes a tenant that has more records than one reap removes.
+    /// Waits for quota rejections and expiry, then deletes a tenant that has more records than one reap removes.
     pub async fn expire_and_delete(&mut self, fleet: &Fleet) -> Result<()> {
         let fill = async |first: usize| {
             for number in (first..1_040).step_by(16) {
@@ -140,7 +140,7 @@ impl MigrationLoad {
                 let revision = |record: Option<&(Vec<u8>, u64)>| record.map(|(_, revision)| *revision);
                 ensure!(
                     found.get(key) == expected.as_ref(),
-                    "member {number}: {key:?} has revision {:?}, acknowledged was {:?}",
+                    "member {number}: {key:?} has revision {:?}, but {:?} was acknowledged",
                     revision(found.get(key)),
                     revision(expected.as_ref())
                 );
@@ -153,7 +153,7 @@ impl MigrationLoad {
     }
 }
 
-/// A linearizable scan, which each member serves from its own rows.
+/// Reads all records with a linearizable scan, which each member serves from its own rows.
 async fn records(client: &Client) -> Result<BTreeMap<String, (Vec<u8>, u64)>> {
     let mut options = ScanOptions {
         limit: Some(1_000),

@@ -1,4 +1,4 @@
-//! Requests for one record, and responses whose headers a proxy has changed.
+//! Tests of single-record requests, and of responses whose headers a proxy has changed.
 
 use std::time::Duration;
 

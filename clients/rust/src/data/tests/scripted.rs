@@ -1,4 +1,4 @@
-//! A server that sends prepared responses, for responses that only a proxy or a broken connection produces.
+//! A mock server with scripted responses, for cases that only a proxy or a broken connection produces.
 
 use std::sync::{Arc, Mutex};
 

@@ -1,4 +1,4 @@
-//! A token that is rotated in a mounted Secret.
+//! Tests of token rotation in a mounted Secret.
 
 use std::{fs, path::PathBuf};
 

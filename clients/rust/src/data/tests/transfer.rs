@@ -1,4 +1,4 @@
-//! Exports and imports that lose lines on the way.
+//! Tests of exports and imports that lose lines in transit.
 
 use kvfleet_api::{Code, Problem};
 use serde_json::{Value, json};

@@ -13,7 +13,7 @@ use crate::{
     state::Operation,
 };
 
-/// A line of an import. The target assigns revisions, `created_at` and `updated_at` itself; every other member takes effect or is refused.
+/// A line of an import. The target assigns revisions, `created_at` and `updated_at` itself; every other field takes effect or is rejected.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct ImportLine<'b> {
@@ -38,7 +38,7 @@ pub(in crate::http) struct ImportLine<'b> {
     create_revision: Option<u64>,
     created_at: Option<IgnoredAny>,
     updated_at: Option<IgnoredAny>,
-    /// This and the following members belong to the end line.
+    /// This and the following fields belong to the end line.
     #[serde(default, deserialize_with = "crate::http::request::boolean::optional")]
     end: Option<bool>,
     count: Option<u64>,
@@ -47,10 +47,10 @@ pub(in crate::http) struct ImportLine<'b> {
 }
 
 impl<'b> ImportLine<'b> {
-    /// Whether this is the end line of an export.
+    /// Tests whether this is the end line of an export.
     ///
     /// # Errors
-    /// When it mixes the members of a record and of an end line, or says that the export broke off.
+    /// Fails if the line mixes the fields of a record and of an end line, or reports an interrupted export.
     pub(in crate::http) fn is_end(&self) -> Result<bool, Failure> {
         let end_fields = [
             ("/end", self.end.is_some()),
@@ -62,11 +62,11 @@ impl<'b> ImportLine<'b> {
             return Ok(false);
         };
         if self.end.is_none() || self.has_record_fields() {
-            let detail = "this member belongs to the end line of an export, which has `end` and no record; remove it from this line";
+            let detail = "this field belongs to the end line of an export, which has `end` and no record; remove it from this line";
             return Err(invalid(pointer, detail));
         }
         if self.end == Some(false) || self.problem.is_some() {
-            let detail = "the export broke off here; remove this line, and append an export with its `start_after`";
+            let detail = "the export was interrupted here; remove this line, and append an export with its `start_after`";
             return Err(invalid("", detail));
         }
         Ok(true)
@@ -90,8 +90,7 @@ impl<'b> ImportLine<'b> {
     /// Compares the `count` of an end line with the number of records since the previous end line. Returns false if the end line of a
     /// resumed export counts fewer: it was appended to its first part, so the count cannot show that nothing is missing.
     ///
-    /// # Errors
-    /// When they differ otherwise.
+    /// Fails on any other mismatch.
     pub(in crate::http) fn check_count(&self, records: u64) -> Result<bool, Failure> {
         match self.count {
             Some(count) if count > records || (count < records && self.start_after.is_none()) => {
@@ -109,7 +108,7 @@ impl<'b> ImportLine<'b> {
         not_null(self.expires_at).map(|expiry| unquote(expiry).into_owned())
     }
 
-    /// The write of the record; none when it has expired.
+    /// Converts the record to a put. Returns `None` if it has expired.
     pub(in crate::http) fn into_operation(self, line: &Bytes, now_ms: u64) -> Result<Option<Operation>, Failure> {
         if self.expires_at.is_some_and(|expiry| expiry::has_passed(&unquote(expiry), now_ms)) {
             return Ok(None);
@@ -137,7 +136,7 @@ impl<'b> ImportLine<'b> {
         raw.into_operation(line, "", now_ms).map(Some)
     }
 
-    /// The member that acts as `ttl`. In an export `ttl_seconds` is derived from `expires_at`, which therefore wins.
+    /// Selects the field that acts as `ttl`. In an export `ttl_seconds` is derived from `expires_at`, which therefore wins.
     fn effective_ttl(&self, now_ms: u64) -> Result<Option<&'b RawValue>, Failure> {
         match (not_null(self.ttl), not_null(self.ttl_seconds), not_null(self.expires_at)) {
             (Some(_), Some(_), _) => Err(invalid("/ttl_seconds", "give `ttl` or `ttl_seconds`, not both")),

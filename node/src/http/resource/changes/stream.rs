@@ -1,6 +1,5 @@
-//! Changes as a stream. In: an open feed, and perhaps the wish for the records as they are before it. Out: a body that is made as its client
-//! reads: nothing is ready for one that does not. Its last event gives the reason and, once the initial records are complete, the
-//! revision to resume from.
+//! Streams a change feed, optionally preceded by the current records. The body is produced only as the client reads it. The last event
+//! gives the reason for the end and, once the initial records are complete, the revision to resume from.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -33,15 +32,15 @@ use crate::{
 pub(super) const NDJSON_TYPE: &str = "application/x-ndjson";
 pub(super) const SSE_TYPE: &str = "text/event-stream";
 
-/// What is written at once.
+/// Limits of one chunk of the stream.
 pub(super) const CHUNK_LIMITS: ReadLimits = ReadLimits {
     changes: 1_000,
     bytes: 64 << 10,
 };
-/// How often a stream without changes says how far it has come. Proxies close what is silent, and a client that has gone is found.
+/// Interval of bookmarks on an idle stream. They keep proxies from closing it, and detect a client that has disconnected.
 const BOOKMARK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Records as they are, before the changes.
+/// The scan of the current records that precedes the changes.
 pub(super) struct InitialScan {
     principal: Principal,
     tenant: String,
@@ -58,7 +57,7 @@ impl InitialScan {
     }
 }
 
-/// What comes next.
+/// The content of the next chunk.
 enum Phase {
     Records(Box<InitialScan>),
     Bookmark,
@@ -68,7 +67,7 @@ enum Phase {
 
 struct FeedStream {
     port: Arc<DataPort>,
-    /// The caller's credential, and nothing else.
+    /// Only the `Authorization` header.
     headers: HeaderMap,
     trace_id: String,
     feed: Feed,
@@ -76,7 +75,6 @@ struct FeedStream {
     phase: Phase,
 }
 
-/// The answer.
 pub(super) fn respond(ctx: &RequestContext, feed: Feed, format: FeedFormat, records: Option<InitialScan>) -> Response {
     let credential = ctx.headers().get(header::AUTHORIZATION).cloned();
     let stream = FeedStream {
@@ -93,14 +91,14 @@ pub(super) fn respond(ctx: &RequestContext, feed: Feed, format: FeedFormat, reco
     });
     let content_type = if format == FeedFormat::Sse { SSE_TYPE } else { NDJSON_TYPE };
     let mut response = body::with_type(content_type, Body::from_stream(chunks));
-    // nginx would collect it.
+    // nginx would otherwise buffer the stream.
     let unbuffered = (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no"));
     response.headers_mut().insert(unbuffered.0, unbuffered.1);
     response
 }
 
 impl FeedStream {
-    /// The next part of the body; none at its end.
+    /// Returns the next chunk of the body, or `None` at its end.
     async fn next_chunk(&mut self) -> Option<Bytes> {
         // A client that resumed from a revision would never get the remaining initial records.
         let resume = (!matches!(self.phase, Phase::Records(_))).then(|| self.feed.through());
@@ -134,7 +132,7 @@ impl FeedStream {
             .feed
             .next(CHUNK_LIMITS, Instant::now() + BOOKMARK_INTERVAL, change::max_len)
             .await?;
-        // The token may have expired, or its key may have gone.
+        // The token may have expired, or its signing key may have been removed.
         authenticate(&self.port.auth, &self.headers)?;
         if batch.changes.is_empty() {
             return Ok(self.bookmark());
@@ -143,7 +141,7 @@ impl FeedStream {
         Ok(body::chunk(lines, share))
     }
 
-    /// A page of records; behind the last one, the revision from which on changes come.
+    /// Returns a page of initial records. The last page ends with a bookmark of the revision that the changes follow.
     async fn records(&mut self, mut records: InitialScan) -> Result<Bytes, Failure> {
         authenticate(&self.port.auth, &self.headers)?;
         let format = self.format;
@@ -151,7 +149,7 @@ impl FeedStream {
             items: CHUNK_LIMITS.changes,
             memory: CHUNK_LIMITS.bytes,
         };
-        // At least what the feed has come to: a view is published before the changes that led to it.
+        // A local read is at least as new as the feed, because a view is published before the changes that led to it.
         let options = ReadOptions {
             consistency: Consistency::Any,
             min_revision: None,
@@ -183,7 +181,7 @@ impl FeedStream {
     }
 }
 
-/// Records as they are read.
+/// Encodes initial records as they are read.
 struct InitialPage {
     lines: Vec<u8>,
     format: FeedFormat,

@@ -1,4 +1,4 @@
-//! Recognises files that are not NDJSON, and names the conversion. docs/api.md shows each command.
+//! Recognises files that are not NDJSON, and names the command that converts them. The API documentation shows each command.
 
 use axum::http::{HeaderMap, header};
 use kvfleet_api::Code;
@@ -30,7 +30,7 @@ const MEDIA_TYPES: &[&str] = &[
 /// Bytes of a file that are examined.
 const SAMPLE_BYTES: usize = 4 << 10;
 
-/// A kind of file that an import does not take.
+/// A file format that an import does not accept.
 #[derive(Clone, Copy, Debug)]
 enum Format {
     Array,
@@ -79,7 +79,7 @@ impl Format {
     }
 }
 
-/// Members that identify an entry of another store's dump.
+/// Fields that identify an entry of another store's dump.
 #[derive(Deserialize)]
 struct Markers {
     mod_revision: Option<IgnoredAny>,
@@ -103,12 +103,12 @@ pub(super) fn check_media_type(headers: &HeaderMap) -> Result<(), Failure> {
         _ => Err(reject::field(
             code,
             "Content-Type",
-            "this call takes application/x-ndjson: one JSON object per line",
+            "this endpoint takes application/x-ndjson: one JSON object per line",
         )),
     }
 }
 
-/// Explains a line that did not parse; none if the parser's own message is the better one. May read ahead.
+/// Explains a line that did not parse. Returns `None` if the parser's own message is better. May read ahead.
 pub(super) async fn explain(line: &[u8], lines: &mut LineReader<'_>) -> Option<Failure> {
     let line = line.trim_ascii();
     let is_complete = serde_json::from_slice::<IgnoredAny>(line).is_ok();

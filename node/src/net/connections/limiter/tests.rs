@@ -1,4 +1,4 @@
-//! A full port, seen by its clients.
+//! Tests of connection shedding on a full port.
 
 use std::future::pending;
 
@@ -8,7 +8,7 @@ use crate::time_limit;
 const CLIENT_A: [u8; 4] = [10, 0, 0, 1];
 const CLIENT_B: [u8; 4] = [10, 0, 0, 2];
 
-/// A connection's task ends when it is let go; `watch` tells.
+/// A connection whose task runs until it is shed.
 struct FakeConnection {
     activity: Arc<ConnectionActivity>,
     task: tokio::task::JoinHandle<()>,
@@ -27,7 +27,7 @@ impl FakeConnection {
     }
 
     async fn is_shed(&self) -> bool {
-        // Aborted tasks go when the runtime comes round to them.
+        // An aborted task finishes only when the runtime next schedules it.
         for _ in 0..10 {
             tokio::task::yield_now().await;
         }
@@ -69,11 +69,11 @@ async fn sheds_by_class_then_by_age() {
         ("idle for longest", &idle_long),
         ("idle", &idle),
     ] {
-        assert!(!expected.is_shed().await, "{name} went too early");
+        assert!(!expected.is_shed().await, "{name} was shed too early");
         newcomers.push(FakeConnection::open(&limiter, CLIENT_A).await);
-        assert!(expected.is_shed().await, "{name} is to go");
+        assert!(expected.is_shed().await, "{name} must be shed");
     }
-    // Four that have just come are left, and the one with a request under way stays whatever happens.
+    // Four new connections remain, and the one with a request in progress is never shed.
     newcomers.push(FakeConnection::open(&limiter, CLIENT_A).await);
     assert!(newcomers.first().unwrap().is_shed().await && !busy.is_shed().await);
     assert_eq!(limiter.stats().shed, 5);
@@ -96,7 +96,7 @@ async fn heavy_address_is_shed_first() {
     assert!(!light.is_shed().await && !newcomer.is_shed().await);
     assert!(heavy.first().unwrap().is_shed().await);
     newcomer.serve();
-    // Also when the crowd's are all new, and others are idle.
+    // This holds even when the heavy address's connections are all new and the others are idle.
     for _ in 0..20 {
         heavy.push(FakeConnection::open(&limiter, CLIENT_A).await);
     }
@@ -114,7 +114,7 @@ async fn full_port_of_busy_connections_waits_for_a_request_to_end() {
     busy.activity.on_flush();
     limiter.acquire_slot(CLIENT_A.into()).await;
     assert!(busy.is_shed().await);
-    assert_eq!(limiter.state().addresses.len(), 0, "nothing is kept of those that have left");
+    assert_eq!(limiter.state().addresses.len(), 0, "closed connections leave no state behind");
 }
 
 #[tokio::test(start_paused = true)]

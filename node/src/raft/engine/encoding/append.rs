@@ -1,11 +1,11 @@
-//! Entries for a follower, and what it did with them. Laid out by hand, because every write comes this way; numbers are big-endian.
+//! Encoding of the `Append` RPC. The request has a custom layout because every write passes through it. Numbers are big-endian.
 //!
 //! ```text
-//! flag u8: 1 of a stream | head u16 (its length) | head | entries, each: term u64, index u64, length u32, payload
-//! head: stream u64 | told u8, tick u64, index u64, age_us u32 | unneeded u64 | term u64, voted for u64, committed u8 |
-//!       previous u8, term u64, index u64 | committed u8, term u64, index u64 | count of entries u32
+//! flag u8: 1 in a stream | header length u16 | header | entries, each: term u64, index u64, length u32, payload
+//! header: stream u64 | has commit info u8, tick u64, index u64, age_us u32 | first needed u64 | term u64, voted for u64, committed u8 |
+//!         previous u8, term u64, index u64 | committed u8, term u64, index u64 | entry count u32
 //! ```
-//! What is in the head behind the count, or in the body behind the entries, came with a later program and is skipped.
+//! Bytes after the count in the header, or after the entries in the body, come from a later release and are skipped.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
@@ -20,28 +20,27 @@ use crate::{
     raft::engine::types::{Entry, LogId, Payload, Types, log_id, vote},
 };
 
-/// What an entry takes beside its payload.
+/// Encoded size of an entry without its payload.
 const ENTRY_OVERHEAD: usize = 20;
 const HEADER_BYTES: usize = 92;
 
-/// What a leader tells with its appends.
+/// The leader's commit index and its age, sent with appends (see `read::freshness`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CommitInfo {
-    /// The last tick that it has from the follower.
+    /// The latest tick that the leader has received from the follower.
     pub(crate) tick: u64,
-    /// Its commit index.
+    /// The leader's commit index.
     pub(crate) index: u64,
-    /// How long ago it sent what a quorum has acknowledged since, microseconds.
+    /// Microseconds since the leader sent the latest request that a quorum has acknowledged.
     pub(crate) age_us: u32,
 }
 
-/// Entries for a follower. Answered by [`AppendResponse`].
+/// Entries for a follower, or a heartbeat.
 pub(crate) struct AppendRequest {
-    /// Calls with the same number form one ordered stream; none stands alone (a heartbeat).
+    /// Requests with the same id form one ordered stream. `None` for a standalone request, such as a heartbeat.
     pub(crate) stream: Option<u64>,
-    /// How far the group had come when this was made.
     pub(crate) commit: Option<CommitInfo>,
-    /// The index below which no member needs an entry, as far as the sender knows (`maintenance::purge_log`).
+    /// No member needs entries below this index, as far as the sender knows (see `maintenance::purge_log`).
     pub(crate) first_needed: u64,
     pub(crate) request: AppendEntriesRequest<Types>,
 }
@@ -63,7 +62,7 @@ impl RpcBody for AppendRequest {
         let payloads: usize = entries.iter().map(|entry| ENTRY_OVERHEAD + payload_bytes(entry)).sum();
         let mut bytes = BytesMut::with_capacity(3 + HEADER_BYTES + payloads);
         bytes.put_u8(if stream.is_some() { LOG_STREAM } else { 0 });
-        bytes.put_u16(u16::try_from(HEADER_BYTES).expect("it is 92"));
+        bytes.put_u16(u16::try_from(HEADER_BYTES).expect("the header is 92 bytes"));
         bytes.put_u64(stream.unwrap_or(0));
         let CommitInfo { tick, index, age_us } = commit.unwrap_or(CommitInfo {
             tick: 0,
@@ -105,7 +104,7 @@ impl RpcBody for AppendRequest {
         let prev_log_id = get_optional_id(&mut header)?;
         let leader_commit = get_optional_id(&mut header)?;
         let count = header.try_get_u32()? as usize;
-        // The count is only a claim; what is allocated follows the bytes that are there.
+        // The count is untrusted, so the allocation is bounded by the bytes received.
         let mut entries = Vec::with_capacity(count.min(bytes.len() / ENTRY_OVERHEAD));
         for _ in 0..count {
             let log_id = get_log_id(&mut bytes)?;
@@ -143,7 +142,7 @@ fn get_log_id(bytes: &mut Bytes) -> WireResult<LogId> {
     Ok(log_id(bytes.try_get_u64()?, bytes.try_get_u64()?))
 }
 
-/// Of one length, whether there is one or not.
+/// Writes the same number of bytes for `Some` and `None`.
 fn put_optional_id(bytes: &mut BytesMut, id: Option<&LogId>) {
     bytes.put_u8(u8::from(id.is_some()));
     put_log_id(bytes, id.unwrap_or(&log_id(0, 0)));
@@ -163,7 +162,6 @@ fn get_flag(bytes: &mut Bytes, field: &'static str) -> WireResult<bool> {
     }
 }
 
-/// What a follower did with entries.
 pub(crate) struct AppendResponse {
     /// The follower's clock (`read::freshness`).
     pub(crate) tick: u64,
@@ -185,7 +183,7 @@ impl ReplyCodec for AppendResponse {
             1 => Ok(reply.log_id.map(Into::into)),
             2 => Err(StreamAppendError::Conflict(required("conflict", reply.log_id)?)),
             3 => Err(StreamAppendError::HigherVote(required("vote", reply.vote)?)),
-            _ => return reply.unknown("answer to entries"),
+            _ => return reply.unknown("append response"),
         };
         Ok(AppendResponse {
             tick: reply.number,

@@ -1,4 +1,4 @@
-//! The bodies of the small calls: votes, hand-overs, forwarded commands, reads. A call that this version cannot read is refused as malformed.
+//! Bodies of the small RPCs: votes, leadership transfers, forwarded commands and reads. An undecodable request is refused as malformed.
 
 use std::time::Duration;
 
@@ -19,18 +19,18 @@ use crate::{
     state::{Level, Response},
 };
 
-/// A call for a vote, its answer, and the call that hands leadership over.
+/// Wire format of vote requests, vote responses and leadership transfer requests.
 #[derive(Clone, PartialEq, prost::Message)]
 struct VoteMessage {
     #[prost(message, optional, tag = "1")]
     vote: Option<VoteField>,
-    /// The last entry of the log; none in an empty one.
+    /// The last log entry; `None` if the log is empty.
     #[prost(message, optional, tag = "2")]
     last: Option<LogIdField>,
-    /// In a call: it is part of a hand-over. In an answer: granted.
+    /// In a vote request: it belongs to a leadership transfer. In a response: the vote is granted.
     #[prost(bool, tag = "3")]
     flag: bool,
-    /// In a hand-over: the next leader.
+    /// In a transfer request: the next leader.
     #[prost(fixed64, tag = "4")]
     target: u64,
 }
@@ -110,24 +110,23 @@ impl ReplyCodec for TransferLeaderResponse<Types> {
                 expected: reply.log_id.map(Into::into),
                 actual: reply.other_log_id.map(Into::into),
             }),
-            _ => return reply.unknown("answer to a hand-over"),
+            _ => return reply.unknown("transfer response"),
         })
     }
 }
 
-/// A command for the leader to stamp and propose. Answered by an [`ProposeAttempt`].
+/// A command for the leader to timestamp and propose. The response is a [`ProposeAttempt`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct ForwardRequest {
-    /// How long the asker still waits.
     #[prost(uint32, tag = "1")]
     pub(crate) timeout_ms: u32,
-    /// A proposal as `write::prepared` makes it, without a stamp.
+    /// A proposal without a timestamp, as encoded by `write::prepared`.
     #[prost(bytes = "bytes", tag = "2")]
     pub(crate) proposal: Bytes,
-    /// What the asker has counted for the request, bytes; 0 when it counts nothing.
+    /// Bytes that the sender has accounted for the request; 0 if it accounts nothing.
     #[prost(uint64, tag = "4")]
     pub(crate) cost: u64,
-    /// How many requests it counts for in the tenant's rate. An asker that says so understands that it may be refused for the rate.
+    /// Requests to charge to the tenant's rate limit. A sender that sets this understands a rate-limit rejection.
     #[prost(uint64, tag = "5")]
     pub(crate) requests: u64,
 }
@@ -146,12 +145,12 @@ fn level(number: u64) -> WireResult<Level> {
     u32::try_from(number).map(Level).map_err(|_| WireError::unknown("level", number))
 }
 
-/// What became of one attempt to propose a command, here or on the member that was asked.
+/// The result of one attempt to propose a command, locally or on the leader.
 #[derive(Debug)]
 pub(crate) enum ProposeAttempt {
-    /// The caller has its answer.
+    /// The final result for the caller.
     Done(Result<Response, ProposeError>),
-    /// Certainly nothing was proposed: the member does not lead, or cannot take it at the moment.
+    /// Nothing was proposed, so a retry is safe: the member is not the leader or is temporarily unavailable.
     NotProposed,
 }
 
@@ -185,7 +184,7 @@ impl ReplyCodec for ProposeAttempt {
             _ => Outcome::Unknown,
         };
         Ok(ProposeAttempt::Done(match reply.kind {
-            1 => Ok(Response::decode(&reply.bytes).map_err(|_| WireError::unknown("answer", 0_u64))?),
+            1 => Ok(Response::decode(&reply.bytes).map_err(|_| WireError::unknown("response", 0_u64))?),
             2 => return Ok(ProposeAttempt::NotProposed),
             3 => Err(ProposeError::NoLeader { outcome }),
             4 => Err(ProposeError::Deadline { outcome }),
@@ -198,59 +197,56 @@ impl ReplyCodec for ProposeAttempt {
                 level: level(reply.other_number)?,
             }),
             10 => Err(ProposeError::RateLimited(from_micros(reply.number))),
-            _ => return reply.unknown("answer to a command"),
+            _ => return reply.unknown("forward response"),
         }))
     }
 }
 
-/// How the leader makes sure that it leads.
+/// The method by which the leader confirms its leadership for a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum Barrier {
-    /// It asks a quorum: right whatever clocks do.
+    /// Contacts a quorum. Correct regardless of clocks.
     Quorum = 0,
-    /// It trusts a lease that a quorum gave it a moment ago, and asks only when that is over: right as long as no member's monotonic clock
-    /// runs at more than twice the speed of another's, or stands still while its machine is suspended.
+    /// Trusts a recent lease, and contacts a quorum only once it has expired. Correct as long as no member's monotonic clock runs more than
+    /// twice as fast as another's, or stops while its machine is suspended.
     Lease = 1,
 }
 
-/// Asks the leader what a linearizable read must have applied. Answered by [`ReadIndex`].
+/// Requests the index that a linearizable read must wait for. The response is a [`ReadIndexResponse`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct ReadIndexRequest {
-    /// How long the asker still waits.
     #[prost(uint32, tag = "1")]
     pub(crate) timeout_ms: u32,
-    /// How the leader makes sure. One that it does not know is as good as a question to a quorum, which none goes beyond.
+    /// An unknown value counts as `Quorum`, the strongest barrier.
     #[prost(enumeration = "Barrier", tag = "2")]
     pub(crate) barrier: i32,
-    /// Whose reads wait for the answer: each tenant once.
+    /// One item per tenant whose reads wait for the response.
     #[prost(message, repeated, tag = "3")]
     pub(crate) usage: Vec<TenantUsage>,
 }
 
-/// Asks a voter to say when it has applied a revision. Answered by [`WaitResponse`].
+/// Waits until a voter has applied a revision.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct WaitRequest {
-    /// How long the asker waits.
     #[prost(uint32, tag = "1")]
     pub(crate) timeout_ms: u32,
     #[prost(uint64, tag = "2")]
     pub(crate) revision: u64,
 }
 
-/// Whether the voter has applied it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct WaitResponse {
     #[prost(bool, tag = "1")]
     pub(crate) applied: bool,
 }
 
-/// Where a linearizable read stands.
+/// The leader's result for a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadIndex {
-    /// Apply up to `index`, then read as of `stamp_ms` (taken before the leader made sure that it still leads).
+    /// Apply up to `index`, then read as of `stamp_ms`, which was taken before the leader confirmed its leadership.
     At { index: u64, stamp_ms: u64 },
-    /// The member does not lead, or has no quorum.
+    /// The member is not the leader, or has no quorum.
     Retry,
 }
 
@@ -272,16 +268,16 @@ impl ReplyCodec for ReadIndex {
                 stamp_ms: reply.other_number,
             }),
             2 => Ok(ReadIndex::Retry),
-            _ => reply.unknown("answer to a read"),
+            _ => reply.unknown("read index response"),
         }
     }
 }
 
-/// The same for all reads that wait on a member, without those whose tenants are over their rate.
+/// One read index for all reads that wait on a member, except those of tenants over their rate limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ReadIndexResponse {
     pub(crate) result: ReadIndex,
-    /// The tenants that may not have all that was asked for.
+    /// Tenants whose reads may not all be served.
     pub(crate) throttled: Vec<Throttled>,
 }
 

@@ -1,30 +1,29 @@
-//! What the leader is told and asked of caches: which records were read on other members, and which may go for a write.
+//! Bodies of the `Evict` RPC, which reports cache reads to the leader and requests eviction victims.
 
 use crate::{
     raft::lru::{self, VictimQuery},
     state::{Capacity, TenantId},
 };
 
-/// Tells the leader of reads, and may ask it for records that make room. Answered by [`EvictResponse`].
+/// Reports reads to the leader, and optionally requests victims to free space for a write.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct EvictRequest {
-    /// How long the asker still waits.
     #[prost(uint32, tag = "1")]
     pub(crate) timeout_ms: u32,
-    /// Since the last call, oldest first; those that came too fast are left out.
+    /// Reads since the last request, oldest first. Reads that overflowed the buffer are omitted.
     #[prost(message, repeated, tag = "2")]
     reads: Vec<ReadField>,
-    /// None: it only tells.
+    /// `None` if the request only reports reads.
     #[prost(message, optional, tag = "3")]
     query: Option<QueryField>,
 }
 
-/// Records that may go, coldest first.
+/// Keys that may be evicted, coldest first.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct EvictResponse {
     #[prost(string, repeated, tag = "1")]
     pub(crate) keys: Vec<String>,
-    /// Whether the member leads: otherwise it has not looked.
+    /// False if no victims were chosen because the member is not the leader, or the choice failed.
     #[prost(bool, tag = "2")]
     pub(crate) is_leader: bool,
 }
@@ -35,7 +34,7 @@ struct ReadField {
     tenant: u32,
     #[prost(string, tag = "2")]
     key: String,
-    /// Of the state that was read.
+    /// Revision of the state that was read.
     #[prost(uint64, tag = "3")]
     revision: u64,
 }
@@ -48,7 +47,7 @@ struct QueryField {
     records: u64,
     #[prost(uint64, tag = "3")]
     bytes: u64,
-    /// Records that the write names: they stay.
+    /// Keys that the write refers to. They are not evicted.
     #[prost(string, repeated, tag = "4")]
     protected: Vec<String>,
 }

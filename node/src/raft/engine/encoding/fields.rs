@@ -1,20 +1,19 @@
-//! What the messages between members are made of: ids, votes, parts with their length, and the error of bytes that cannot be read. Absent:
-//! the messages.
+//! Building blocks of peer messages: log ids, votes, length-prefixed parts and the decoding error.
 
 use bytes::{Buf, Bytes};
 
 use crate::raft::engine::types::{LogId, Vote, log_id, vote};
 
-/// Bytes that this version cannot read.
+/// Bytes that this release cannot decode.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum WireError {
-    #[error("the bytes end too early")]
+    #[error("the message is truncated")]
     Truncated,
-    #[error("these bytes are no message: {0}")]
+    #[error("invalid message: {0}")]
     Protobuf(#[from] prost::DecodeError),
     #[error("`{field}` is missing")]
     Missing { field: &'static str },
-    #[error("no meaning is known for {value} in `{field}`: a later program wrote it")]
+    #[error("unknown value {value} in `{field}`: it was written by a later release")]
     Unknown { field: &'static str, value: u64 },
 }
 
@@ -33,7 +32,7 @@ impl From<bytes::TryGetError> for WireError {
 
 pub(super) type WireResult<T> = Result<T, WireError>;
 
-/// A call or an answer, as it goes to another member.
+/// The body of a peer request or response.
 pub(crate) trait RpcBody: Sized {
     fn encode(&self) -> Bytes;
     fn decode(bytes: Bytes) -> WireResult<Self>;
@@ -97,38 +96,38 @@ impl From<VoteField> for Vote {
     }
 }
 
-/// What a tenant's requests have spent since the last call, on a member that asks the leader for them.
+/// A tenant's usage on a follower since its last read index request.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(crate) struct TenantUsage {
     #[prost(uint32, tag = "1")]
     pub(crate) tenant: u32,
-    /// Reads that wait for this call.
+    /// Reads that wait for this request.
     #[prost(uint64, tag = "2")]
     pub(crate) requests: u64,
-    /// Bytes that earlier ones were answered with.
+    /// Response bytes of earlier reads.
     #[prost(uint64, tag = "3")]
     pub(crate) bytes: u64,
 }
 
-/// A tenant that may not have all of that.
+/// A tenant whose reads exceed its rate limit.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(crate) struct Throttled {
     #[prost(uint32, tag = "1")]
     pub(crate) tenant: u32,
-    /// So many of its reads may be served.
+    /// Number of reads that may be served.
     #[prost(uint64, tag = "2")]
     pub(crate) allowed: u64,
-    /// For the others there is room after this long.
+    /// Microseconds until the other reads may be retried.
     #[prost(uint64, tag = "3")]
     pub(crate) wait_us: u64,
 }
 
-/// A field without which the message says nothing.
+/// Converts a mandatory field.
 pub(super) fn required<F: Into<T>, T>(field: &'static str, value: Option<F>) -> WireResult<T> {
     value.map(Into::into).ok_or(WireError::Missing { field })
 }
 
-/// Takes a part whose length (u16) is in front of it.
+/// Splits off a part that is prefixed with its `u16` length.
 pub(super) fn take_header(bytes: &mut Bytes) -> WireResult<Bytes> {
     let length = usize::from(bytes.try_get_u16()?);
     take_slice(bytes, length)

@@ -1,4 +1,4 @@
-//! The parsers of calls between members, their answers, and entries, as functions of any bytes (`crate::fuzzing`).
+//! Fuzz targets for peer requests, responses and log entry payloads (see `crate::fuzzing`).
 
 use bytes::Bytes;
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
@@ -12,7 +12,7 @@ use crate::raft::{engine::types::Types, logged_entry::LoggedEntry};
 
 pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("call", call), ("payload", payload)];
 
-/// One body may be read as any other: which one it is, the frame says.
+/// Decodes the same bytes as each body type, because only the frame determines which one is expected.
 fn call(bytes: &[u8]) {
     let bytes = Bytes::copy_from_slice(bytes);
     let bodies = [
@@ -47,7 +47,7 @@ fn call(bytes: &[u8]) {
     }
 }
 
-/// What was read is written, and that is read as the same.
+/// Checks that anything that decodes survives a round trip.
 fn body<B: RpcBody>(bytes: &Bytes) {
     if let Ok(decoded) = B::decode(bytes.clone()) {
         let encoded = decoded.encode();

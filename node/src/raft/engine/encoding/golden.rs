@@ -1,4 +1,4 @@
-//! The bytes of every call and answer, kept in a file: members of two versions speak them to each other.
+//! Golden tests of peer requests and responses. Members of different releases exchange these bytes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,18 +22,18 @@ use crate::{
     state::{Capacity, Level, TenantId},
 };
 
-/// Reads bytes and writes what was read; none when they cannot be read.
+/// Decodes and re-encodes a body. Returns `None` if it cannot be decoded.
 type Reencode = fn(Bytes) -> Option<Bytes>;
 type Sample = (String, Bytes, Reencode);
 
-/// A body under its name in the file.
+/// A body with its name in the golden file.
 fn sample<B: RpcBody>(name: impl Display, body: B) -> Sample {
     (name.to_string(), body.encode(), |bytes| {
         B::decode(bytes).ok().map(|body| body.encode())
     })
 }
 
-/// Bodies of one kind.
+/// Several bodies whose names start with `kind`.
 fn samples<B: RpcBody, N: Display>(kind: &str, bodies: impl IntoIterator<Item = (N, B)>) -> Vec<Sample> {
     let bodies = bodies.into_iter();
     bodies.map(|(name, body)| sample(format!("{kind} {name}"), body)).collect()
@@ -348,17 +348,17 @@ fn encodings_match_the_golden_file_and_round_trip() {
     }
 }
 
-/// A later program adds fields at the end, and a head grows in its middle.
+/// A later release may append fields to a message or extend a header.
 #[test]
 fn fields_from_a_later_release_are_skipped() {
     for (name, bytes, reencode) in all() {
         if name == "snapshot frame" {
-            // Its end is the frame, which `state` reads.
+            // The rest of this body is the frame, which `state` decodes.
             continue;
         }
         let mut longer = BytesMut::from(bytes.as_ref());
         if !name.starts_with("append ") {
-            // Field 1000, a text.
+            // Field 1000, a string.
             longer.put_slice(b"\xc2\x3e");
             longer.put_u8(4);
         }
@@ -381,7 +381,7 @@ fn fields_from_a_later_release_are_skipped() {
     }
 }
 
-/// A cut in the middle of a field or of a head is found. One between two fields cannot be: there TLS and the frame's length are the check.
+/// Truncation inside a field or a header is detected. Truncation between fields is not; TLS and the frame length guard against it.
 #[test]
 fn truncated_body_never_decodes_as_the_original() {
     for (name, bytes, reencode) in all() {

@@ -1,4 +1,4 @@
-//! The bytes of a membership: in the log, and in the state machine's rows. [`MEMBERSHIP_FORMAT`], then a message with numbered fields.
+//! Encoding of a membership in the log and in the state machine: [`MEMBERSHIP_FORMAT`], then a Protocol Buffers message.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +12,10 @@ use crate::raft::engine::types::{Member, Membership, members};
 /// The first byte of a membership, format 2.
 const MEMBERSHIP_FORMAT: u8 = 0x82;
 
-/// Equal memberships are equal bytes: sets and maps are in the order of their ids.
+/// Equal memberships encode to equal bytes, because voters and members are sorted by id.
 #[derive(Clone, PartialEq, prost::Message)]
 struct MembershipMessage {
-    /// Two while voters change, one otherwise.
+    /// Two during joint consensus, otherwise one.
     #[prost(message, repeated, tag = "1")]
     configurations: Vec<Voters>,
     #[prost(message, repeated, tag = "2")]
@@ -28,7 +28,7 @@ struct Voters {
     ids: Vec<u64>,
 }
 
-/// A member; also in calls.
+/// A member, in a membership or in an RPC.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct MemberField {
     #[prost(fixed64, tag = "1")]
@@ -50,7 +50,7 @@ impl From<&MemberAddress> for MemberField {
 }
 
 impl MemberField {
-    /// Whether it votes is not sent: the call says what becomes of it.
+    /// The voter flag is not encoded; the RPC implies it.
     pub(super) fn into_address(self, voter: bool) -> MemberAddress {
         let MemberField { id, name, peer } = self;
         MemberAddress { id, name, peer, voter }
@@ -79,6 +79,6 @@ pub(crate) fn decode_membership(mut bytes: Bytes) -> WireResult<Membership> {
     let configurations = configurations.into_iter().map(|Voters { ids }| ids.into_iter().collect()).collect();
     let member = |MemberField { id, name, peer }| (id, Member { name, peer });
     let members: BTreeMap<_, _> = members.into_iter().map(member).collect();
-    // A voter without an address, or no voters at all: no version writes that.
+    // No release writes a voter without an address, or a membership without voters.
     Membership::new(configurations, members).map_err(|_| WireError::unknown("voters", 0_u64))
 }

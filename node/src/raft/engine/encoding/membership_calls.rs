@@ -1,4 +1,4 @@
-//! The bodies of the calls about who belongs to a group.
+//! Bodies of the `Membership` RPC.
 
 use std::fmt;
 
@@ -13,25 +13,19 @@ use super::{
 use crate::raft::engine::types::{LogId, Membership};
 use crate::raft::error::{MembershipError, MembershipRefusal};
 
-/// A wish for another membership.
+/// A requested membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberChange {
-    /// Send it the log; it does not vote. It must be running and blank: a member that left is never taken back under its old id.
+    /// Adds a non-voting member. It must be running and blank: the id of a former member is never reused.
     AddLearner(MemberAddress),
-    /// Let a learner that is caught up vote.
-    Promote {
-        /// The learner.
-        id: u64,
-    },
-    /// Take a voter or a learner out permanently.
-    Remove {
-        /// The member.
-        id: u64,
-    },
-    /// Add `new` as a learner, wait until it is caught up, then let it vote in the place of `old`, in one joint change: there is never
-    /// one voter more. `new` may have the name and the address of `old`.
+    /// Makes a caught-up learner a voter.
+    Promote { id: u64 },
+    /// Permanently removes a voter or a learner.
+    Remove { id: u64 },
+    /// Adds `new` as a learner, waits until it has caught up, then swaps it for `old` in one joint change, so the number of voters never
+    /// grows. `new` may have the name and address of `old`.
     Replace {
-        /// A voter, alive or lost.
+        /// A voter, which may be down.
         old: u64,
         /// A blank member.
         new: MemberAddress,
@@ -49,31 +43,26 @@ impl fmt::Display for MemberChange {
     }
 }
 
-/// A question about the membership, or a change of it.
+/// Reads or changes the membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MembershipRequest {
-    /// Answered by [`CommittedMembership`].
+    /// The response is a [`CommittedMembership`].
     Get,
-    /// Answered by [`ChangeResponse`].
-    Change {
-        /// How long the asker still waits.
-        timeout_ms: u32,
-        /// What is wished for.
-        change: MemberChange,
-    },
+    /// The response is a [`ChangeResponse`].
+    Change { timeout_ms: u32, change: MemberChange },
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct RequestMessage {
-    /// 1 who belongs to it? 2 add a learner, 3 promote, 4 remove, 5 replace.
+    /// 1 get, 2 add a learner, 3 promote, 4 remove, 5 replace.
     #[prost(uint32, tag = "1")]
     kind: u32,
     #[prost(uint32, tag = "2")]
     timeout_ms: u32,
-    /// Whom to promote, remove or replace.
+    /// The member to promote, remove or replace.
     #[prost(fixed64, tag = "3")]
     id: u64,
-    /// Whom to take in.
+    /// The member to add.
     #[prost(message, optional, tag = "4")]
     member: Option<MemberField>,
 }
@@ -102,7 +91,7 @@ impl RpcBody for MembershipRequest {
     fn decode(bytes: Bytes) -> WireResult<Self> {
         let message: RequestMessage = decode_message(bytes)?;
         let (timeout_ms, id) = (message.timeout_ms, message.id);
-        // What is added is a learner at first.
+        // A new member starts as a learner.
         let member = message.member.map(|member| member.into_address(false));
         let member = member.ok_or(WireError::Missing { field: "member" });
         let change = match message.kind {
@@ -111,16 +100,16 @@ impl RpcBody for MembershipRequest {
             3 => MemberChange::Promote { id },
             4 => MemberChange::Remove { id },
             5 => MemberChange::Replace { old: id, new: member? },
-            _ => return Err(WireError::unknown("call about members", message.kind)),
+            _ => return Err(WireError::unknown("membership request", message.kind)),
         };
         Ok(MembershipRequest::Change { timeout_ms, change })
     }
 }
 
-/// The membership that a member knows to be committed.
+/// The latest membership that a member knows to be committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CommittedMembership {
-    /// Where in the log it is; none before there is one.
+    /// `None` before the first membership.
     pub(crate) log_id: Option<LogId>,
     pub(crate) membership: Membership,
 }
@@ -129,7 +118,7 @@ pub(crate) struct CommittedMembership {
 struct CommittedMessage {
     #[prost(message, optional, tag = "1")]
     log_id: Option<LogIdField>,
-    /// As in the log.
+    /// Encoded as in the log.
     #[prost(bytes = "bytes", tag = "2")]
     membership: Bytes,
 }
@@ -151,12 +140,12 @@ impl RpcBody for CommittedMembership {
     }
 }
 
-/// What became of a change, or of one attempt at it, here or on the member that was asked.
+/// The result of one attempt at a membership change, locally or on the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ChangeResponse {
-    /// It holds, it was refused, it runs, or it failed permanently.
+    /// The result for the caller: applied, refused, still running or failed.
     Done(Result<(), MembershipError>),
-    /// The member does not lead (any more), or cannot take it at the moment. Changes may be asked for again.
+    /// The member is not the leader, or is temporarily unavailable. Changes are idempotent, so a retry is safe.
     Retry,
 }
 
@@ -180,13 +169,13 @@ impl ReplyCodec for ChangeResponse {
             3 => {
                 let refusal = u8::try_from(reply.number).ok().and_then(MembershipRefusal::from_code);
                 Err(MembershipError::Refused {
-                    refusal: refusal.ok_or(WireError::unknown("refusal of a change", reply.number))?,
+                    refusal: refusal.ok_or(WireError::unknown("membership refusal", reply.number))?,
                     detail: reply.text,
                 })
             }
             4 => Err(MembershipError::StillRunning(reply.text)),
             5 => Err(MembershipError::Failed(reply.text)),
-            _ => return reply.unknown("answer to a change"),
+            _ => return reply.unknown("membership change response"),
         }))
     }
 }

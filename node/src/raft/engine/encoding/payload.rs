@@ -1,5 +1,5 @@
-//! An entry's payload as it is stored and sent. On disk it starts with a byte that tells payloads apart: a proposal's own format byte
-//! (1 ..= 0x7f), or that of a membership; a blank entry has no bytes at all.
+//! Encoding of a log entry's payload, on disk and on the wire. The first byte identifies it: 1 to 0x7f is a proposal's format byte, and a
+//! membership has its own. A blank entry is empty.
 
 use bytes::Bytes;
 
@@ -9,7 +9,7 @@ use super::{
 };
 use crate::raft::engine::types::{EntryData, Payload};
 
-/// Free for a proposal: its bytes are shared.
+/// Does not copy a proposal.
 pub(crate) fn encode_payload(payload: &Payload) -> Bytes {
     match payload {
         Payload::Blank => Bytes::new(),
@@ -18,7 +18,6 @@ pub(crate) fn encode_payload(payload: &Payload) -> Bytes {
     }
 }
 
-/// The payload of an entry that was stored or received.
 pub(crate) fn decode_payload(bytes: Bytes) -> WireResult<Payload> {
     match bytes.first() {
         None => Ok(Payload::Blank),

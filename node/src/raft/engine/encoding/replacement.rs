@@ -1,4 +1,4 @@
-//! The bodies of `Release` (may a member put its data aside?) and `Join` (take this member into the place of another).
+//! Bodies of the `Release` RPC, which permits a member to set its data aside, and of the `Join` RPC, which adds a blank member.
 
 use kvfleet_api::admin::MemberAddress;
 
@@ -9,42 +9,38 @@ use super::{
 };
 use crate::peer::PeerAddress;
 
-/// What a member asks.
+/// Requests the leader's permission to set this member's data aside.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ReleaseRequest {
-    /// The id that its data directory has or had; none when it cannot be read any more, or the directory is new.
+    /// The id in the member's data directory; `None` if it is unreadable or the directory is new.
     #[prost(fixed64, optional, tag = "1")]
     pub old: Option<u64>,
-    /// Its name, by which the group knows whose place it had.
+    /// The member's name, which identifies the voter to replace if `old` is `None`.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// Only whether the member still belongs to the group.
+    /// Only check whether the member still belongs to the group.
     #[prost(bool, tag = "3")]
     pub check_only: bool,
 }
 
-/// The answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReleaseResponse {
-    /// It may put its data aside, and take the place of `replaces`.
-    Granted {
-        /// A voter.
-        replaces: u64,
-    },
-    /// Its id does not belong to the group: it may put its data aside, and has no place to take.
+    /// The member may set its data aside and replace the voter `replaces`.
+    Granted { replaces: u64 },
+    /// The id is not in the group. The member may set its data aside, and has no voter to replace.
     NotMember,
-    /// It is a member and not to be replaced.
+    /// The member belongs to the group and is not to be replaced.
     StillMember,
-    /// Ask the leader.
+    /// Retry on the leader, whose address is included if known.
     NotLeader(Option<PeerAddress>),
-    /// Not now, and why.
+    /// Refused for now, with the reason.
     Refused(String),
 }
 
-/// What lets a blank member in.
+/// The authorization of a blank member to join.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum JoinCredential {
-    /// The place of this member, which a leader has released.
+    /// The id of the voter to replace, which a leader has released.
     #[prost(fixed64, tag = "3")]
     Replaces(u64),
     /// A join token.
@@ -52,27 +48,25 @@ pub enum JoinCredential {
     Token(String),
 }
 
-/// A blank member's wish.
+/// A blank member's request to join the group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinRequest {
-    /// What lets it in.
     pub credential: JoinCredential,
     /// The new member.
     pub member: MemberAddress,
 }
 
-/// The answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JoinResponse {
-    /// It votes, in the place of the other.
+    /// The member is a voter.
     Done,
-    /// The other has left the group: there is no place to take.
+    /// The voter to replace has already left the group.
     NothingToReplace,
-    /// There is no leader to be found from here.
+    /// The contacted member cannot reach a leader.
     NoLeader,
-    /// Not now, and why; while it catches up, how far it is.
+    /// Not done yet, with the reason or the catch-up progress.
     RetryLater(String),
-    /// Not now and not later, and why.
+    /// Rejected permanently, with the reason.
     Rejected(String),
 }
 
@@ -97,20 +91,19 @@ impl ReplyCodec for ReleaseResponse {
             3 => ReleaseResponse::StillMember,
             4 => ReleaseResponse::NotLeader(reply.member),
             5 => ReleaseResponse::Refused(reply.text),
-            _ => return reply.unknown("answer to a release"),
+            _ => return reply.unknown("release response"),
         })
     }
 }
 
-/// A wish to join. Answered by [`JoinResponse`].
+/// Wire format of a `JoinRequest`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct JoinMessage {
-    /// How long the asker still waits.
     #[prost(uint32, tag = "1")]
     pub(crate) timeout_ms: u32,
     #[prost(message, optional, tag = "2")]
     member: Option<MemberField>,
-    #[prost(oneof = "Admission", tags = "3, 4")]
+    #[prost(oneof = "JoinCredential", tags = "3, 4")]
     credential: Option<JoinCredential>,
 }
 
@@ -125,7 +118,7 @@ impl JoinMessage {
 
     pub(crate) fn into_request(self) -> WireResult<JoinRequest> {
         Ok(JoinRequest {
-            // An earlier program leaves an empty token out.
+            // An earlier release omits an empty token.
             credential: self.credential.unwrap_or_else(|| JoinCredential::Token(String::new())),
             member: self.member.ok_or(WireError::Missing { field: "member" })?.into_address(true),
         })
@@ -150,7 +143,7 @@ impl ReplyCodec for JoinResponse {
             3 => JoinResponse::NoLeader,
             4 => JoinResponse::RetryLater(reply.text),
             5 => JoinResponse::Rejected(reply.text),
-            _ => return reply.unknown("answer to a wish to join"),
+            _ => return reply.unknown("join response"),
         })
     }
 }

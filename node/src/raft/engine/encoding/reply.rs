@@ -1,5 +1,4 @@
-//! The one shape of all answers that are one of several things: what it is, and what goes with that. In: the parts. Out: the parts again.
-//! Absent: the meaning of the numbers, which each answer has for itself.
+//! The common wire format of all responses that are enums: a variant number and generic fields. Each response type defines their meaning.
 
 use bytes::Bytes;
 
@@ -9,13 +8,13 @@ use crate::{
     raft::engine::types::{LogId, Vote},
 };
 
-/// The longest text that is sent.
+/// Longer text is truncated.
 const MAX_TEXT_BYTES: usize = 1024;
 
-/// An answer. A later program may add fields; a new number of `what` belongs to a feature level.
+/// A later release may add fields. A new value of `kind` needs a feature level.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct RpcReply {
-    /// From 1, so that no bytes at all say nothing.
+    /// Starts at 1, so that an empty body is invalid.
     #[prost(uint32, tag = "1")]
     pub(super) kind: u32,
     #[prost(string, tag = "2")]
@@ -79,7 +78,7 @@ impl RpcReply {
     }
 }
 
-/// An answer that is said in this shape.
+/// A response that is encoded as an `RpcReply`.
 pub(crate) trait ReplyCodec: Sized {
     fn to_reply(&self) -> RpcReply;
     fn from_reply(reply: RpcReply) -> WireResult<Self>;

@@ -1,10 +1,10 @@
-//! The bodies of the calls that carry a snapshot, and of those that compare members. A snapshot's frames are `state`'s bytes, so their call
-//! is laid out by hand; numbers are big-endian.
+//! Bodies of the `Snapshot` and `Checkpoints` RPCs. Snapshot frames are encoded by `state`, so their request has a custom layout. Numbers
+//! are big-endian.
 //!
 //! ```text
-//! head u16 (its length) | head: term u64, voted for u64, committed u8, transfer u64, number u32, step u8: 0 a frame, 1 install | frame
+//! header length u16 | header: term u64, voted for u64, committed u8, transfer id u64, sequence u32, step u8: 0 frame, 1 install | frame
 //! ```
-//! What is in the head behind the step came with a later program and is skipped.
+//! Bytes after the step in the header come from a later release and are skipped.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -16,23 +16,22 @@ use crate::raft::engine::types::{Vote, vote};
 
 const HEADER_BYTES: usize = 30;
 
-/// A step of a transfer.
+/// One step of a snapshot transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SnapshotRequest {
-    /// The sender's.
+    /// The sender's vote.
     pub(crate) vote: Vote,
-    /// Chosen by the sender, another one for each attempt.
+    /// Chosen by the sender; different for each attempt.
     pub(crate) transfer_id: u64,
-    /// From 0, without a gap.
+    /// Consecutive, starting at 0.
     pub(crate) sequence: u32,
     pub(crate) step: SnapshotStep,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SnapshotStep {
-    /// The next frame.
     Frame(Bytes),
-    /// All have been sent.
+    /// All frames have been sent.
     Install,
 }
 
@@ -49,7 +48,7 @@ impl RpcBody for SnapshotRequest {
             SnapshotStep::Install => (1, &[][..]),
         };
         let mut bytes = BytesMut::with_capacity(2 + HEADER_BYTES + frame.len());
-        bytes.put_u16(u16::try_from(HEADER_BYTES).expect("it is 30"));
+        bytes.put_u16(u16::try_from(HEADER_BYTES).expect("the header is 30 bytes"));
         bytes.put_u64(vote.leader_id.term);
         bytes.put_u64(vote.leader_id.voted_for);
         bytes.put_u8(u8::from(vote.committed));
@@ -75,16 +74,15 @@ impl RpcBody for SnapshotRequest {
     }
 }
 
-/// What the receiver says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SnapshotResponse {
-    /// The frame is on its way to the disk.
+    /// The frame is being written to disk.
     Accepted,
-    /// It follows a newer leader.
+    /// The receiver follows a newer leader.
     HigherVote(Vote),
-    /// The transfer is over.
+    /// The transfer is aborted.
     Refused(String),
-    /// The snapshot is in use, or was not needed.
+    /// The snapshot was installed, or was not needed.
     Installed(Vote),
 }
 
@@ -104,12 +102,12 @@ impl ReplyCodec for SnapshotResponse {
             2 => SnapshotResponse::HigherVote(required("vote", reply.vote)?),
             3 => SnapshotResponse::Refused(reply.text),
             4 => SnapshotResponse::Installed(required("vote", reply.vote)?),
-            _ => return reply.unknown("answer to a snapshot"),
+            _ => return reply.unknown("snapshot response"),
         })
     }
 }
 
-/// The state after some entries, as a number each. Its call has no body.
+/// Digests of the state at several log indexes. The request has no body.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct CheckpointsResponse {
     #[prost(message, repeated, tag = "1")]
@@ -128,7 +126,7 @@ struct CheckpointField {
 }
 
 impl CheckpointsResponse {
-    /// Of indexes, revisions and digests.
+    /// Takes tuples of index, revision and digest.
     pub(crate) fn new(checkpoints: impl Iterator<Item = (u64, u64, u128)>) -> Self {
         let field = |(index, revision, digest): (u64, u64, u128)| CheckpointField {
             index,
@@ -140,7 +138,7 @@ impl CheckpointsResponse {
         }
     }
 
-    /// Digests by index. One that is no digest is none.
+    /// Pairs of index and digest. Malformed digests are skipped.
     pub(crate) fn digests(&self) -> impl Iterator<Item = (u64, u128)> {
         let parse = |checkpoint: &CheckpointField| {
             let digest = checkpoint.digest.as_ref().try_into().ok()?;

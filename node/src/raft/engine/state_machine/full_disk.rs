@@ -1,8 +1,8 @@
-//! A batch that meets a full disk, or a process that has no descriptor left for a file: both pass, and both are waited for. In: the batch, as often as it takes. Out: its answers, once there is space. Absent: asking for space
-//! before (that is done before a command is proposed, and never here: apply must not depend on this member's disk).
+//! Retries a batch that fails because the disk is full or the process is out of file descriptors. Both conditions are transient. Free space
+//! is checked before a command is proposed, never here: the result of applying must not depend on this member's disk.
 //!
-//! The engine takes nothing after a failed write until it is opened again, so that is done in place: the process goes on voting, keeps its
-//! log and serves its last view. Opening it needs the files, which readers hold for a moment longer.
+//! After a failed write the storage engine accepts nothing until it is reopened. It is reopened in place, while the process keeps voting,
+//! appending to its log and serving its last view. Reopening has to wait until readers have released the files.
 
 use std::{
     collections::VecDeque,
@@ -18,19 +18,19 @@ use crate::{
     storage::{FsSpace, Store, StoreError, VolumeBudget},
 };
 
-/// How often space is looked for. The system does not tell when there is some.
+/// Free space is polled, because the OS sends no notification.
 const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How often it is tried to take the files over from the last reader.
+/// Interval between attempts to reopen while a reader still holds the files.
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// An engine that met a full disk twice within this time is given longer pauses: what it wants to write is more than there is.
+/// The delay doubles if the disk is full again within this time of a reopen: the engine needs more space than there is.
 const BACKOFF_WINDOW: Duration = Duration::from_secs(60);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
-/// How often the free space is looked at while all goes well.
+/// Interval between free space samples during normal operation.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What is remembered from batch to batch: the pauses between two openings, and whether the disk has been nearly full since the last one.
-/// The engine writes in the background: what failed for want of space is told at the next batch, when there may be space again.
+/// State kept between batches: the delay before the next reopen, and whether the disk has been nearly full since the last one. The engine
+/// writes in the background, so it reports a full disk only with the next batch, when there may be space again.
 pub(crate) struct ReopenBackoff {
     delay: Duration,
     last_reopen: Option<Instant>,
@@ -64,10 +64,10 @@ impl ReopenBackoff {
     }
 }
 
-/// Applies a batch, however long there is no space for it.
+/// Applies a batch, waiting for disk space as long as necessary.
 ///
 /// # Errors
-/// Any failure but a full disk, and the end of the group.
+/// Fails on any error other than a full disk, and when the group shuts down.
 pub(crate) fn apply<S: Store>(
     machine: &mut Machine<S>,
     entries: &[Entry],
@@ -79,8 +79,8 @@ pub(crate) fn apply<S: Store>(
     let mut inputs = VecDeque::new();
     while applied < entries.len() {
         if inputs.is_empty() {
-            // What is not applied yet: everything, or what is left after a batch that found no space. Whole entries, never a part of one:
-            // the rows of an entry are in one batch with its index.
+            // Decode the entries that are not applied yet, initially or after a full disk. An entry is never partly applied: its rows and
+            // its index are written in one batch.
             inputs = decode_prefix(entries.iter().skip(applied))?;
         }
         let pending = inputs.len();
@@ -100,8 +100,8 @@ pub(crate) fn apply<S: Store>(
     Ok(responses)
 }
 
-/// The entries before the first that cannot be read. One of them may raise the level: then it is told that the program is too old for what
-/// follows, which is why it cannot read it.
+/// Decodes entries up to the first undecodable one. An earlier entry may raise the feature level; applying it then reports that this binary
+/// is too old, which is the real cause.
 fn decode_prefix<'e>(entries: impl Iterator<Item = &'e Entry>) -> io::Result<VecDeque<CommittedEntry>> {
     let mut inputs = VecDeque::new();
     for entry in entries {
@@ -114,10 +114,7 @@ fn decode_prefix<'e>(entries: impl Iterator<Item = &'e Entry>) -> io::Result<Vec
     Ok(inputs)
 }
 
-/// Makes durable what is applied, however long there is no space for what the engine writes beside it.
-///
-/// # Errors
-/// As [`apply`].
+/// Makes the applied state durable, waiting for disk space as long as necessary. Fails like [`apply`].
 pub(crate) fn persist<S: Store>(machine: &mut Machine<S>, progress: &ApplyProgress, backoff: &mut ReopenBackoff) -> io::Result<()> {
     loop {
         match machine.persist() {
@@ -136,18 +133,18 @@ fn wait_and_reopen<S: Store>(
 ) -> io::Result<()> {
     tracing::warn!(
         error = error as &dyn std::error::Error,
-        "the state machine waits for disk space, or for a file descriptor; reads go on"
+        "the state machine waits for disk space, or for a file descriptor; reads continue"
     );
     progress.set_waiting_for_space(true);
     let reopened = reopen(machine, progress, backoff);
     progress.set_waiting_for_space(false);
     reopened?;
-    tracing::info!("the state machine goes on");
+    tracing::info!("the state machine has resumed");
     Ok(())
 }
 
-/// Whether an error comes from a full disk. When the engine does not say what failed in the background, a disk that is nearly full, or has
-/// been since the engine was opened, is to blame: should it have been something else, it is met again soon, and then nothing excuses it.
+/// Whether an error is caused by a full disk. The engine does not report why a background write failed, so a disk that has been nearly full
+/// since the engine was opened is assumed to be the cause. Any other cause recurs soon, and is fatal then.
 fn is_out_of_space<S: Store>(machine: &Machine<S>, error: &StoreError, backoff: &ReopenBackoff) -> bool {
     error.is_full() || (error.is_poisoned() && (backoff.was_low || is_running_low(machine)))
 }
@@ -165,7 +162,7 @@ fn reopen<S: Store>(machine: &mut Machine<S>, progress: &ApplyProgress, backoff:
     let mut delay = backoff.next_delay();
     loop {
         if !progress.sleep(delay) {
-            let reason = "the member closes while its state machine waits for disk space";
+            let reason = "the member is shutting down while its state machine waits for disk space";
             return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
         }
         delay = SPACE_POLL_INTERVAL;

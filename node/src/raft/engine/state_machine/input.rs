@@ -1,4 +1,4 @@
-//! A log entry as the state machine takes it.
+//! Converts a log entry into state machine input.
 
 use std::io;
 

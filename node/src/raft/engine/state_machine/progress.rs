@@ -1,6 +1,7 @@
-//! What the apply thread is doing, for others to see. In: its calls into the store, and its own word. Out: how long one call has been
-//! waiting for the disk, and whether there is no space; and back to the thread: that the rest is not wanted any more. Absent: the batches.
-//! However long one of them takes, only a single call that does not return says that the disk hangs.
+//! Exposes the apply thread's activity: the duration of its current store call, and whether it waits for disk space. Also interrupts that
+//! wait on shutdown.
+//!
+//! Stalls are measured per store call, not per batch: only a single call that does not return indicates a hung disk.
 
 use std::{
     sync::{
@@ -18,8 +19,8 @@ use crate::storage::IoTracker;
 #[derive(Debug)]
 pub(crate) struct ApplyProgress {
     calls: Arc<IoTracker>,
-    /// The number of the last call that was seen under way, and since when. Each question keeps it, at least ten times a second: so much
-    /// shorter than it is may a stall look.
+    /// The number of the last store call observed in progress, and when it was first observed. Polled at least ten times a second, so a
+    /// stall is underestimated by at most that interval.
     observed: Mutex<Option<(u64, Instant)>>,
     waiting: AtomicBool,
     closing: Mutex<bool>,
@@ -48,7 +49,7 @@ impl ApplyProgress {
         self.waiting.store(waiting, Ordering::Relaxed);
     }
 
-    /// How long the call under way has been waiting for the disk; none between calls, and while there is no space.
+    /// The time that the current store call has waited for the disk. `None` between calls and while waiting for space.
     pub(crate) fn stalled_for(&self) -> Option<Duration> {
         let mut observed = self.observed.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(call) = self.calls.pending() else {
@@ -60,18 +61,17 @@ impl ApplyProgress {
         Some(since.elapsed().saturating_sub(call.extra_time))
     }
 
-    /// Whether a batch waits for disk space.
     pub(crate) fn is_waiting_for_space(&self) -> bool {
         self.waiting.load(Ordering::Relaxed)
     }
 
-    /// Ends a wait for space, now and from now on.
+    /// Interrupts the current wait for space and all future ones.
     pub(crate) fn close(&self) {
         *self.lock() = true;
         self.closed.notify_all();
     }
 
-    /// Pauses; false when the group closes.
+    /// Sleeps for `duration`. Returns false if the group is shutting down.
     pub(crate) fn sleep(&self, duration: Duration) -> bool {
         let waited = self.closed.wait_timeout_while(self.lock(), duration, |closing| !*closing);
         let (closing, _) = waited.unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,4 @@
-//! Batches that take long, and calls that hang: only the latter is a stall. And batches that meet a full disk half way.
+//! Tests of stall detection, and of batches that hit a full disk partway through.
 
 use std::{
     io::ErrorKind,
@@ -25,12 +25,12 @@ use crate::{
     storage::{Direction, FjallStore, IoTracker, KeyRange, Keyspace, Reader, RowWrite, Rows, Store, StoreError},
 };
 
-/// Takes its time for each call, and fails a write when it is told to.
+/// A store that delays every call and can fail one write.
 struct SlowStore {
     store: FjallStore,
     read_delay: Duration,
     write_delay: Duration,
-    /// The write that fails, counted down.
+    /// Number of writes that succeed before one fails.
     fail_after: Option<u32>,
 }
 
@@ -104,7 +104,7 @@ fn put(key: &str, bytes: usize) -> Command {
     commands::put(key, &"v".repeat(bytes))
 }
 
-/// A machine over a store that is neither slow nor full yet, and what goes with it.
+/// A machine on a `SlowStore` that starts without delays or failures.
 struct Fixture {
     machine: Machine<SlowStore>,
     views: Views,
@@ -114,7 +114,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// With a tenant.
+    /// Creates the machine with one tenant.
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let (machine, views) = Machine::open(SlowStore {
@@ -140,12 +140,12 @@ impl Fixture {
     }
 }
 
-/// Applies so many entries over a slow store; answers how long that took, and the longest stall that was seen meanwhile.
+/// Applies `entries` puts on a slow store. Returns the total duration and the longest stall observed.
 fn measure_stall(read_delay: Duration, write_delay: Duration, entries: u64) -> (Duration, Duration) {
     let mut fixture = Fixture::new();
     let store = fixture.machine.store_mut();
     (store.read_delay, store.write_delay) = (read_delay, write_delay);
-    // So that the machine takes the slow reader.
+    // Apply once, so that the machine picks up the slow reader.
     fixture.apply(&[entry(2, put("k", 1))]);
 
     let finished = Arc::new(AtomicBool::new(false));
@@ -173,24 +173,24 @@ fn measure_stall(read_delay: Duration, write_delay: Duration, entries: u64) -> (
 fn long_batch_of_short_calls_is_not_a_stall() {
     let (took, stall) = measure_stall(Duration::from_millis(20), Duration::ZERO, 75);
     assert!(took > Duration::from_millis(1_400), "the batch took {took:?}");
-    assert!(
-        stall < took / 2,
-        "a batch that took {took:?} passed for a disk that hangs, for {stall:?}"
-    );
+    assert!(stall < took / 2, "a batch that took {took:?} was reported as a stall of {stall:?}");
 }
 
 #[test]
 fn hanging_store_call_is_a_stall() {
     let (_, read) = measure_stall(Duration::from_millis(600), Duration::ZERO, 1);
-    assert!(read > Duration::from_millis(400), "a read that took 600 ms was seen for {read:?}");
+    assert!(
+        read > Duration::from_millis(400),
+        "a read of 600 ms was reported as a stall of {read:?}"
+    );
     let (_, write) = measure_stall(Duration::ZERO, Duration::from_millis(600), 1);
     assert!(
         write > Duration::from_millis(400),
-        "a write that took 600 ms was seen for {write:?}"
+        "a write of 600 ms was reported as a stall of {write:?}"
     );
 }
 
-/// Applies entries of puts to a store of which the write of one batch finds no space; answers the views, and the revisions of the puts.
+/// Applies puts while one store write fails with a full disk. Returns the views and the revisions of the puts.
 fn apply_failing(entries: &[Entry], fail_after: u32) -> (Views, Vec<u64>) {
     let mut fixture = Fixture::new();
     fixture.machine.store_mut().fail_after = Some(fail_after);
@@ -205,7 +205,7 @@ fn apply_failing(entries: &[Entry], fail_after: u32) -> (Views, Vec<u64>) {
     (fixture.views, responses.iter().map(revision).collect())
 }
 
-/// The batches before keep their answers, and what had no space is applied once.
+/// Earlier batches keep their responses, and the failed batch is applied exactly once.
 #[test]
 fn split_batch_returns_every_response_after_a_full_disk() {
     for fail_after in 0..3 {
@@ -216,8 +216,7 @@ fn split_batch_returns_every_response_after_a_full_disk() {
     }
 }
 
-/// Entries of many writes beside entries of one, with a failure before, between and behind them: the batch that met the full disk is given
-/// again in whole entries.
+/// Mixes multi-write and single-write entries, and fails each batch in turn. The failed batch is retried in whole entries.
 #[test]
 fn multi_write_entries_are_applied_once_after_a_full_disk() {
     for fail_after in 0..3 {
@@ -233,12 +232,12 @@ fn multi_write_entries_are_applied_once_after_a_full_disk() {
     }
 }
 
-/// What was given twice is told once, and what has reached no store is not told.
+/// A retried batch is published once, and a batch that did not reach the store is not published.
 #[test]
 fn changes_are_published_once_after_a_full_disk() {
     for fail_after in 0..3 {
         let mut fixture = Fixture::new();
-        // A view that is held would keep the store from being opened again.
+        // Holding a view would prevent the store from being reopened.
         let (revision, stamp_ms, tenant) = {
             let view = fixture.views.latest();
             (view.revision(), view.clock_ms(), view.tenant("t").unwrap().id)
@@ -264,7 +263,7 @@ fn changes_are_published_once_after_a_full_disk() {
             changes: 100,
             bytes: u64::MAX,
         };
-        // A look passes 32 MiB.
+        // One read scans at most 32 MiB.
         let (mut published, mut through) = (Vec::new(), revision);
         while through < 11 {
             let page = follower.reader().read("", through, all, &|| true).unwrap();

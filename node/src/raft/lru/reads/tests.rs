@@ -1,4 +1,4 @@
-//! What is remembered is bounded, and the last thing that was read is always remembered.
+//! Tests of the ordering and the memory limits of read tracking.
 
 use super::*;
 
@@ -16,7 +16,7 @@ fn reads_are_ordered_by_revision_then_arrival() {
     recency.record(CACHE, "a", 5, false);
     assert!(used("b") < used("a"));
     recency.record(CACHE, "late", 1, false);
-    assert!(used("a") < used("late"), "a member that is behind makes nothing older");
+    assert!(used("a") < used("late"), "a read on a lagging member must not make a key older");
     assert_eq!(recency.last_read(TenantId(2), "a"), None);
 }
 
@@ -36,13 +36,13 @@ fn memory_is_bounded_per_tenant_and_in_total() {
         assert!(recency.last_read(TenantId(tenant), &long(2_999)).is_some());
         assert!(
             recency.last_read(TenantId(tenant), &long(0)).is_none(),
-            "more than a tenant may have"
+            "the oldest key exceeds the tenant's limit"
         );
     }
-    // Each tenant is told of, and nothing twice.
+    // Reports are shared among tenants, and nothing is reported twice.
     let reported = recency.take_unreported();
     let tenants: std::collections::BTreeSet<_> = reported.iter().map(|read| read.tenant.0).collect();
-    assert_eq!(tenants.len(), 16, "so many have room");
+    assert_eq!(tenants.len(), 16, "the report limit fits 16 tenants");
     assert!(recency.take_unreported().is_empty() && !recency.has_unreported());
 }
 

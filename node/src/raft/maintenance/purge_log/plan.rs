@@ -1,40 +1,39 @@
-//! How far the log may be cut. In: what this member has seen of the log, of its own state machine and of the others. Out: an index, and
-//! whom the log is held for no longer. Absent: time, openraft, and every effect.
+//! Pure function that decides how far the log may be purged, and for which members it is not retained any more.
 
 use std::collections::BTreeSet;
 
 use crate::raft::snapshot::transfers::SnapshotTarget;
 
-/// Another member, as the leader sees it.
+/// Another member's replication progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Follower {
     pub(super) id: u64,
-    /// The first index that it is not known to have; none while the leader knows nothing of it.
+    /// The first index that the member is not known to have. `None` while its progress is unknown.
     pub(super) first_missing: Option<u64>,
 }
 
-/// What one look found. An index is always the first one of what is, or must be, there.
+/// The observations of one check.
 #[derive(Clone, Debug)]
 pub(super) struct PurgeInput {
-    /// Everything below was dropped already.
+    /// Entries below are already purged.
     pub(super) first_index: u64,
-    /// Everything below is applied, and so committed.
+    /// Entries below are applied, and therefore committed.
     pub(super) applied: u64,
-    /// Everything below is durable in the state machine.
+    /// Entries below are durable in the state machine.
     pub(super) durable: u64,
-    /// What a leader has told, or this one knew before.
+    /// The first needed index, as reported by a leader or computed here earlier.
     pub(super) reported_needed: u64,
-    /// The others; none while this member does not lead.
+    /// The other members. `None` unless this member is the leader.
     pub(super) members: Option<Vec<Follower>>,
     pub(super) target: Option<SnapshotTarget>,
-    /// From here on the log is kept in any case.
+    /// Entries from here on are always kept.
     pub(super) min_kept_from: u64,
-    /// Before this, it is held for no member.
+    /// Entries below are not retained for any member.
     pub(super) max_held_from: u64,
 }
 
 impl PurgeInput {
-    /// The member that was sent a snapshot, once it has that: from then on it is like the others.
+    /// The snapshot target, once it has installed its snapshot and can be treated like any other member.
     pub(super) fn caught_up_target(&self) -> Option<u64> {
         let target = self.target?;
         let installed = |member: &Follower| member.id == target.member && member.first_missing >= Some(target.needs_from);
@@ -42,18 +41,17 @@ impl PurgeInput {
     }
 }
 
-/// What is to be done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PurgePlan {
-    /// No member that the log is held for needs anything below. 0 when that is not known.
+    /// No member for which the log is retained needs entries below. 0 if unknown.
     pub(super) first_needed: u64,
-    /// The first index that stays.
+    /// The first index to keep.
     pub(super) purge_to: u64,
-    /// For whom the log is held no longer, as of this look.
+    /// Members for which this check stops retaining the log.
     pub(super) abandoned: Vec<Follower>,
 }
 
-/// `given_up` are members of which nothing is known, and that the log has been held for in vain.
+/// `abandoned` tracks the members of unknown progress for which the log has already been retained up to the limit.
 pub(super) fn plan(input: PurgeInput, abandoned: &mut BTreeSet<u64>) -> PurgePlan {
     let mut first_needed = 0;
     let mut newly_abandoned = Vec::new();
@@ -84,7 +82,7 @@ pub(super) fn plan(input: PurgeInput, abandoned: &mut BTreeSet<u64>) -> PurgePla
     }
 }
 
-/// From where on the log is held for a member; none when it is of no use to it.
+/// The first index to retain for a member, or `None` if the log is of no use to it.
 fn needs_from(input: &PurgeInput, member: &Follower, abandoned: &BTreeSet<u64>) -> Option<u64> {
     let after_snapshot = input
         .target
@@ -92,7 +90,7 @@ fn needs_from(input: &PurgeInput, member: &Follower, abandoned: &BTreeSet<u64>) 
         .map(|target| target.needs_from);
     match member.first_missing {
         Some(first) if first >= input.first_index => Some(first),
-        // It lacks what is gone: a snapshot, and what comes after it.
+        // The member lacks purged entries, so it needs a snapshot and the entries after it.
         Some(_) => after_snapshot,
         None if after_snapshot.is_some() => after_snapshot,
         None => (!abandoned.contains(&member.id)).then_some(input.first_index),

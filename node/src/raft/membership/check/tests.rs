@@ -1,4 +1,4 @@
-//! Every rule, kept and broken.
+//! Tests of every membership rule, both satisfied and violated.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -16,7 +16,7 @@ fn member(id: u64, voter: bool) -> MemberAddress {
     }
 }
 
-/// Member 1 leads at index 5,000; all are heard and have everything.
+/// Member 1 leads at index 5,000. All members are live and up to date.
 fn group(voters: &[u64], learners: &[u64]) -> GroupProgress {
     let members: Vec<_> = voters
         .iter()
@@ -104,7 +104,7 @@ fn learner_is_promoted_only_when_caught_up() {
         assert_refused(check_swap(&group, 3, 4), Refusal::NotCaughtUp, &words);
     }
     mark_down(&mut group, 4);
-    group.assert_refused(&promote, Refusal::NotCaughtUp, &["not heard"]);
+    group.assert_refused(&promote, Refusal::NotCaughtUp, &["not responding"]);
 }
 
 #[test]
@@ -118,14 +118,14 @@ fn a_removal_leaves_a_live_quorum() {
     let remove = |id| MemberChange::Remove { id };
     let mut three = group(&[1, 2, 3], &[4]);
     three.assert_verdict(&remove(3), Verdict::Proceed);
-    // A learner counts for no quorum.
+    // A learner does not count towards a quorum.
     three.assert_verdict(&remove(4), Verdict::Proceed);
     three.assert_verdict(&remove(9), Verdict::AlreadyDone);
     three.assert_verdict(&remove(1), Verdict::TransferFirst);
     mark_down(&mut three, 2);
-    // The silent one may go.
+    // The member that is down may be removed.
     three.assert_verdict(&remove(2), Verdict::Proceed);
-    let words = ["2 voters", "1 are heard", "2 are needed", "m2 (2)"];
+    let words = ["2 voters", "1 are responding", "2 are needed", "m2 (2)"];
     three.assert_refused(&remove(3), Refusal::QuorumAtRisk, &words);
     three.assert_refused(&remove(1), Refusal::QuorumAtRisk, &["m2 (2)"]);
     group(&[1], &[]).assert_refused(&remove(1), Refusal::LastVoter, &["m1 (1)", "only voter"]);
@@ -141,7 +141,7 @@ fn a_promotion_leaves_a_live_quorum() {
     // Four of six.
     group.assert_verdict(&promote, Verdict::Proceed);
     mark_down(&mut group, 3);
-    group.assert_refused(&promote, Refusal::QuorumAtRisk, &["6 voters", "3 are heard", "4 are needed"]);
+    group.assert_refused(&promote, Refusal::QuorumAtRisk, &["6 voters", "3 are responding", "4 are needed"]);
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn replacement_swaps_a_voter_for_a_new_member() {
     let by_four = |old| replace(old, member(4, false));
     let mut three = group(&[1, 2, 3], &[]);
     let same_address = MemberAddress { id: 9, ..member(3, false) };
-    // The address of the one that goes is free.
+    // The address of the replaced member may be reused.
     three.assert_verdict(&replace(3, same_address.clone()), Verdict::Proceed);
     three.assert_refused(&replace(2, same_address), Refusal::AddressTaken, &["m3 (3)"]);
     three.assert_verdict(&by_four(1), Verdict::TransferFirst);
@@ -163,7 +163,7 @@ fn replacement_swaps_a_voter_for_a_new_member() {
     group(&[1, 2, 4], &[]).assert_verdict(&by_four(3), Verdict::AlreadyDone);
 
     mark_down(&mut three, 3);
-    // The lost one may go.
+    // The member that is down may be replaced.
     three.assert_verdict(&by_four(3), Verdict::Proceed);
     mark_down(&mut three, 2);
     // Two of three: the leader and the new one.

@@ -1,4 +1,4 @@
-//! Clients of one member: each asks one thing after the other and notes what it was told.
+//! Simulated clients. Each sends sequential requests to one member and records them in the history.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,7 +20,7 @@ use crate::{
 const KEYS: u64 = 6;
 const TENANT: &str = "t";
 
-/// Makes the tenant that clients use, if there is none.
+/// Creates the clients' tenant if it does not exist.
 pub(super) async fn ensure_tenant(group: &Group, view: &View, world: &World) {
     if view.tenant(TENANT).is_some() {
         return;
@@ -77,12 +77,12 @@ async fn send_request(group: &Group, member: &SimMember, tenant: TenantId, rng: 
         85..99 => Request::LocalRead { key: key.clone() },
         _ => {
             let outcome = group.transfer_leadership(deadline).await;
-            world.trace(format!("{name} asks for another leader: {outcome:?}"));
+            world.trace(format!("{name} requests a leadership transfer: {outcome:?}"));
             return;
         }
     };
     let number = world.state().history.invoke(member.idx, request.clone(), world.tick());
-    world.trace(format!("{name} asks: {}", describe(&request)));
+    world.trace(format!("{name} sends: {}", describe(&request)));
     let result = match request {
         Request::Write(command) => match group.propose(command, deadline).await {
             Ok(response) => OpResult::Written(response),
@@ -97,11 +97,11 @@ async fn send_request(group: &Group, member: &SimMember, tenant: TenantId, rng: 
             Err(_) => OpResult::ReadFailed,
         },
     };
-    world.trace(format!("{name} is told: {result:?}"));
+    world.trace(format!("{name} receives: {result:?}"));
     world.state().history.complete(number, world.tick(), result);
 }
 
-/// The point at which the data port reads for this tenant.
+/// Obtains a read point as the data port does for this tenant.
 async fn linearizable_point(group: &Group, tenant: TenantId, deadline: Instant) -> Result<ReadPoint, ReadError> {
     let point = group.read_barrier(deadline).await?;
     if point.view.may_have_unrecorded_expiry(point.now_ms) && point.view.has_unrecorded_expiry(tenant, point.now_ms).unwrap() {
@@ -118,11 +118,10 @@ fn describe(request: &Request) -> String {
             _ => format!("{command:?}"),
         },
         Request::Read { key } => format!("read {key}"),
-        Request::LocalRead { key } => format!("read {key} here"),
+        Request::LocalRead { key } => format!("read {key} locally"),
     }
 }
 
-/// What a read finds.
 pub(super) fn read_key(point: &ReadPoint, tenant: TenantId, key: &str) -> ReadResult {
     let record = point.view.get(tenant, key, point.now_ms).unwrap().map(|record| {
         let value = String::from_utf8(record.value.to_vec()).unwrap();
@@ -137,7 +136,7 @@ pub(super) fn read_key(point: &ReadPoint, tenant: TenantId, key: &str) -> ReadRe
 }
 
 fn random_put(tenant: TenantId, key: &str, value: &str, rng: &mut Rng) -> Command {
-    // Some end while things go wrong, some would only if time jumped.
+    // Some TTLs expire while faults are injected. Others would expire only if time jumped.
     let ttl = match rng.u64(..8) {
         0 | 1 => Ttl::For(1_000 + rng.u64(..2_000)),
         2 => Ttl::For(12_000),
@@ -153,7 +152,7 @@ fn random_put(tenant: TenantId, key: &str, value: &str, rng: &mut Rng) -> Comman
         tenant,
         Operation::Put(Put {
             key: key.to_owned(),
-            // Unique, and of a length that fills segments.
+            // Unique, and long enough to fill segments.
             value: Bytes::from(format!("{value}:{}", "x".repeat(rng.u64(..300) as usize))),
             kind: Kind::String,
             content_type: None,
@@ -164,7 +163,7 @@ fn random_put(tenant: TenantId, key: &str, value: &str, rng: &mut Rng) -> Comman
     )
 }
 
-/// Half of the deletions are for the revision that the member knows.
+/// Makes half of the deletes conditional on the revision that the member has.
 fn random_condition(group: &Group, tenant: TenantId, key: &str, rng: &mut Rng) -> Condition {
     let current = group.local_read().ok().and_then(|point| read_key(&point, tenant, key).record);
     match current {

@@ -1,4 +1,4 @@
-//! One seed: a cluster is formed, things go wrong for a while, everything is healed, and what is left is verified.
+//! Runs one seed: forms a cluster, injects faults for a while, heals them all, and verifies the result.
 
 use std::{
     cell::Cell,
@@ -20,21 +20,20 @@ use super::{
 };
 use crate::{log::fake::FlushMode, runtime::simulated::SimProcess};
 
-/// The turn of the simulated network.
+/// Simulated time per step.
 const TICK: Duration = Duration::from_millis(1);
-/// How long things go wrong, milliseconds.
+/// Duration of fault injection.
 const FAULT_PHASE_MS: u64 = 10_000;
-/// How long forming and healing may take, milliseconds.
+/// Maximum time to form the group, and to converge after healing.
 const SETTLE_TIMEOUT_MS: u64 = 30_000;
 
-/// The variable that says what flushes do, and its one value: they are reported done, and are not.
+/// `FLUSHES=ignored` makes disks report flushes as done without performing them.
 pub(super) const FLUSHES: &str = "FLUSHES";
 pub(super) const IGNORED: &str = "ignored";
-/// The variable that says what goes wrong, and its one value: nothing does.
+/// `FAULTS=none` disables fault injection.
 pub(super) const FAULTS: &str = "FAULTS";
 pub(super) const NONE: &str = "none";
 
-/// What a seed has shown.
 pub(super) struct SeedReport {
     pub(super) seed: u64,
     pub(super) violation: Option<String>,
@@ -58,7 +57,6 @@ fn trace_lines() -> usize {
     std::env::var("TRACE").ok().and_then(|lines| lines.parse().ok()).unwrap_or(60)
 }
 
-/// Runs one seed.
 pub(super) fn run(seed: u64) -> SeedReport {
     let world = World::new();
     let result = catch_unwind(AssertUnwindSafe(|| simulate(seed, &world)));
@@ -96,10 +94,10 @@ fn simulate(seed: u64, world: &Arc<World>) -> Faults {
         cluster.report_violation("the group was never formed");
         return faults;
     }
-    let is_settled = std::env::var(FAULTS).is_ok_and(|faults| faults == NONE);
+    let no_faults = std::env::var(FAULTS).is_ok_and(|faults| faults == NONE);
     let until = world.tick() + FAULT_PHASE_MS;
     while world.tick() < until && !cluster.has_violation() {
-        if !is_settled {
+        if !no_faults {
             faults.step(&mut cluster, &mut rng, world.tick());
         }
         cluster.step();
@@ -108,7 +106,7 @@ fn simulate(seed: u64, world: &Arc<World>) -> Faults {
     cluster.trace("everything is healed".to_owned());
     cluster.step_by(Duration::from_millis(1_500));
     world.clients_stopped.store(true, Ordering::Relaxed);
-    // For longer than it takes to look at every member again.
+    // Require convergence for longer than it takes to observe every member again.
     let settled_ms = Cell::new(0);
     let is_settled = |cluster: &Cluster<'_>| {
         settled_ms.set(if cluster.is_converged() { settled_ms.get() + 1 } else { 0 });
@@ -116,7 +114,7 @@ fn simulate(seed: u64, world: &Arc<World>) -> Faults {
     };
     if !cluster.step_until(SETTLE_TIMEOUT_MS, is_settled) {
         let status = format!("{:?}", world.state().status);
-        cluster.report_violation(&format!("healed, and no calm within {SETTLE_TIMEOUT_MS} ms: {status}"));
+        cluster.report_violation(&format!("no convergence within {SETTLE_TIMEOUT_MS} ms after healing: {status}"));
     }
     if !cluster.has_violation() {
         let final_status: FinalStatus = {
@@ -136,12 +134,12 @@ fn simulate(seed: u64, world: &Arc<World>) -> Faults {
     faults
 }
 
-/// The members, their machine, and what happens to them from outside.
+/// The simulated members and their network, with the controls for injecting faults.
 pub(super) struct Cluster<'s> {
     pub(super) sim: turmoil::Sim<'s>,
     pub(super) members: Vec<Arc<SimMember>>,
     pub(super) world: Arc<World>,
-    /// Links that something is wrong with.
+    /// Links with an active fault.
     pub(super) faulty_links: BTreeSet<(usize, usize)>,
     up: Vec<bool>,
 }
@@ -197,7 +195,7 @@ impl Cluster<'_> {
 
     pub(super) fn step(&mut self) {
         if let Err(error) = self.sim.step() {
-            self.report_violation(&format!("a member has ended: {error}"));
+            self.report_violation(&format!("a member exited: {error}"));
         }
         self.world.now_ms.fetch_add(1, Ordering::Relaxed);
     }
@@ -245,7 +243,7 @@ impl Cluster<'_> {
         }
     }
 
-    /// A member that some member takes for the leader.
+    /// Returns a member that at least one member considers the leader.
     pub(super) fn leader(&self) -> Option<usize> {
         let state = self.world.state();
         let leader = state.status.values().find_map(|status| status.leader)?;
@@ -257,7 +255,7 @@ impl Cluster<'_> {
         self.with_process(idx, |process| process.set_clock_offset(offset_ms));
     }
 
-    /// Members that have not found their log damaged.
+    /// Returns the members that have not detected damage in their log.
     fn healthy(&self) -> Vec<usize> {
         let state = self.world.state();
         (0..self.members.len())
@@ -270,7 +268,7 @@ impl Cluster<'_> {
         (0..self.members.len()).all(|idx| state.status.get(&idx).is_some_and(|status| status.ready && status.applied > 2))
     }
 
-    /// One leader, and everything applied everywhere.
+    /// Whether all healthy members have the same leader and have applied the whole log, with no request pending.
     fn is_converged(&self) -> bool {
         let healthy = self.healthy();
         let state = self.world.state();

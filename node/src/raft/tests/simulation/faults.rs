@@ -1,4 +1,4 @@
-//! What goes wrong, and when it ends. The seed's dice decide.
+//! Injects random faults, and schedules their recovery.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -9,7 +9,7 @@ use super::{
     member::{id, name},
 };
 
-/// Ends a fault.
+/// An action that ends a fault.
 enum Recovery {
     Start(usize),
     Resume(usize),
@@ -19,7 +19,7 @@ enum Recovery {
     Clock(usize),
 }
 
-/// The faults under way.
+/// Active faults, and counts of all faults so far.
 #[derive(Default)]
 pub(super) struct Faults {
     recoveries: BTreeMap<(u64, usize), Recovery>,
@@ -31,7 +31,7 @@ pub(super) struct Faults {
 }
 
 impl Faults {
-    /// What is due in this millisecond.
+    /// Ends and injects the faults that are due at `tick`.
     pub(super) fn step(&mut self, cluster: &mut Cluster<'_>, rng: &mut Rng, tick: u64) {
         while let Some(entry) = self.recoveries.first_entry().filter(|entry| entry.key().0 <= tick) {
             recover(cluster, entry.remove());
@@ -43,7 +43,7 @@ impl Faults {
         self.inject(cluster, rng, tick);
     }
 
-    /// Ends everything.
+    /// Ends all active faults.
     pub(super) fn heal(&mut self, cluster: &mut Cluster<'_>) {
         for (_, recovery) in std::mem::take(&mut self.recoveries) {
             recover(cluster, recovery);
@@ -85,14 +85,14 @@ impl Faults {
             12 => self.partition(cluster, idx, other, ends_at),
             13 | 14 => {
                 if cluster.faulty_links.insert(pair(idx, other)) {
-                    cluster.trace(format!("nothing goes from m{idx} to m{other}"));
+                    cluster.trace(format!("messages from m{idx} to m{other} are dropped"));
                     cluster.sim.partition_oneway(name(idx), name(other));
                     self.schedule(ends_at, Recovery::Repair(idx, other));
                 }
             }
             15 => {
                 if cluster.faulty_links.insert(pair(idx, other)) {
-                    cluster.trace(format!("messages between m{idx} and m{other} are held up"));
+                    cluster.trace(format!("messages between m{idx} and m{other} are delayed"));
                     cluster.sim.hold(name(idx), name(other));
                     self.schedule(tick + 50 + rng.u64(..1_000), Recovery::Release(idx, other));
                 }
@@ -103,11 +103,11 @@ impl Faults {
                 self.schedule(ends_at, Recovery::FailRate);
             }
             17 | 18 => {
-                // One clock at a time: however many members there are, the shard's time stands one that is wrong.
+                // Skew one clock at a time: for any group size, the shard's time tolerates one wrong clock.
                 if self.recoveries.values().any(|pending| matches!(pending, Recovery::Clock(_))) {
                     return;
                 }
-                // Half of the time the leader's.
+                // Target the leader half of the time.
                 let idx = if rng.u64(..2) == 0 { cluster.leader().unwrap_or(idx) } else { idx };
                 let offset_ms = random_clock_step(rng);
                 cluster.trace(format!("the clock of m{idx} steps by {offset_ms} ms"));
@@ -120,20 +120,20 @@ impl Faults {
 
     fn partition(&mut self, cluster: &mut Cluster<'_>, idx: usize, other: usize, until: u64) {
         if cluster.faulty_links.insert(pair(idx, other)) {
-            cluster.trace(format!("m{idx} and m{other} are cut apart"));
+            cluster.trace(format!("m{idx} and m{other} are partitioned"));
             cluster.sim.partition(name(idx), name(other));
             self.schedule(until, Recovery::Repair(idx, other));
         }
     }
 
-    /// Kills a member, or cuts its power: then of what was not flushed, chance decides.
+    /// Kills a member. With `power_loss`, it also loses a random part of its unflushed writes.
     fn crash(&mut self, cluster: &mut Cluster<'_>, rng: &mut Rng, idx: usize, until: u64, power_loss: bool) {
         if !cluster.is_up(idx) {
             return;
         }
         self.crashes += 1;
         if power_loss && rng.u64(..2) == 0 {
-            // In the middle of whatever it writes next.
+            // Cut the power in the middle of an upcoming write.
             cluster.members[idx].disk.cut_power_after(rng.u64(..8));
             cluster.step_by(Duration::from_millis(1 + rng.u64(..3)));
         }
@@ -150,7 +150,7 @@ impl Faults {
         self.schedule(until, Recovery::Start(idx));
     }
 
-    /// Kills a member and changes a byte of its log. More than a minority may not be damaged.
+    /// Kills a member and flips a bit in its log. Damages at most a minority of the members.
     fn damage(&mut self, cluster: &mut Cluster<'_>, rng: &mut Rng, idx: usize, until: u64) {
         if self.damaged as usize >= (cluster.members.len() - 1) / 2 || !cluster.is_up(idx) || cluster.world.tick() < 3_000 {
             return;
@@ -169,11 +169,11 @@ impl Faults {
         bytes[offset] ^= 1 << rng.u64(..8);
         disk.set_bytes(file, &bytes);
         self.damaged += 1;
-        cluster.trace(format!("byte {offset} of {file} on m{idx} changes"));
+        cluster.trace(format!("byte {offset} of {file} on m{idx} is corrupted"));
     }
 }
 
-/// By how much a clock steps, milliseconds.
+/// Returns a clock step in milliseconds.
 fn random_clock_step(rng: &mut Rng) -> i64 {
     match rng.u64(..6) {
         0 => 10_000,
@@ -210,7 +210,7 @@ fn recover(cluster: &mut Cluster<'_>, recovery: Recovery) {
             cluster.sim.set_fail_rate(0.0);
         }
         Recovery::Clock(idx) => {
-            cluster.trace(format!("the clock of m{idx} is right again"));
+            cluster.trace(format!("the clock of m{idx} is correct again"));
             cluster.set_clock_offset(idx, 0);
         }
     }

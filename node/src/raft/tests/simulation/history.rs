@@ -1,4 +1,4 @@
-//! What clients asked and were told.
+//! Records every client request and its result, for the invariant checks.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -9,28 +9,27 @@ use crate::{
     state::{Command, Response},
 };
 
-/// One request of one client.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
-    /// The member that was asked.
+    /// The member that received the request.
     pub(super) member: usize,
     pub(super) request: Request,
-    /// The millisecond in which it was asked.
+    /// Simulated millisecond of the invocation.
     pub(super) invoked: u64,
-    /// The millisecond in which it was answered, and the answer. None when the answer was lost with the member.
+    /// Simulated millisecond of completion, and the result. `None` while pending, or if the member crashed first.
     pub(super) completed: Option<(u64, OpResult)>,
-    /// The member died with the question.
+    /// The member crashed while the request was pending.
     lost: bool,
 }
 
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "the history of one simulated run is small")]
 pub(super) enum Request {
-    /// A put, a delete or whatever else goes through the log.
+    /// Any command that goes through the log.
     Write(Command),
     /// A linearizable read.
     Read { key: String },
-    /// A read of what the member has.
+    /// A read of the member's local state.
     LocalRead { key: String },
 }
 
@@ -42,21 +41,20 @@ pub(super) enum OpResult {
     ReadFailed,
 }
 
-/// What a read saw.
 #[derive(Clone, Debug)]
 pub(super) struct ReadResult {
     /// The last revision in the view.
     pub(super) revision: u64,
     /// The last entry in the view.
     pub(super) applied: u64,
-    /// The moment as of which it was read.
+    /// The shard time at which the read was evaluated.
     pub(super) now_ms: u64,
     /// The record's value, revision and expiry.
     pub(super) record: Option<(String, u64, Option<u64>)>,
 }
 
 impl OpResult {
-    /// Whether the write may still take effect, or has without any client being told.
+    /// Whether the write may have taken effect, or may still, without the client knowing.
     pub(super) fn is_unknown(&self) -> bool {
         match self {
             OpResult::Rejected(ProposeError::NoLeader { outcome } | ProposeError::Deadline { outcome }) => *outcome == Outcome::Unknown,
@@ -90,14 +88,13 @@ impl History {
         number
     }
 
-    /// A member has crashed.
+    /// Marks the pending requests of a crashed member as lost.
     pub(super) fn mark_lost(&mut self, member: usize) {
         for operation in self.operations.values_mut().filter(|operation| operation.member == member) {
             operation.lost |= operation.completed.is_none();
         }
     }
 
-    /// Whether an answer is still to come.
     pub(super) fn has_pending(&self) -> bool {
         self.iter().any(|operation| operation.completed.is_none() && !operation.lost)
     }
@@ -131,7 +128,7 @@ impl History {
     }
 }
 
-/// How much happened: a simulation in which nothing happens proves nothing.
+/// Event counts, used to check that a run exercised enough to be meaningful.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(super) struct Totals {
     pub(super) written: u64,
@@ -172,7 +169,7 @@ impl Totals {
         self.refused_logs += refused_logs;
     }
 
-    /// The numbers as another process has printed them in a line of their own.
+    /// Parses the totals from the output of a subprocess.
     pub(super) fn parse(printed: &str) -> Self {
         let line = printed.lines().find_map(|line| line.strip_prefix(Self::PREFIX)).unwrap();
         serde_json::from_str(line).unwrap()
@@ -184,7 +181,7 @@ impl Totals {
 
     const PREFIX: &str = "totals:";
 
-    /// The mix of events that the invariants are worth something for.
+    /// Asserts that there were enough events of each kind for the invariants to be meaningful.
     pub(super) fn assert_plausible(&self, seeds: u64) {
         assert!(self.written > 100 * seeds, "hardly anything was written: {self}");
         assert!(self.reads > 50 * seeds, "hardly anything was read: {self}");

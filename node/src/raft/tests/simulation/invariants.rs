@@ -1,5 +1,5 @@
-//! What must hold, one file each. Those of [`Observer`] are checked whenever a member is looked at, those of [`verify`] at the end, when
-//! everything committed is known.
+//! The simulation's invariants, one per file. [`Observer`] checks some on every observation of a member. [`verify`] checks those that need
+//! the whole committed log, at the end.
 
 mod converged;
 pub(super) mod durability;
@@ -24,7 +24,7 @@ use crate::{
     state::{Command, EntryBody, Machine, Response, View},
 };
 
-/// What was seen of all members so far.
+/// Accumulates observations of all members, and checks each against the earlier ones.
 #[derive(Default)]
 pub(super) struct Observer {
     leaders: ElectionSafety,
@@ -56,19 +56,19 @@ impl Observer {
     }
 }
 
-/// Everything committed, applied by one member alone, one entry after the other.
+/// The reference result: all committed entries, applied in order to a single fresh state machine.
 pub(super) struct Replay {
     steps: Vec<Step>,
     applied: u64,
     digest: u64,
 }
 
-/// One command, or an entry that holds none.
+/// One command, or an entry without a command.
 pub(super) struct Step {
     index: u64,
     command: Option<Command>,
     response: Response,
-    /// The state after its entry.
+    /// The state after the step's entry.
     view: std::sync::Arc<View>,
 }
 
@@ -111,23 +111,23 @@ impl Replay {
         self.applied
     }
 
-    /// The last step of an entry.
+    /// Returns the last step of an entry.
     fn step_at(&self, index: u64) -> Option<&Step> {
         let end = self.steps.partition_point(|step| step.index <= index);
         let step = self.steps.get(end.checked_sub(1)?)?;
         (step.index == index).then_some(step)
     }
 
-    /// The entries that hold this very command. Values are unique, so a put has one at most.
+    /// Returns the steps with exactly this command. Values are unique, so a put has at most one.
     fn steps_with<'r>(&'r self, command: &'r Command) -> impl Iterator<Item = &'r Step> {
         self.steps.iter().filter(move |step| step.command.as_ref() == Some(command))
     }
 }
 
-/// What all members have come to.
+/// The final status of each healthy member.
 pub(super) type FinalStatus = BTreeMap<usize, MemberStatus>;
 
-/// Checks what can be known only at the end.
+/// Checks the invariants that need the complete run.
 pub(super) fn verify(observer: &Observer, history: &History, crashes: &[u64], final_status: &FinalStatus) -> Result<(), String> {
     let replay = Replay::new(&observer.logs)?;
     converged::check(&replay, final_status)?;
@@ -137,6 +137,6 @@ pub(super) fn verify(observer: &Observer, history: &History, crashes: &[u64], fi
     reads_match_log::check(&replay, history)?;
     local_reads_monotonic::check(history)?;
     expired_stays_absent::check(history, crashes)?;
-    // A member that has refused its log is none.
+    // A member that has rejected its log does not count.
     expires_in_time::check(&replay, history, final_status.len())
 }

@@ -1,4 +1,4 @@
-//! One member: what survives its crashes, and one life of it.
+//! A simulated member: the state that survives crashes, and the process that runs on it.
 
 use std::{
     sync::{Arc, Mutex},
@@ -27,12 +27,10 @@ use crate::{
 };
 
 const PORT: u16 = 7000;
-/// How often a member is looked at.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(20);
-/// Clients of one member.
 const CLIENTS_PER_MEMBER: usize = 2;
 
-/// A member's place: its disk and its name outlive it.
+/// A member's identity and storage, which outlive its process.
 pub(super) struct SimMember {
     pub(super) idx: usize,
     pub(super) disk: FakeDisk,
@@ -49,7 +47,7 @@ pub(super) struct Incarnation {
     pub(super) number: u64,
     pub(super) process: Option<Arc<SimProcess>>,
     pub(super) clock_offset_ms: i64,
-    /// The highest term that this member was in for a while, so that it must remember it.
+    /// The highest term that the member was observed in twice, and so must have persisted.
     term: u64,
 }
 
@@ -86,7 +84,7 @@ impl SimMember {
             .collect()
     }
 
-    /// A life, until the simulation ends it.
+    /// Runs one incarnation of the member, until the simulation kills it.
     pub(super) async fn run(self: Arc<Self>) -> turmoil::Result {
         let (process, incarnation) = {
             let mut incarnation = self.incarnation.lock().unwrap();
@@ -98,7 +96,7 @@ impl SimMember {
         };
         let result = runtime::simulated::run_in(process, Arc::clone(&self).start(incarnation)).await;
         if result.is_err() && !self.disk.has_power() {
-            // Its power has been cut and it has noticed; the rest of it goes in the next milliseconds.
+            // The process has noticed the power loss. The simulation kills it within a few milliseconds.
             return std::future::pending().await;
         }
         result
@@ -125,10 +123,10 @@ impl SimMember {
         };
         let wal = match Wal::open_as_task(Arc::new(self.disk.clone()), options, latency, Arc::clone(&self.acked)) {
             Ok(wal) => wal,
-            // No damage: it was started a moment before its power was cut again.
+            // Not damage: the power was cut again just after the start.
             Err(error) if !self.disk.has_power() => return Err(error.into()),
             Err(error) => {
-                world.trace(format!("m{idx} refuses its log: {error}"));
+                world.trace(format!("m{idx} rejects its log: {error}"));
                 world.state().damaged_logs.insert(idx, error.to_string());
                 return std::future::pending().await;
             }
@@ -136,7 +134,7 @@ impl SimMember {
         self.check_recovered(&wal);
         let (machine, views) = Machine::open(self.store.clone())?;
         world.trace(format!(
-            "m{idx} starts its life {incarnation}: last {:?}, applied {:?}",
+            "m{idx} starts incarnation {incarnation}: last {:?}, applied {:?}",
             wal.last(),
             machine.applied()
         ));
@@ -175,14 +173,14 @@ impl SimMember {
         Ok(server.transport(Sockets, local, accepting))
     }
 
-    /// What was promised before the crash must still be there.
+    /// Checks that everything acknowledged before the crash was recovered.
     fn check_recovered(&self, wal: &Wal) {
         let acked = *self.acked.lock().unwrap();
         let term = self.incarnation.lock().unwrap().term;
         self.world.check(super::invariants::durability::check(self.idx, &acked, term, wal));
     }
 
-    /// Looks at this member again and again.
+    /// Periodically records this member's status and checks the invariants.
     async fn observe(&self, group: &Group, wal: &Wal, views: &Views) -> turmoil::Result {
         let idx = self.idx;
         let world = &self.world;
@@ -197,7 +195,7 @@ impl SimMember {
                 let outcome = group.initialize(self.members()).await;
                 world.trace(format!("m{idx} forms the group: {outcome:?}"));
             }
-            // A term seen twice was not only being saved.
+            // A term that is observed twice has been persisted, and is not still being saved.
             if status.term == previous_term {
                 let mut incarnation = self.incarnation.lock().unwrap();
                 incarnation.term = incarnation.term.max(status.term);
@@ -205,7 +203,7 @@ impl SimMember {
             previous_term = status.term;
             let view = views.latest();
             let applied = view.applied().map_or(0, |applied| applied.index);
-            // Before the first entry is applied that is none: it must not count as looked at.
+            // Zero until the first entry is applied, so that entry 0 is not skipped.
             let applied_end = view.applied().map_or(0, |applied| applied.index + 1);
             let raft_state = (status.term, status.role, status.leader.as_ref().map(|leader| leader.id));
             let is_leader = status.role == Some(Role::Primary);

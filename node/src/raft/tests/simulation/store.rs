@@ -1,5 +1,5 @@
-//! Rows in memory that behave as fjall's do: a batch is whole or absent, a killed process loses nothing, and a power cut takes the rows
-//! back to some batch boundary that is not before the last persisted one.
+//! An in-memory store with fjall's crash behavior: batches are atomic, a killed process loses nothing, and a power loss rolls back to a
+//! batch boundary at or after the last persisted one.
 
 use std::{
     collections::BTreeMap,
@@ -32,7 +32,7 @@ impl MemoryStore {
         self.0.lock().unwrap()
     }
 
-    /// Cuts the power.
+    /// Simulates a power loss.
     pub(super) fn power_cycle(&self, rng: &mut Rng) {
         let mut versions = self.versions();
         let kept = versions.last - rng.u64(..versions.last - versions.persisted + 1);

@@ -1,4 +1,4 @@
-//! What happened, in order: the hash of it tells two runs apart, and the end of it is printed for a seed that failed.
+//! The event trace of a run. Its hash is used to compare runs, and its tail is printed for a failed seed.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 

@@ -1,4 +1,4 @@
-//! What the simulation knows and no member does: everything that was asked, answered, promised and seen.
+//! Global state of a simulation, invisible to the members: true time, trace, client history and observations.
 
 use std::{
     collections::BTreeMap,
@@ -10,14 +10,12 @@ use std::{
 
 use super::{history::History, invariants::Observer, trace::Trace};
 
-/// Noon of some day, Unix milliseconds.
+/// Arbitrary start time of every run, in Unix milliseconds.
 pub(super) const START_TIME_MS: u64 = 1_800_000_000_000;
 
-/// Shared by everything in one simulation.
 pub(super) struct World {
-    /// The true time, Unix milliseconds.
+    /// The true time, in Unix milliseconds.
     pub(super) now_ms: Arc<AtomicU64>,
-    /// Clients stop when it is set.
     pub(super) clients_stopped: AtomicBool,
     state: Mutex<State>,
 }
@@ -27,24 +25,23 @@ pub(super) struct State {
     pub(super) trace: Trace,
     pub(super) history: History,
     pub(super) observer: Observer,
-    /// The first invariant broken.
+    /// The first invariant violation.
     pub(super) violation: Option<String>,
-    /// When members were killed or lost power.
+    /// Ticks at which members were killed or lost power.
     pub(super) crashes: Vec<u64>,
-    /// Members that have found their own log damaged.
+    /// Members that have detected damage in their log, with the error.
     pub(super) damaged_logs: BTreeMap<usize, String>,
-    /// What each running member has last said of itself.
+    /// The last observed status of each running member.
     pub(super) status: BTreeMap<usize, MemberStatus>,
 }
 
-/// A member as it was a moment ago.
 #[derive(Clone, Debug)]
 pub(super) struct MemberStatus {
     pub(super) leader: Option<u64>,
     pub(super) applied: u64,
     pub(super) last_index: u64,
     pub(super) ready: bool,
-    /// Of its rows.
+    /// Hash of the member's rows.
     pub(super) digest: u64,
 }
 

@@ -38,7 +38,11 @@ fn long_lived_secrets_are_owned_only_by_own_claims() {
             ("PersistentVolumeClaim", "data-prod-s0-1", None)
         ]
     );
-    assert_eq!(claim_owners(&validated("Delete"), &claims), [], "the data goes with the KvCluster");
+    assert_eq!(
+        claim_owners(&validated("Delete"), &claims),
+        [],
+        "the data is deleted with the KvCluster"
+    );
 }
 
 #[tokio::test]
@@ -71,7 +75,7 @@ fn only_secret_of_same_data_is_usable() {
     for (secret, expected) in [
         (secret(&ours, &[&live]), "used"),
         (secret(&ours, &[claim]), "used"),
-        // The garbage collector has not come by yet.
+        // The garbage collector has not removed the stale owner yet.
         (secret(&ours, &[&gone, claim]), "used"),
         (secret(&ours, &[]), "used"),
         (secret(&ours, &[&gone]), "being collected"),

@@ -10,7 +10,7 @@ fn names() -> ClusterNames {
     ClusterNames::new("prod")
 }
 
-/// `data-prod-s0-<ordinal>` of a cluster.
+/// The PVC `data-prod-s0-<ordinal>`.
 fn own(ordinal: u32, cluster: Option<&str>, formed: bool) -> Claim {
     claim(&names().claim(0, ordinal), cluster, formed)
 }
@@ -42,12 +42,12 @@ fn claims_determine_cluster_id_and_required_pods() {
     assert_eq!((found(&[], 3), size(&[], 3)), (Ok(None), 0));
     let three = [own(0, one, true), own(1, one, true), own(2, one, true)];
     assert_eq!((found(&three, 1), size(&three, 1)), (Ok(Some("one".to_owned())), 3));
-    // The first one is lost: the two others may be a majority.
+    // The first PVC is lost, but the other two may be a majority.
     assert_eq!((found(&three[1..], 1), size(&three[1..], 1)), (Ok(Some("one".to_owned())), 3));
-    // Never formed: nothing is on them.
+    // Unformed PVCs hold no data.
     let unformed = [own(0, one, false), own(4, one, false)];
     assert_eq!((found(&unformed, 3), size(&unformed, 3)), (Ok(Some("one".to_owned())), 0));
-    // A later one of another cluster is mounted by no pod.
+    // No pod mounts the foreign PVC with the higher ordinal.
     let mixed = [own(0, one, true), own(5, Some("two"), true)];
     assert_eq!((found(&mixed, 1), size(&mixed, 1)), (Ok(Some("one".to_owned())), 1));
 
@@ -81,14 +81,17 @@ fn foreign_claim_blocks_only_pods_that_would_mount_it() {
             message.contains("data-prod-s0-3") && message.contains("keeps 3 pods") && !message.contains("delete"),
             "{message}"
         );
-        // It does not ask for that pod.
+        // The spec does not require that pod.
         assert_eq!(scale_up_blocker(&observed_with(THREE, Formation::Formed, 3, claims.clone())), None);
-        // Before the group runs there is nothing that could go on.
+        // Before the group is formed, the foreign PVC blocks everything.
         assert!(cluster_id(&observed_with(five, Formation::Pending, 5, claims.clone())).is_err());
         // A group that is larger than its KvCluster would mount it.
         assert!(cluster_id(&observed_with(ONE, Formation::Pending, 5, claims)).is_err());
     }
-    assert_eq!(scale_up_blocker(&observed_with(five, Formation::Formed, 3, vec![own(3, Some("one"), true)])), None);
+    assert_eq!(
+        scale_up_blocker(&observed_with(five, Formation::Formed, 3, vec![own(3, Some("one"), true)])),
+        None
+    );
 }
 
 #[test]

@@ -22,10 +22,10 @@ fn scales_up_immediately_and_down_after_members_leave() {
     growing.members[0].report = Some(report(0, Role::Primary));
     assert_eq!(size(&growing), 5);
 
-    // No member says who belongs to the group: none goes.
+    // The membership is unknown, so no pod is removed.
     let mut shrinking = formed(ONE, 3);
     assert_eq!(size(&shrinking), 3);
-    // All three belong to it.
+    // All three are still members.
     shrinking.members[0].report = Some(report(0, Role::Primary));
     assert_eq!(size(&shrinking), 3);
     let leader = shrinking.members[0].report.as_mut().unwrap();
@@ -42,7 +42,7 @@ fn scales_up_immediately_and_down_after_members_leave() {
         bytes_behind: None,
     });
     assert_eq!(size(&shrinking), 3, "it is about to leave");
-    // A follower may know an older group; no pod goes on its word.
+    // A follower may report a stale membership, so its report removes no pod.
     let follower = shrinking.members[0].report.as_mut().unwrap();
     follower.role = Some(Role::Follower);
     follower.change = None;
@@ -61,13 +61,13 @@ fn unformed_group_has_size_of_its_founders() {
     let mut founding = formed(FIVE, 3);
     founding.status.shards[0].formation = Formation::Intended;
     assert_eq!(size(&founding), 3);
-    // Not chosen yet: as many as the fetch found to be needed.
+    // No founders are chosen yet, so the size from the fetch applies.
     founding.status.shards.clear();
     founding.size = 5;
     assert_eq!(size(&founding), 5);
 }
 
-/// A KvCluster made again with one replica: the member that answers names two more, and both get their places.
+/// A KvCluster is recreated with one replica. The responding member reports two more, and both get slots.
 #[test]
 fn reported_members_get_slots_while_pending() {
     let names = ClusterNames::new("prod");
@@ -78,7 +78,7 @@ fn reported_members_get_slots_while_pending() {
     let pods: Vec<&str> = recreated.members.iter().map(|member| member.pod.as_str()).collect();
     assert_eq!(pods, ["prod-s0-0", "prod-s0-1", "prod-s0-2"]);
     assert_eq!(size(&recreated), 3);
-    // Without a word of a group, pods beyond the wanted ones are no places.
+    // Without a reported membership, surplus pods get no slots.
     let mut fresh = observed(ONE);
     fresh.size = 1;
     fit_to_membership(&mut fresh, &names);
@@ -94,7 +94,7 @@ fn foreign_claim_blocks_scale_up() {
     assert_eq!((size(&growing), desired(&growing)), (5, 5));
 }
 
-/// Otherwise the set would be made again with no pod at all where one claim is another owner's.
+/// Otherwise one foreign PVC would cause the StatefulSet to be recreated with no pods.
 #[test]
 fn size_without_set_covers_own_claims() {
     let names = ClusterNames::new("prod");
@@ -107,7 +107,7 @@ fn size_without_set_covers_own_claims() {
 
 #[test]
 fn edited_pod_count_is_bounded() {
-    assert_eq!(previous_size(Some(3), Some(1)), Some(3), "scaled by hand");
+    assert_eq!(previous_size(Some(3), Some(1)), Some(3), "scaled manually");
     assert_eq!(previous_size(None, Some(5)), Some(5));
     assert_eq!(previous_size(None, Some(2_000_000_000)), Some(MAX_PODS));
 }

@@ -1,8 +1,10 @@
-//! A model of a cluster under random faults and edits, driven by the plan alone. A seed decides all of it.
+//! Seeded model test of the membership plan under random faults and edits.
 //!
-//! The leader of the model keeps the rules of a real one (`kvnode`, `raft/membership/check`). What must hold: no act costs a live voter
-//! while another is missing, no copy is put aside that might be the last one, the leader is never asked for what it must refuse for good,
-//! and once the faults stop the cluster comes to rest as it was asked to be.
+//! The model's leader follows the rules of a real one (`kvnode`, `raft/membership/check`). Invariants:
+//! - No action removes a live voter while another voter is missing.
+//! - No data that might be the last copy is released.
+//! - The leader never receives a request that it must reject permanently.
+//! - Once the faults stop, the cluster converges to the desired size.
 
 use fastrand::Rng;
 use kvfleet_crds::cluster::Formation;
@@ -10,14 +12,14 @@ use kvfleet_crds::cluster::Formation;
 use super::*;
 use crate::cluster::plan::fixtures;
 
-/// Each seed runs this many steps of faults, and must then be at rest within as many as this.
+/// Each seed injects faults for this many steps, and must then converge within `MAX_RECOVERY_STEPS`.
 const FAULT_STEPS: u32 = 80;
 const MAX_RECOVERY_STEPS: u32 = 120;
 const SEEDS: u64 = 400;
-/// A change whose newcomer is silent is given up after this many steps.
+/// A replacement is abandoned after its new member has been down for this many steps.
 const REPLACE_TIMEOUT_STEPS: u32 = 4;
 
-/// What is at a place.
+/// The volume and process of one pod.
 #[derive(Clone, Copy, Debug)]
 struct Disk {
     id: u64,
@@ -26,7 +28,7 @@ struct Disk {
     behind: bool,
 }
 
-/// A member as the group knows it: its id, its place, whether it votes.
+/// An entry in the group's membership.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct ModelMember {
     id: u64,
@@ -39,7 +41,7 @@ struct Model {
     desired: u32,
     disks: Vec<Disk>,
     members: Vec<ModelMember>,
-    /// A replacement under way: the old id, the new one, and for how long it has been silent.
+    /// The replacement in progress: old id, new id, and the number of steps for which the new member has been down.
     replacement: Option<(u64, u64, u32)>,
     last_id: u64,
 }
@@ -86,7 +88,7 @@ impl Model {
         self.members.iter().filter(|member| member.voter)
     }
 
-    /// Whether the volume of the member is there and good, its process running or not.
+    /// Whether the member's volume exists and is undamaged, even if its process is down.
     fn is_intact(&self, member: &ModelMember) -> bool {
         let disk = self.disks.get(member.ordinal);
         disk.is_some_and(|disk| disk.id == member.id && matches!(disk.state, MemberState::Member | MemberState::Blank))
@@ -104,7 +106,7 @@ impl Model {
         self.voters().filter(|voter| self.is_live(voter)).count() * 2 > self.voters().count()
     }
 
-    /// The StatefulSet has as many pods as there are to be, and as many as belong to the group.
+    /// Scales the StatefulSet to cover the desired size and all members of the group, and advances the state of running pods.
     fn sync_pods(&mut self) {
         let required = self.members.iter().map(|member| member.ordinal + 1).max().unwrap_or(0);
         let size = required.max(self.desired as usize);
@@ -117,11 +119,11 @@ impl Model {
             let disk = self.disks[ordinal];
             let belongs = self.members.iter().any(|member| member.id == disk.id);
             if disk.up && !belongs && disk.state == MemberState::Member {
-                // It finds out that it was removed.
+                // The member learns that it was removed.
                 self.disks[ordinal] = self.blank_disk();
             }
             if disk.up && belongs && disk.state == MemberState::Blank {
-                // The first entries have reached it.
+                // The member receives its first log entries.
                 self.disks[ordinal].state = MemberState::Member;
             }
         }
@@ -165,7 +167,8 @@ impl Model {
         }
     }
 
-    /// Loses a volume, unless no majority would be left: that is a person's to mend. Nor are two copies in doubt at a time.
+    /// Damages a volume, unless that would destroy the majority, which needs manual recovery. At most one member is quarantined at a time,
+    /// and only while all other voters are intact.
     fn damage(&mut self, ordinal: usize, mut new_disk: impl FnMut(&mut Model) -> Disk) {
         let before = self.disks[ordinal];
         self.disks[ordinal] = new_disk(self);
@@ -177,7 +180,7 @@ impl Model {
         }
     }
 
-    /// Time passes: learners catch up, and a replacement ends.
+    /// Advances time: learners catch up, and a replacement completes or times out.
     fn tick(&mut self) {
         for disk in self.disks.iter_mut().filter(|disk| disk.up && disk.state == MemberState::Member) {
             disk.behind = false;
@@ -201,16 +204,19 @@ impl Model {
         }
     }
 
-    /// Whether a majority of these would be live, the sure one counted.
+    /// Whether a majority of `voters` is live, counting `assumed_live` as live.
     fn has_quorum(&self, voters: &[ModelMember], assumed_live: Option<u64>) -> bool {
-        let live = voters.iter().filter(|voter| Some(voter.id) == assumed_live || self.is_live(voter)).count();
+        let live = voters
+            .iter()
+            .filter(|voter| Some(voter.id) == assumed_live || self.is_live(voter))
+            .count();
         live * 2 > voters.len()
     }
 
-    /// As the leader does it. False: it refuses for now.
+    /// Executes an action as the leader would. Returns false if the leader rejects it temporarily.
     ///
     /// # Panics
-    /// When it would refuse for good.
+    /// If the leader would reject it permanently.
     fn execute(&mut self, action: &Action) -> bool {
         let voters_without = |id: u64| self.voters().filter(|voter| voter.id != id).copied().collect::<Vec<_>>();
         match action {
@@ -222,7 +228,10 @@ impl Model {
             Action::Promote { id, .. } => {
                 let learner = *self.members.iter().find(|member| member.id == *id).unwrap();
                 assert!(!learner.voter && self.voters().count() < 7);
-                assert!(!self.voters().any(|voter| voter.ordinal == learner.ordinal), "two voters of one pod");
+                assert!(
+                    !self.voters().any(|voter| voter.ordinal == learner.ordinal),
+                    "two voters of one pod"
+                );
                 if !self.is_caught_up(&learner) {
                     return false;
                 }
@@ -236,14 +245,14 @@ impl Model {
                 let Some((_, new, _)) = self.replacement else {
                     let remaining = voters_without(*id);
                     let voter = self.voters().any(|voter| voter.id == *id);
-                    assert!(!remaining.is_empty(), "the last voter");
+                    assert!(!remaining.is_empty(), "removing the last voter");
                     if voter && !self.has_quorum(&remaining, None) {
                         return false;
                     }
                     self.members.retain(|member| member.id != *id);
                     return true;
                 };
-                assert_eq!(new, *id, "another change runs");
+                assert_eq!(new, *id, "another change is in progress");
                 self.members.retain(|member| member.id != *id);
                 self.replacement = None;
                 true
@@ -273,7 +282,7 @@ impl Model {
                     }
                     assert!(
                         self.voters().all(|voter| *voter == current || self.is_caught_up(voter)),
-                        "not to be spared"
+                        "releasing a voter while another is not caught up"
                     );
                 }
                 self.disks[ordinal] = self.blank_disk();
@@ -285,11 +294,11 @@ impl Model {
     fn add_learner(&mut self, pod: &str, id: u64, replaces: Option<u64>) {
         let ordinal = ordinal_of(pod);
         let disk = self.disks[ordinal];
-        assert!(disk.up && disk.id == id, "no member of this id answers");
+        assert!(disk.up && disk.id == id, "no member with this id is running");
         if self.members.iter().any(|member| member.id == id) {
             return;
         }
-        assert_eq!(disk.state, MemberState::Blank, "an id is never used again");
+        assert_eq!(disk.state, MemberState::Blank, "ids are never reused");
         let conflict = self
             .members
             .iter()
@@ -298,7 +307,7 @@ impl Model {
         self.members.push(ModelMember { id, ordinal, voter: false });
     }
 
-    /// A live voter goes only while every voter that stays is there, and no act costs the majority.
+    /// Asserts that a live voter is removed only while every remaining voter is caught up.
     fn check_safety(&self, action: &Action) {
         let (Action::Remove { id, .. }, None) = (action, self.replacement) else {
             return;
@@ -312,7 +321,7 @@ impl Model {
         let stays = |voter: &&ModelMember| voter.ordinal < self.desired as usize;
         assert!(
             self.voters().filter(stays).all(|voter| self.is_caught_up(voter)),
-            "a live voter goes while another is missing"
+            "a live voter is removed while another is missing"
         );
     }
 
@@ -323,7 +332,7 @@ impl Model {
         self.members.iter().all(is_live_voter) && ordinals == (0..self.desired as usize).collect::<Vec<_>>()
     }
 
-    /// One look and one act. False: there is nothing to do.
+    /// Plans and executes one action. Returns false if there is nothing to do.
     fn step(&mut self, rejections: &mut u32) -> bool {
         self.sync_pods();
         if !self.has_leader() {
@@ -362,11 +371,14 @@ fn membership_is_safe_and_converges_under_random_faults() {
         while model.step(&mut late_rejections) {
             model.tick();
             steps += 1;
-            assert!(steps < MAX_RECOVERY_STEPS, "seed {seed} never ends: {model:#?}");
+            assert!(steps < MAX_RECOVERY_STEPS, "seed {seed} does not converge: {model:#?}");
         }
         assert!(model.is_converged(), "seed {seed}: {model:#?}");
-        assert_eq!(late_rejections, 0, "seed {seed}: the leader was asked for what it refuses");
+        assert_eq!(
+            late_rejections, 0,
+            "seed {seed}: the leader rejected a request after the faults stopped"
+        );
     }
-    // The faults must have made work, or nothing was shown.
-    assert!(actions > 10_000, "{actions} acts, {rejected} refused");
+    // The test proves nothing unless the faults caused work.
+    assert!(actions > 10_000, "{actions} actions, {rejected} rejected");
 }

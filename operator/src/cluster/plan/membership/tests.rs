@@ -1,14 +1,14 @@
-//! Each row of a table is what was seen and the one step that follows.
+//! Tests for membership changes. Each case is an observed state and the action that must follow.
 
 use kvfleet_crds::cluster::Formation;
 
 use super::*;
-use crate::cluster::plan::fixtures::{plan_input, member};
+use crate::cluster::plan::fixtures::{member, plan_input};
 
 const BLANK: MemberState = MemberState::Blank;
 const MEMBER: MemberState = MemberState::Member;
 
-/// Places `p0`, `p1` …, each with who is heard there.
+/// A formed group with slots `p0`, `p1` …, each with the id and state that its pod reports.
 fn formed(desired: u32, slots: &[Option<(u64, MemberState)>]) -> PlanInput {
     PlanInput {
         desired,
@@ -16,7 +16,7 @@ fn formed(desired: u32, slots: &[Option<(u64, MemberState)>]) -> PlanInput {
     }
 }
 
-/// Voters `p0` … with the ids 1 …
+/// A group of voters `p0`, `p1` … with ids 1, 2 …
 fn voters(count: u32) -> GroupView {
     GroupView {
         members: (0..count).map(|ordinal| member(ordinal, u64::from(ordinal) + 1, true)).collect(),
@@ -24,7 +24,7 @@ fn voters(count: u32) -> GroupView {
     }
 }
 
-/// The leader hears these members no longer.
+/// Makes these members unreachable for the leader.
 fn disconnect(group: &mut GroupView, members: &[usize]) {
     for member in members {
         let member = &mut group.members[*member];
@@ -76,7 +76,7 @@ fn converged_group_needs_no_change() {
     for size in [1, 3, 5, 7_u32] {
         assert_eq!(action(&formed(size, &healthy(size.into())), &voters(size)), None);
     }
-    // Who is not heard for a while is still a member.
+    // A member that is temporarily unresponsive stays in the group.
     assert_eq!(action(&formed(3, &[Some((1, MEMBER)), None, Some((3, MEMBER))]), &voters(3)), None);
 }
 
@@ -92,12 +92,15 @@ fn new_pods_join_one_at_a_time() {
 
     group.members.push(member(3, 14, false));
     group.members[3].caught_up = false;
-    assert_waits(action(&input, &group), ChangeCause::Scaling, "p3 is a learner and catches up");
+    assert_waits(action(&input, &group), ChangeCause::Scaling, "p3 is a learner and is catching up");
     group.members[3].reachable = false;
-    assert_waits(action(&input, &group), ChangeCause::Scaling, "not heard");
+    assert_waits(action(&input, &group), ChangeCause::Scaling, "unreachable");
     group.members[3] = member(3, 14, false);
     let pod = "p3".to_owned();
-    assert_eq!(action(&input, &group), Some((ChangeCause::Scaling, Action::Promote { pod, id: 14 })));
+    assert_eq!(
+        action(&input, &group),
+        Some((ChangeCause::Scaling, Action::Promote { pod, id: 14 }))
+    );
     group.members[3].voter = true;
     assert_eq!(action(&input, &group), added("p4", 15));
 
@@ -123,7 +126,7 @@ fn learner_that_lost_its_data_starts_over() {
     let mut group = voters(3);
     group.members.push(member(3, 14, false));
     assert_eq!(action(&formed(5, &slots), &group), remove(ChangeCause::Scaling, "p3", 14));
-    // The same for one that cannot vouch for its data: it has no vote that could be missed.
+    // A quarantined learner is removed too, because it has no vote to lose.
     slots[3] = Some((14, MemberState::Quarantined));
     assert_eq!(action(&formed(5, &slots), &group), remove(ChangeCause::Scaling, "p3", 14));
     group.members.pop();
@@ -159,11 +162,11 @@ fn member_that_lost_its_volume_is_replaced_in_its_pod() {
     let mut group = voters(3);
     group.members[1].reachable = false;
     assert_eq!(action(&lost(BLANK), &group), replace("p1", 2, 12));
-    // Its leader was lost while it caught up: it goes on, and is not let in as a fourth.
+    // The leader failed during catch-up. The replacement resumes, and the learner does not become a fourth voter.
     group.members.push(member(1, 12, false));
     assert_eq!(action(&lost(MEMBER), &group), replace("p1", 2, 12));
 
-    // There is no copy left that could be spared: it waits for no other.
+    // The member has no data left to protect, so the replacement does not wait for other members.
     disconnect(&mut group, &[2]);
     assert_eq!(action(&lost(BLANK), &group), replace("p1", 2, 12));
 }
@@ -180,7 +183,7 @@ fn two_lost_volumes_of_five_are_replaced_in_sequence() {
     assert_eq!(action(&formed(5, &slots), &group), replace("p4", 5, 15));
 }
 
-/// p1 lost its volume a second time while its first successor, 12, caught up. 12 has the name and would keep 13 out.
+/// p1 lost its volume again while its first replacement, 12, was catching up. 12 holds the name and would block 13.
 #[test]
 fn second_volume_loss_restarts_the_replacement() {
     let input = formed(3, &[Some((1, MEMBER)), Some((13, BLANK)), Some((3, MEMBER))]);
@@ -188,13 +191,13 @@ fn second_volume_loss_restarts_the_replacement() {
     group.members.push(member(1, 12, false));
     disconnect(&mut group, &[1, 3]);
     assert_eq!(action(&input, &group), remove(ChangeCause::Replacing, "p1", 12));
-    // The leader would wait for 12 for a minute; its removal ends that.
+    // The leader would wait a minute for 12. Removing 12 ends that wait.
     group.active_change = active(ChangeKind::Replace, 12, "p1 catches up");
     assert_eq!(action(&input, &group), remove(ChangeCause::Replacing, "p1", 12));
     group.active_change = None;
     group.members.pop();
     assert_eq!(action(&input, &group), replace("p1", 2, 13));
-    // The old volume was put back instead.
+    // The original volume was restored instead.
     group.members.push(member(1, 12, false));
     assert_eq!(action(&formed(3, &healthy(3)), &group), remove(ChangeCause::Replacing, "p1", 12));
 }
@@ -205,14 +208,18 @@ fn learner_is_not_promoted_alongside_the_voter_it_replaces() {
     disconnect(&mut group, &[1]);
     group.members.push(member(1, 12, false));
     let unresponsive = formed(3, &[Some((1, MEMBER)), None, Some((3, MEMBER))]);
-    assert_waits(action(&unresponsive, &group), ChangeCause::Scaling, "waiting to hear from p1");
-    // It was let in all the same: the lost one goes.
+    assert_waits(
+        action(&unresponsive, &group),
+        ChangeCause::Scaling,
+        "waiting for a response from p1",
+    );
+    // If the learner was promoted anyway, the lost voter is removed.
     group.members[3].voter = true;
     let input = formed(3, &[Some((1, MEMBER)), Some((12, MEMBER)), Some((3, MEMBER))]);
     assert_eq!(action(&input, &group), remove(ChangeCause::Replacing, "p1", 2));
 }
 
-/// 5 → 3 because p4's node died, and p1 lost its volume.
+/// The cluster is scaled from 5 to 3 because p4's node died, and p1 has lost its volume.
 #[test]
 fn dead_surplus_member_is_removed_first() {
     let slots = [Some((1, MEMBER)), Some((12, BLANK)), Some((3, MEMBER)), Some((4, MEMBER)), None];
@@ -221,7 +228,7 @@ fn dead_surplus_member_is_removed_first() {
     assert_eq!(action(&formed(3, &slots), &group), remove(ChangeCause::Scaling, "p4", 5));
     group.members.pop();
     assert_eq!(action(&formed(3, &slots), &group), replace("p1", 2, 12));
-    // A quarantined member waits for all others, and not for one that must go.
+    // Releasing a quarantined member waits for all other voters, so the dead surplus member is removed first.
     let mut slots = healthy(5);
     slots[1] = Some((0, MemberState::Quarantined));
     slots[4] = None;
@@ -230,7 +237,7 @@ fn dead_surplus_member_is_removed_first() {
     assert_eq!(action(&formed(3, &slots), &group), remove(ChangeCause::Scaling, "p4", 5));
 }
 
-/// A leader that has just been elected has not heard all members yet: that makes none dead.
+/// A newly elected leader has not reached all members yet, which does not mean that they are dead.
 #[test]
 fn member_is_not_dead_if_it_responds_or_the_leader_is_new() {
     let mut group = voters(5);
@@ -238,13 +245,13 @@ fn member_is_not_dead_if_it_responds_or_the_leader_is_new() {
     let mut slots = healthy(5);
     slots[0] = None;
     assert_waits(action(&formed(3, &slots), &group), ChangeCause::Scaling, "waiting for p0");
-    // It does not answer here either, but the leader has heard no majority yet.
+    // p4 does not respond to the operator either, but the leader has not reached a majority yet.
     slots[4] = None;
     (group.members[1].reachable, group.members[2].reachable) = (false, false);
     assert_waits(action(&formed(3, &slots), &group), ChangeCause::Scaling, "waiting for p0");
 }
 
-/// 4 live voters of 5 survive one more loss, 3 of 4 none.
+/// With 4 of 5 voters live, the group tolerates one more failure. With 3 of 4, it tolerates none.
 #[test]
 fn live_voter_is_removed_only_if_remaining_voters_are_caught_up() {
     let mut group = voters(5);
@@ -254,10 +261,10 @@ fn live_voter_is_removed_only_if_remaining_voters_are_caught_up() {
     group.members[0].reachable = true;
     assert_waits(action(&formed(3, &healthy(5)), &group), ChangeCause::Scaling, fragment);
     group.members[0] = member(0, 1, true);
-    // One that must go as well is not waited for; it goes first.
+    // A lagging voter that is also surplus is removed first instead of being waited for.
     group.members[3].caught_up = false;
     assert_eq!(action(&formed(3, &healthy(5)), &group), remove(ChangeCause::Scaling, "p3", 4));
-    // A learner has no vote that could be missed.
+    // A learner has no vote, so its removal does not wait.
     let mut group = voters(3);
     group.members[0].caught_up = false;
     group.members.push(member(3, 14, false));
@@ -284,7 +291,7 @@ fn quarantined_member_is_released_once_others_are_caught_up() {
     group.members[0].caught_up = true;
     group.members[2].reachable = false;
     assert_waits(action(&quarantined, &group), ChangeCause::Replacing, "waiting for p2");
-    // A member that has left the group meanwhile has nothing to wait for.
+    // A member that has already left the group is released immediately.
     let mut two = voters(3);
     two.members.remove(1);
     assert_eq!(action(&quarantined, &two), release(ChangeCause::Scaling, "p1"));

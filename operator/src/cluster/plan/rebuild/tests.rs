@@ -12,7 +12,7 @@ fn source() -> RebuildSource {
     }
 }
 
-/// Five voters, of which the first few answer. The first two are named as survivors.
+/// Five voters, of which the first `responding` are up. The first two are listed as survivors.
 fn group(responding: u64, phase: RebuildPhase) -> Observed {
     let mut observed =
         observed("{replicas: 5, storage: {size: 1Gi}, rebuild: {survivors: [prod-s0-0, prod-s0-1], acknowledgeDataLoss: id}}");
@@ -80,11 +80,17 @@ fn group_that_may_have_a_quorum_is_not_rebuilt() {
 #[test]
 fn other_members_are_fenced_before_the_rebuild_starts() {
     let pods = (1..5).map(|ordinal| format!("prod-s0-{ordinal}")).collect();
-    assert_eq!(next(&group(2, RebuildPhase::Fencing)), Some(Action::Fence { source: source(), pods }));
+    assert_eq!(
+        next(&group(2, RebuildPhase::Fencing)),
+        Some(Action::Fence { source: source(), pods })
+    );
     let mut observed = group(1, RebuildPhase::Rebuilding);
     assert_eq!(next(&observed), Some(Action::Start(source())));
     report_mut(&mut observed, 0).id = 9;
-    assert!(matches!(next(&observed), Some(Action::Refuse(_))), "another member in its pod");
+    assert!(
+        matches!(next(&observed), Some(Action::Refuse(_))),
+        "the pod runs a different member"
+    );
     let rebuilt = report_mut(&mut observed, 0);
     (rebuilt.term, rebuilt.role) = (TERM_STEP + 1, Some(Role::Primary));
     assert_eq!(next(&observed), Some(Action::Complete { founder: 9 }));
@@ -102,7 +108,7 @@ fn running_member_of_the_old_group_is_fenced_again() {
     let mut observed = group(2, RebuildPhase::Completed);
     let leader = report_mut(&mut observed, 0);
     (leader.term, leader.role) = (TERM_STEP + 7, Some(Role::Primary));
-    assert_eq!(next(&observed), None, "the leader counts on it");
+    assert_eq!(next(&observed), None, "it is in the leader's membership");
     report_mut(&mut observed, 0).members.truncate(1);
     assert_eq!(
         next(&observed),

@@ -16,7 +16,7 @@ fn issue(authority: &Authority, identity: &str) -> Pair {
     authority.issue(identity, &[], Some(Duration::from_hours(24 * 90))).unwrap()
 }
 
-/// The Secrets as an earlier operator wrote them, and one member that has loaded them.
+/// Existing, consistent Secrets, and one member that has loaded them.
 fn settled(authority_days: u64) -> TrustInput {
     let (signer, authority) = authority(authority_days);
     let [peer, operator] = ["kvfleet://id/member", "kvfleet://id/operator"].map(|identity| Leaf {
@@ -41,7 +41,7 @@ fn reissued(input: &TrustInput) -> [bool; 2] {
     }
 }
 
-/// The operator crashes after every write, and the members load the Secret one by one, as late as they can.
+/// The operator crashes after every write, and the members load the Secret one by one, as late as possible.
 #[test]
 fn all_parties_trust_each_other_throughout_a_rotation() {
     let mut input = settled(3_650);
@@ -77,12 +77,12 @@ fn certificates_are_renewed_after_a_third_of_their_validity_or_if_invalid() {
     input.peer.pair.key = input.operator.pair.key.clone();
     assert_eq!(reissued(&input), [true, false]);
     input.peer.pair = input.operator.pair.clone();
-    assert_eq!(reissued(&input), [true, false], "another name");
+    assert_eq!(reissued(&input), [true, false], "wrong identity");
     input.now += 2 * DAY;
     assert_eq!(reissued(&input), [true, true]);
     input.pods.clear();
     input.now += 400 * DAY;
-    assert_eq!(reissued(&input), [true, true], "expired in a hibernation");
+    assert_eq!(reissued(&input), [true, true], "expired during hibernation");
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn extra_ca_in_one_secret_is_removed() {
     );
 }
 
-/// Carries out every write that is due, with `signer` as the CA.
+/// Performs all pending writes, with `signer` as the CA.
 fn write_all(input: &mut TrustInput, signer: &Authority) {
     input.authority = Certificate::all_in(&signer.pair().certificate).next().unwrap();
     for _ in 0..4 {
@@ -139,7 +139,7 @@ fn write_all(input: &mut TrustInput, signer: &Authority) {
             }
         }
     }
-    panic!("the writes do not end");
+    panic!("the writes do not converge");
 }
 
 #[test]

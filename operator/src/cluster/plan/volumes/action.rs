@@ -1,4 +1,4 @@
-//! One step about volumes or nodes, and its words for people.
+//! The actions on volumes and nodes, and their status messages.
 
 use std::fmt;
 
@@ -7,55 +7,59 @@ use kvfleet_units::quantity;
 
 use crate::cluster::observe::volumes::VolumeLoss;
 
-/// Sizes are bytes.
+/// One step for a volume or node. Sizes are in bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// These claims ask for more.
+    /// Raise the storage request of these PVCs.
     Grow { claims: Vec<String>, to: u64 },
-    /// These claims withdraw a pending request that is too large.
+    /// Lower a pending request of these PVCs that is too large.
     Lower { claims: Vec<String>, to: u64 },
-    /// None: these claims are still too small.
+    /// Wait for these PVCs to be expanded.
     AwaitGrowth { claims: Vec<String>, to: u64 },
-    /// The StatefulSet goes without its pods and is made again, because its claim template cannot be changed.
+    /// Delete the StatefulSet without its pods and recreate it, because its PVC template is immutable.
     RecreateSet { size: u64 },
-    /// None: that failed a moment ago.
+    /// Wait before retrying a failed `RecreateSet`.
     AwaitSet { size: u64 },
-    /// The claim of a volume that is lost goes.
+    /// Delete the PVC of a lost volume.
     DeleteLost { claim: String, loss: VolumeLoss },
-    /// The claim of a member that was scaled away goes.
+    /// Delete the PVC of a member that a scale-down removed.
     DeleteRetired { claim: String, pod: String },
-    /// A member that serves stops, so that its deleted claim can go.
+    /// Evict a serving member, so that the deletion of its PVC can finish.
     Evict(String),
-    /// A pod that takes no part goes, so that it is made again with a new claim.
+    /// Delete a pod that does not serve, so that it is recreated with a new PVC.
     DeletePod(String),
-    /// A pod whose node is gone goes at once: no kubelet is left to confirm its end.
+    /// Force-delete a pod whose node was deleted, because no kubelet is left to confirm its termination.
     ForceDelete { pod: String, node: String },
-    /// None yet: for people, what a replacement waits for.
+    /// Wait before a replacement. Holds the reason, for status.
     Wait(String),
-    /// The primary hands leadership to one of these members.
+    /// Transfer leadership to one of these members.
     TransferLeadership { from: String, to: Vec<u64> },
 }
 
 impl Action {
-    /// The reason of Progressing.
+    /// The reason of the Progressing condition.
     pub fn reason(&self) -> Reason {
         match self {
-            Action::Grow { .. } | Action::Lower { .. } | Action::AwaitGrowth { .. } | Action::RecreateSet { .. } | Action::AwaitSet { .. } => {
-                Reason::RESIZING
+            Action::Grow { .. }
+            | Action::Lower { .. }
+            | Action::AwaitGrowth { .. }
+            | Action::RecreateSet { .. }
+            | Action::AwaitSet { .. } => Reason::RESIZING,
+            Action::DeleteLost { .. } | Action::Evict(_) | Action::DeletePod(_) | Action::ForceDelete { .. } | Action::Wait(_) => {
+                Reason::REPLACING_MEMBER
             }
-            Action::DeleteLost { .. } | Action::Evict(_) | Action::DeletePod(_) | Action::ForceDelete { .. } | Action::Wait(_) => Reason::REPLACING_MEMBER,
             Action::DeleteRetired { .. } => Reason::SCALING,
             Action::TransferLeadership { .. } => Reason::NODE_CORDONED,
         }
     }
 
-    /// Whether it waits for a driver or a person, which may take hours.
+    /// Whether the action waits for a storage driver or a user, which may take hours.
     pub fn is_idle(&self) -> bool {
         matches!(self, Action::AwaitGrowth { .. } | Action::AwaitSet { .. } | Action::Wait(_))
     }
 }
 
-/// A write and the wait after it have the same words, so that a repeated attempt does not change status.
+/// A write and the wait after it have the same message, so that a retry does not change status.
 impl fmt::Display for Action {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -73,7 +77,7 @@ impl fmt::Display for Action {
             ),
             Action::RecreateSet { size } | Action::AwaitSet { size } => write!(
                 formatter,
-                "making the StatefulSet again, without a restart, so that new members get volumes of {}",
+                "recreating the StatefulSet, without a restart, so that new members get volumes of {}",
                 quantity::format(*size)
             ),
             Action::DeleteLost { claim, loss } => write!(formatter, "deleting the volume claim {claim}: it {loss}"),
@@ -81,10 +85,10 @@ impl fmt::Display for Action {
                 formatter,
                 "deleting the volume claim {claim}: {pod} has left the group, and storage.retention.whenScaled is Delete"
             ),
-            Action::Evict(pod) | Action::DeletePod(pod) => write!(formatter, "making {pod} again with a new volume: its claim was deleted"),
+            Action::Evict(pod) | Action::DeletePod(pod) => write!(formatter, "recreating {pod} with a new volume: its claim was deleted"),
             Action::ForceDelete { pod, node } => write!(formatter, "deleting {pod} by force: its node {node} is gone"),
             Action::Wait(message) => formatter.write_str(message),
-            Action::TransferLeadership { from, .. } => write!(formatter, "{from} hands leadership over: its node is cordoned"),
+            Action::TransferLeadership { from, .. } => write!(formatter, "transferring leadership from {from}: its node is cordoned"),
         }
     }
 }

@@ -1,7 +1,4 @@
-//! A primary whose node is cordoned hands over before it is evicted.
-//!
-//! In: [`PlanInput`]. Out: an [`Action`], or none where no member is in a better place. Absent: the eviction, which is the drain's, within the
-//! PodDisruptionBudget.
+//! Moves leadership off a cordoned node, if another voter can lead. The eviction is left to the node drain and the PodDisruptionBudget.
 
 use super::action::Action;
 use crate::cluster::plan::input::PlanInput;
@@ -9,14 +6,14 @@ use crate::cluster::plan::input::PlanInput;
 pub fn next(input: &PlanInput) -> Option<Action> {
     let (group, leader) = (input.group.as_ref()?, input.leader.as_ref()?);
     let infra = &input.volumes.infra;
-    // A change of members would end with its leader.
+    // A leadership transfer would abort a membership change.
     if !infra.cordoned.contains(leader) || infra.transfer_cooldown || group.active_change.is_some() {
         return None;
     }
     let can_lead = |pod: &String| {
         let slot = input.slots.iter().find(|slot| slot.pod == *pod);
         let volume = input.volumes.desired.iter().find(|volume| volume.pod == *pod);
-        // A member without room would hand leadership back.
+        // A member without free disk space would transfer leadership back.
         let has_free_space = volume.and_then(|volume| volume.disk).is_none_or(|disk| disk.room > 0);
         !infra.cordoned.contains(pod) && has_free_space && slot.is_some_and(|slot| slot.pod_is(|flags| flags.ready && !flags.terminating))
     };

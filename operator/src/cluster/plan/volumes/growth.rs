@@ -1,7 +1,6 @@
-//! How large the volumes are to be, and the way there.
+//! Plans the expansion of [`Volumes`]. A volume that is larger than needed is never shrunk.
 //!
-//! In: [`Volumes`]. Out: an [`Action`], or none. Everything follows from the claims and the set as they are, so a crash at any write loses
-//! nothing. Absent: shrinking; a volume that is larger than needed is left alone.
+//! Each [`Action`] is derived from the current PVCs and StatefulSet, so the plan resumes after a crash at any write.
 
 use kvfleet_crds::cluster::AutoGrow;
 
@@ -10,7 +9,7 @@ use crate::cluster::observe::volumes::{Volume, Volumes};
 
 const MIB: u64 = 1 << 20;
 
-/// The write that is due. The template comes first: where a class cannot expand, new volumes are the way to the new size.
+/// Returns the next write. The template comes first: if the StorageClass cannot expand volumes, only new volumes can have the new size.
 pub fn next(volumes: &Volumes) -> Option<Action> {
     if volumes.infra.resize_backoff {
         return None;
@@ -27,23 +26,24 @@ pub fn next(volumes: &Volumes) -> Option<Action> {
     Some(Action::Lower { claims, to })
 }
 
-/// The request that replaces a pending one which is too large. Kubernetes accepts only a request above the capacity, and none before 1.32.
+/// Returns the request that replaces a pending one which is too large. Kubernetes accepts a lower request only above the capacity, and only
+/// since 1.32.
 fn lowered(volumes: &Volumes, volume: &Volume) -> Option<u64> {
     let (capacity, target) = (volume.capacity.filter(|_| volume.loss.is_none())?, target(volumes));
     let is_too_small = capacity < target;
     let (to, may_lower) = if is_too_small {
-        // Earlier operators did not annotate their requests, but gave all claims the same.
+        // Earlier operator releases did not annotate their requests, but gave all PVCs the same one.
         let is_common = volumes.desired.iter().all(|other| other.requested == volume.requested);
         (target, volume.is_own_request || volume.resize_error.is_some() || is_common)
     } else {
-        // The volume is large enough, so a refusal is not retried.
+        // The volume is large enough, so a rejected request is not retried.
         let is_rejected = volumes.infra.resize_rejection.is_some();
         (capacity.saturating_add(MIB), volume.is_own_request && !is_rejected)
     };
     (may_lower && to < volume.requested).then_some(to)
 }
 
-/// What is not as large as it is to be.
+/// Returns the resize to wait for, if any.
 pub fn pending(volumes: &Volumes) -> Option<Action> {
     if let Some(size) = new_template_size(volumes) {
         return Some(Action::AwaitSet { size });
@@ -55,7 +55,7 @@ pub fn pending(volumes: &Volumes) -> Option<Action> {
     })
 }
 
-/// For people: why the volumes do not get there.
+/// Returns the reason why the volumes do not reach the target size, for status.
 pub fn failure(volumes: &Volumes) -> Option<String> {
     let to = target(volumes);
     let needs_write = |volume: &Volume| volume.requested < to || lowered(volumes, volume).is_some();
@@ -70,7 +70,7 @@ fn new_template_size(volumes: &Volumes) -> Option<u64> {
     (volumes.template? != size).then_some(size)
 }
 
-/// Only a claim that is bound can be expanded.
+/// Only a bound PVC can be expanded.
 fn too_small(volumes: &Volumes) -> impl Iterator<Item = &Volume> {
     let to = target(volumes);
     let kept = volumes.desired.iter().filter(|volume| volume.loss.is_none());
@@ -82,14 +82,17 @@ fn names<'a>(volumes: impl Iterator<Item = &'a Volume>) -> Option<Vec<String>> {
     (!names.is_empty()).then_some(names)
 }
 
-/// All members hold the same data, so all volumes follow the fullest.
+/// Returns the target size. All members hold the same data, so all volumes follow the fullest one.
 pub fn target(volumes: &Volumes) -> u64 {
-    let sizes = volumes.desired.iter().filter_map(|volume| auto_grow_size(volume, volumes.auto_grow.as_ref()?));
+    let sizes = volumes
+        .desired
+        .iter()
+        .filter_map(|volume| auto_grow_size(volume, volumes.auto_grow.as_ref()?));
     sizes.fold(volumes.min_size(), u64::max)
 }
 
-/// The size that a full volume grows to. It is computed from the file system that was found full, not from the claim: a report from
-/// before an expansion then asks for the same size again, not for the next.
+/// Returns the size that a full volume grows to. It is computed from the reported file system and not from the PVC, so that a report from
+/// before an expansion yields the same size again, and not the next one.
 fn auto_grow_size(volume: &Volume, policy: &AutoGrow) -> Option<u64> {
     let capacity = volume
         .capacity
@@ -97,7 +100,7 @@ fn auto_grow_size(volume: &Volume, policy: &AutoGrow) -> Option<u64> {
     let disk = volume.disk?;
     let (size, used) = match disk.size <= capacity {
         true => (disk.size, disk.size.saturating_sub(disk.room)),
-        // A directory of a shared file system: a larger claim does not help against the files of others.
+        // The volume is a directory of a shared file system, where a larger PVC does not help against the files of others.
         false => (capacity, volume.used),
     };
     let percent_of = |percent: u32| size.saturating_mul(u64::from(percent)) / 100;

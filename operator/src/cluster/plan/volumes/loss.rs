@@ -1,27 +1,28 @@
-//! Volumes that go: those that are lost, and those of members that were scaled away. So do pods whose node is gone.
+//! Plans the deletion of lost volumes, of volumes left by a scale-down, and of pods whose node was deleted.
 //!
-//! In: [`PlanInput`]. Out: an [`Action`], or none. No copy of the data is given up unless a majority of the voters has everything without it.
-//! Absent: the last look before a deletion (`execute::volumes`).
+//! No copy of the data is discarded unless a majority of the voters is caught up without it. `execute::volumes` checks again before it
+//! deletes.
 
 use kvfleet_api::admin::MemberState;
 use kvfleet_crds::cluster::WhenScaled;
 
 use super::action::Action;
 use crate::cluster::{
-    observe::volumes::{VolumeLoss, Volume},
-    plan::{budget::VoterBudget, input::PlanInput, group::GroupView},
+    observe::volumes::{Volume, VolumeLoss},
+    plan::{budget::VoterBudget, group::GroupView, input::PlanInput},
 };
 
-/// The write that brings a replacement on.
+/// Returns the next write that advances a replacement.
 pub fn next(input: &PlanInput) -> Option<Action> {
-    // The StatefulSet makes a claim together with its pod, and does not notice that one has gone.
+    // The StatefulSet creates a PVC only together with its pod, and does not notice that one was deleted.
     if let Some(pod) = input.volumes.infra.claim_missing.first() {
         return Some(Action::DeletePod(pod.clone()));
     }
     force_delete(input).or_else(|| replacements(input).find(|action| !action.is_idle()))
 }
 
-/// Does early what Kubernetes would do later, where nothing can be lost by it: the primary misses the member too, and a majority has the data.
+/// Removes a pod of a deleted node before Kubernetes would. This is safe if the primary cannot reach the member either, and a majority has
+/// the data.
 fn force_delete(input: &PlanInput) -> Option<Action> {
     let group = input.group.as_ref()?;
     let may_delete = |pod: &String| !group.is_reachable(pod) && !input.fenced.contains(pod) && has_majority_without(input, group, pod);
@@ -32,12 +33,12 @@ fn force_delete(input: &PlanInput) -> Option<Action> {
     })
 }
 
-/// What a replacement waits for. No restart may pass it: a deleted claim goes as soon as its pod does.
+/// Returns the wait of a blocked replacement. It takes precedence over restarts, because a deleted PVC is removed as soon as its pod stops.
 pub fn pending(input: &PlanInput) -> Option<Action> {
     replacements(input).find(Action::is_idle)
 }
 
-/// The claim of a member that has left the group, and whose pod is gone.
+/// Deletes the PVC of a member that has left the group, once its pod is gone.
 pub fn delete_retired(input: &PlanInput) -> Option<Action> {
     let (volumes, group) = (&input.volumes, input.group.as_ref()?);
     let has_left = |volume: &&Volume| {
@@ -78,7 +79,7 @@ fn replacement(input: &PlanInput, volume: &Volume, loss: &VolumeLoss) -> Action 
         return Action::Wait(format!("{pod} keeps its volume claim until a majority has all data without it"));
     }
     let serves = group.is_reachable(pod) || slot.is_some_and(|slot| slot.pod_is(|flags| flags.ready));
-    // A fenced member is kept for a person to look at, even when it is down.
+    // A fenced member is kept for inspection, even when it is down.
     let is_guarded = serves || input.fenced.contains(pod);
     if is_guarded && let Err(blocked) = VoterBudget::of(input).may_stop(pod) {
         return Action::Wait(format!("the replacement of {pod} waits {blocked}"));
@@ -97,9 +98,11 @@ fn has_majority_without(input: &PlanInput, group: &GroupView, pod: &str) -> bool
     copies_without(input, group, pod) * 2 > group.voters().count()
 }
 
-/// How many voters in other pods are caught up. Each must say so too: the leader's word may be two seconds old.
+/// Counts the caught-up voters in other pods. Each must also respond itself, because the leader's view may be two seconds old.
 fn copies_without(input: &PlanInput, group: &GroupView, pod: &str) -> usize {
     let responds = |id: u64| input.slots.iter().any(|slot| slot.reported == Some((id, MemberState::Member)));
     let others = group.voters().filter(|voter| voter.pod != pod);
-    others.filter(|voter| voter.reachable && voter.caught_up && responds(voter.id)).count()
+    others
+        .filter(|voter| voter.reachable && voter.caught_up && responds(voter.id))
+        .count()
 }

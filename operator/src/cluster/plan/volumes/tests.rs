@@ -1,16 +1,16 @@
-//! Through the whole plan, because the rules' places in its order are half of what they do.
+//! Tests for the volume rules. They run the whole plan, because the behaviour depends on the order of the rules.
 
 use kvfleet_api::admin::{ChangeKind, DiskStats, MemberState};
 use kvfleet_crds::cluster::{AutoGrow, Formation, WhenScaled};
 
 use super::*;
 use crate::cluster::{
-    observe::volumes::{VolumeLoss, Volume},
+    observe::volumes::{Volume, VolumeLoss},
     plan::{
         Step,
+        fixtures::{member, plan_input},
+        group::{ActiveChange, GroupView},
         input::{PlanInput, PodFlags},
-        fixtures::{plan_input, member},
-        group::{GroupView, ActiveChange},
         membership, plan,
     },
 };
@@ -28,7 +28,7 @@ fn volume(ordinal: u32) -> Volume {
     }
 }
 
-/// Members that are well and follow `p0`, on volumes of 10Gi.
+/// Healthy members on 10Gi volumes, with `p0` as the leader.
 fn healthy(count: u32) -> PlanInput {
     let reports: Vec<_> = (1..=count).map(|id| Some((id.into(), MemberState::Member))).collect();
     let mut input = plan_input(Formation::Formed, &reports);
@@ -41,7 +41,10 @@ fn healthy(count: u32) -> PlanInput {
     }
     let members = (0..count).map(|ordinal| member(ordinal, u64::from(ordinal) + 1, true)).collect();
     (input.desired, input.leader) = (count, Some("p0".to_owned()));
-    input.group = Some(GroupView { members, active_change: None });
+    input.group = Some(GroupView {
+        members,
+        active_change: None,
+    });
     input.volumes.desired = (0..count).map(volume).collect();
     (input.volumes.size, input.volumes.template) = (10 * GI, Some(10 * GI));
     assert_eq!(plan(&input), Step::Converged);
@@ -99,7 +102,7 @@ fn expansion_resumes_after_any_write_and_keeps_larger_user_requests() {
     assert_eq!(plan(&input), Step::Converged);
 }
 
-/// Claims of 10Gi that ask for 1000Gi, under a spec that was corrected to `size`.
+/// Claims with a capacity of 10Gi that request 1000Gi, after the spec was corrected to `size`.
 fn oversized(size: u64) -> PlanInput {
     let mut input = healthy(3);
     (input.volumes.size, input.volumes.template) = (size, Some(size));
@@ -183,7 +186,7 @@ fn full_volume_grows_all_volumes_once_up_to_the_maximum() {
         input
     };
     assert_eq!(action(&with("1Ti", 10, 3)), None);
-    assert_eq!(action(&with("1Ti", 500, 1)), None, "others have filled a shared file system");
+    assert_eq!(action(&with("1Ti", 500, 1)), None, "other users have filled a shared file system");
     assert_eq!(action(&with("10Gi", 10, 2)), None);
     assert_eq!(action(&with("11Gi", 10, 2)), grow(&["c0", "c1", "c2"], 11 * GI));
     let mut input = with("1Ti", 10, 2);
@@ -193,7 +196,7 @@ fn full_volume_grows_all_volumes_once_up_to_the_maximum() {
     }
     assert_eq!(action(&input), Some(Action::RecreateSet { size: 12 * GI }));
     input.volumes.template = Some(12 * GI);
-    assert_eq!(action(&input), None, "the report is from before the expansion");
+    assert_eq!(action(&input), None, "the report predates the expansion");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The Secrets of a [`Simulator`] and what its pods have loaded of them, with real keys, under the operator's rule for certificates.
+//! Simulates certificate rotation for a [`Simulator`] with real keys: the Secrets, and the files that each pod has loaded.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -7,7 +7,7 @@ use kvfleet_identity::{Authority, Certificate};
 
 use crate::cluster::{
     execute::trust::loaded_by_pods,
-    plan::trust::{Action, TrustInput, Leaf, next},
+    plan::trust::{Action, Leaf, TrustInput, next},
     simulator::Simulator,
 };
 
@@ -16,7 +16,7 @@ const VALIDITY: Option<Duration> = Some(Duration::from_hours(24 * 90));
 pub struct Certificates {
     signer: Authority,
     secrets: TrustInput,
-    /// By the uid of a pod.
+    /// The files that each pod has loaded, by pod UID.
     mounted: BTreeMap<Option<String>, Leaf>,
 }
 
@@ -49,7 +49,7 @@ impl Certificates {
         }
     }
 
-    /// A rotation is asked for, or the authority is lost, also in the middle of one.
+    /// Randomly requests a rotation or loses the CA, even during a rotation.
     pub fn inject_fault(&mut self, rng: &mut Rng) {
         match rng.u32(..30) {
             0 => self.secrets.requested = Some(self.secrets.now),
@@ -63,7 +63,8 @@ impl Certificates {
         self.secrets.requested = None;
     }
 
-    /// Some kubelets refresh their files, and the operator crashes after one write. Returns whether all have one authority.
+    /// Lets some kubelets refresh their files, then runs the operator, which crashes after one write. Returns true once everyone trusts
+    /// only the current CA.
     pub fn reconcile(&mut self, sim: &Simulator, rng: &mut Rng) -> bool {
         let mut before = std::mem::take(&mut self.mounted);
         for pod in sim.pods.values().filter(|pod| pod.node.is_some()) {
@@ -99,7 +100,7 @@ impl Certificates {
         false
     }
 
-    /// The members' Secret is among the parties, so what a pod loads before the next write is judged too.
+    /// Includes the members' Secret, which covers any files that a pod may load before the next write.
     fn check_mutual_trust(&self) {
         let parties = || self.mounted.values().chain([&self.secrets.peer, &self.secrets.operator]);
         for (verifier, presenter) in parties().flat_map(|verifier| parties().map(move |presenter| (verifier, presenter))) {

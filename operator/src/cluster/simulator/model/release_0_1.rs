@@ -1,4 +1,4 @@
-//! Members of release 0.1.0: the takeover from its operator, and the upgrade that stops them all.
+//! Tests with members of release 0.1.0: the takeover from its operator, and the upgrade that stops all members.
 
 use super::*;
 use crate::cluster::observe::release_0_1::ANNOTATION_COPY;
@@ -18,7 +18,7 @@ impl Simulator {
         sim
     }
 
-    /// Three members as the operator of 0.1.0 leaves them, of a KvCluster that names no image.
+    /// Three members as the 0.1.0 operator leaves them, in a KvCluster that sets no image.
     fn left_by_0_1() -> Self {
         let mut sim = Simulator::running(3);
         let (image, hash) = (image("1.0.0"), Some("6bfda662b9927f38".to_owned()));
@@ -37,7 +37,7 @@ impl Simulator {
         pod.container_image.as_ref().is_some_and(|image| self.images_of_0_1.contains(image))
     }
 
-    /// No pod is created beside a running one of the other release, unless the user has declared a wrong copy.
+    /// Asserts that no pod is created while a pod of the other release runs, unless the user has declared a copy, which may be wrong.
     pub(super) fn check_no_mixed_releases(&self, after: &Simulator) {
         let created = after.pods.iter().filter(|(ordinal, _)| !self.pods.contains_key(ordinal));
         for (ordinal, new) in created.filter(|_| !self.cluster.annotations().contains_key(ANNOTATION_COPY)) {
@@ -136,7 +136,7 @@ fn hibernation_and_image_change_work_in_either_order() {
     for (first, second, seconds_between) in [(0, 1, 0), (0, 1, 20), (1, 0, 1), (1, 0, 20)] {
         for writes in [1, 2, 3, ALL] {
             let mut sim = Simulator::running_0_1(3);
-            // A closed window must not wake them on the template from before.
+            // A closed maintenance window must not make them wake on the previous template.
             sim.edit(|spec| spec.maintenance.window = from_value(json!({"schedule": "0 2 * * *", "duration": "1h"})).unwrap());
             let group = sim.group.clone();
             edits[first](&mut sim);
@@ -256,18 +256,18 @@ fn unsupported_fields_are_reported_and_wait_for_the_upgrade() {
         spec.maintenance.hold_level = true;
     });
     sim.converge();
-    sim.assert_status("StopRequired: the members run kvnode 0.1.0, which cannot obey maintenance.holdLevel, otlp, storage.autoGrow");
+    sim.assert_status("StopRequired: the members run kvnode 0.1.0, which does not support maintenance.holdLevel, otlp, storage.autoGrow");
     assert_eq!((sim.uids(), sim.settings.as_ref().unwrap().0.hold_level), (uids, false));
     sim.stop_all_and_start("2");
     sim.converge();
     sim.assert_status("Ready");
-    // An image of 0.1.0 that is refused changes no setting.
+    // A rejected 0.1.0 image does not change the settings.
     sim.set_tag(OLD);
     sim.converge();
     assert!(sim.settings.as_ref().unwrap().0.hold_level);
 }
 
-/// Random faults and edits, among them newer images and hibernations. Every reconcile is judged by [`Simulator::check_no_mixed_releases`].
+/// Injects random faults and edits, including newer images and hibernation. [`Simulator::check_no_mixed_releases`] checks every reconcile.
 #[test]
 fn releases_never_mix_under_random_faults() {
     for seed in 0..std::env::var("SEEDS").map_or(60, |seeds| seeds.parse().unwrap()) {

@@ -1,4 +1,4 @@
-//! Rollouts that fail, wait or are refused, from the edit to the end.
+//! Simulator tests for rollouts that fail, wait or are rejected.
 
 use super::*;
 
@@ -42,7 +42,7 @@ fn pod_lost_during_stuck_rollout_gets_last_good_template() {
 
 #[test]
 fn lost_node_does_not_fail_the_rollout() {
-    // The operator is late for each step of the replacement in turn.
+    // Delay the operator at each step of the replacement in turn.
     for delay in 0..3 {
         let mut sim = Simulator::running(3);
         sim.set_tag("2");
@@ -56,7 +56,7 @@ fn lost_node_does_not_fail_the_rollout() {
 
 #[test]
 fn failed_pod_is_rolled_back_after_a_timeout() {
-    assert_eq!(stuck(1, "blocked").tags(), [OLD], "the only one at once");
+    assert_eq!(stuck(1, "blocked").tags(), [OLD], "a single member is rolled back immediately");
     for bad in BAD_TAGS {
         let mut sim = stuck(3, bad);
         sim.now += Duration::from_secs(600);
@@ -141,7 +141,7 @@ fn fenced_member_is_not_restarted_and_counts_toward_quorum() {
     assert_eq!(find(&sim.status.conditions, ConditionType::AVAILABLE).unwrap().status, "True");
 }
 
-/// The cache of pods and the leader both lag behind an eviction, and the next operator remembers nothing.
+/// The pod cache and the leader both lag behind an eviction, and the restarted operator has no in-memory state.
 #[test]
 fn eviction_counts_before_it_is_observed() {
     let mut sim = Simulator::running(5);
@@ -193,7 +193,7 @@ fn only_claims_that_this_operator_scaled_away_are_deleted() {
     let mut sim = Simulator::running(5);
     sim.edit(|spec| (spec.replicas, spec.storage.retention.when_scaled) = (3, WhenScaled::Retain));
     sim.converge();
-    // An earlier operator kept no such record.
+    // An earlier operator did not record `mostPods`.
     assert_eq!(sim.status.shards[0].most_pods.take(), Some(5));
     sim.edit(|spec| (spec.replicas, spec.storage.retention.when_scaled) = (1, WhenScaled::Delete));
     sim.converge();
@@ -203,8 +203,7 @@ fn only_claims_that_this_operator_scaled_away_are_deleted() {
 #[test]
 fn invalid_window_blocks_only_restarts() {
     let mut sim = Simulator::running(3);
-    sim
-        .edit(|spec| spec.maintenance.window = from_value(json!({"schedule": "* * * * *", "duration": "1h", "timeZone": "Mars"})).unwrap());
+    sim.edit(|spec| spec.maintenance.window = from_value(json!({"schedule": "* * * * *", "duration": "1h", "timeZone": "Mars"})).unwrap());
     sim.set_tag("2");
     sim.delete_claim(1);
     let lost = sim.disks[&1].id;

@@ -32,7 +32,7 @@ fn hibernate(observed: &mut Observed, hibernated: bool) {
     Arc::make_mut(&mut observed.cluster).spec.maintenance.hibernated = hibernated;
 }
 
-/// The reasons of Available, Progressing and Degraded after one more look.
+/// Updates the status once, and returns the reasons of Available, Progressing and Degraded.
 fn reconcile(observed: &mut Observed) -> String {
     let outcome = Outcome {
         step: Some(plan(&PlanInput::of(observed, "hash"))),

@@ -1,4 +1,4 @@
-//! The Secret with a tenant's credentials.
+//! Builds the Secret with a tenant's credentials.
 
 use std::collections::BTreeMap;
 
@@ -11,19 +11,18 @@ use kvfleet_api::{tenant::TenantStatus, token::Claims};
 use kvfleet_crds::names::{LABEL_CLUSTER, LABEL_MANAGED_BY, MANAGER};
 use kvfleet_identity::Signer;
 
-/// What a Secret is made of.
 #[derive(Debug)]
 pub struct SecretInput<'a> {
     pub name: &'a str,
     pub namespace: &'a str,
     pub owner: OwnerReference,
     pub cluster: &'a str,
-    /// The cluster's identity: the token's `iss`.
+    /// The token's `iss` claim.
     pub cluster_id: &'a str,
     pub endpoint: &'a str,
-    /// The tenant as the log has it.
+    /// The tenant as stored by the members.
     pub stored: &'a TenantStatus,
-    /// The shard whose log that is: members route requests by it.
+    /// The shard that holds the tenant. Members route requests by it.
     pub shard: u32,
 }
 
@@ -41,7 +40,7 @@ pub fn claims(cluster_id: &str, stored: &TenantStatus, shard: u32) -> Claims {
     }
 }
 
-/// The tenant's name, URL and token, for programs to mount.
+/// Builds the Secret that applications mount: the tenant's name, endpoint and token.
 pub fn secret(input: SecretInput<'_>, signer: &Signer) -> Secret {
     let SecretInput {
         name,

@@ -1,4 +1,4 @@
-//! Full disks, missing descriptors, and failures that are neither.
+//! Tests of applying with a full disk, without file descriptors, and with other store failures.
 
 use std::{io::ErrorKind, path::Path, sync::Arc};
 
@@ -11,10 +11,10 @@ use crate::{
     storage::{FjallStore, Reader, RowWrite},
 };
 
-/// Free bytes with which the store is opened again on the file system of these tests.
+/// Enough free space to reopen the store, although the disk counts as nearly full.
 const MIN_FREE_BYTES: u64 = 32 << 20;
 
-/// Fails so many writes, in its way.
+/// A store whose next `failures` writes fail with the error from `source`.
 struct FailingStore {
     store: FjallStore,
     failures: u32,
@@ -68,7 +68,7 @@ fn applied(views: &Views) -> Option<u64> {
     views.latest().applied().map(|applied| applied.index)
 }
 
-/// A machine on a disk with so much free, whose store fails in this way once it is told to.
+/// Opens a machine on a `FailingStore` that reports `free` bytes and has no failures armed yet.
 fn failing(directory: &Path, source: fn() -> fjall::Error, free: u64) -> (Machine<FailingStore>, Views) {
     let store = FjallStore::open(directory).unwrap();
     Machine::open(FailingStore {
@@ -99,7 +99,7 @@ fn batch_is_applied_after_waiting_for_space() {
         attempt(1, no_descriptor, 1 << 30, &ApplyProgress::default()).unwrap(),
         [Response::None]
     );
-    // The engine hides what failed in the background; the file system tells.
+    // The engine hides the cause of a background failure, so the free space decides.
     let poisoned = || fjall::Error::Poisoned;
     assert_eq!(
         attempt(1, poisoned, MIN_FREE_BYTES, &ApplyProgress::default()).unwrap(),
@@ -107,7 +107,7 @@ fn batch_is_applied_after_waiting_for_space() {
     );
 }
 
-/// The news of what failed in the background comes with the next batch.
+/// A background failure is reported with the next batch.
 #[test]
 fn background_failure_is_retried_if_the_disk_was_recently_full() {
     let directory = tempfile::tempdir().unwrap();
@@ -117,7 +117,7 @@ fn background_failure_is_retried_if_the_disk_was_recently_full() {
     machine.store_mut().free = 1 << 30;
     machine.store_mut().failures = 1;
     apply(&mut machine, &[entry(2, Payload::Blank)], &progress, &mut backoff).unwrap();
-    // Opened again on a disk with room: another failure has no excuse.
+    // The store was reopened with plenty of space, so another failure is fatal.
     machine.store_mut().failures = 1;
     assert!(apply(&mut machine, &[entry(3, Payload::Blank)], &progress, &mut backoff).is_err());
 }
@@ -130,7 +130,7 @@ fn every_other_failure_is_fatal() {
     assert!(attempt(1, || fjall::Error::Poisoned, 1 << 30, &ApplyProgress::default()).is_err());
 }
 
-/// What follows a level that the program does not know may be of a form that it cannot read. The level is the reason that is told.
+/// Entries after an unsupported level may have an unknown format, and must not be reported as damage.
 #[test]
 fn undecodable_entry_after_a_level_raise_reports_the_level() {
     let directory = tempfile::tempdir().unwrap();
@@ -158,7 +158,7 @@ fn undecodable_entry_after_a_level_raise_reports_the_level() {
     );
     assert_eq!(applied(&views), None);
 
-    // By itself it is told as what it is, once all before it is applied.
+    // With a supported level, the decoding error is reported after all earlier entries are applied.
     let other = tempfile::tempdir().unwrap();
     let (mut machine, views) = Machine::open(FjallStore::open(other.path()).unwrap()).unwrap();
     let message = attempt(&mut machine);

@@ -1,4 +1,4 @@
-//! What is kept for which member.
+//! Tests of the purge plan.
 
 use super::*;
 
@@ -9,7 +9,7 @@ fn member(id: u64, first_missing: impl Into<Option<u64>>) -> Follower {
     }
 }
 
-/// A leader that holds 100 to 1,000, of which 950 are durable; at least the last 20 are kept, at most the last 600 held.
+/// A leader with entries 100 to 1,000, durable below 950. It keeps at least the last 20 and retains at most the last 600.
 fn leader(members: &[Follower]) -> PurgeInput {
     PurgeInput {
         first_index: 100,
@@ -31,10 +31,14 @@ fn plan_once(input: PurgeInput) -> PurgePlan {
 fn replicated_entries_are_purged_except_unflushed_ones_and_the_tail() {
     let all = [member(2, 1_000), member(3, 999)];
     let plan = plan_once(leader(&all));
-    assert_eq!((plan.first_needed, plan.purge_to), (999, 950), "no entry goes before it is durable");
+    assert_eq!(
+        (plan.first_needed, plan.purge_to),
+        (999, 950),
+        "no entry is purged before it is durable"
+    );
     let mut durable = leader(&all);
     durable.durable = 1_000;
-    assert_eq!(plan_once(durable.clone()).purge_to, 980, "the end stays");
+    assert_eq!(plan_once(durable.clone()).purge_to, 980, "the tail is kept");
     durable.members = Some(Vec::new());
     let plan = plan_once(durable);
     assert_eq!((plan.first_needed, plan.purge_to), (1_000, 980), "a group of one");
@@ -49,7 +53,7 @@ fn log_is_retained_for_a_lagging_member_up_to_the_limit() {
     longer.max_held_from = 501;
     let plan = plan_once(longer);
     assert_eq!(plan.abandoned, [member(3, 500)]);
-    assert_eq!(plan.purge_to, 950, "what is no use to it is not kept for it");
+    assert_eq!(plan.purge_to, 950, "nothing is retained for a member that needs a snapshot");
 }
 
 #[test]
@@ -64,12 +68,12 @@ fn only_entries_after_its_snapshot_are_retained_for_a_snapshot_target() {
     assert_eq!(plan_once(sending.clone()).purge_to, 700);
     assert_eq!(sending.caught_up_target(), None);
     sending.members = Some(vec![member(2, 1_000), member(3, 700)]);
-    assert_eq!(sending.caught_up_target(), Some(3), "it has it");
+    assert_eq!(sending.caught_up_target(), Some(3), "the snapshot is installed");
     sending.members = Some(vec![member(2, 1_000), member(3, None)]);
     assert_eq!(plan_once(sending).purge_to, 700, "a new member, too");
 }
 
-/// A leader that has just been elected knows nothing of any other.
+/// A newly elected leader does not know the progress of any member.
 #[test]
 fn log_is_retained_for_a_member_of_unknown_progress_up_to_the_limit() {
     let mut abandoned = BTreeSet::new();
@@ -82,10 +86,10 @@ fn log_is_retained_for_a_member_of_unknown_progress_up_to_the_limit() {
     within_limit.first_index = 950;
     within_limit.durable = 970;
     let after = plan(within_limit.clone(), &mut abandoned);
-    assert_eq!(after.purge_to, 970, "it stays given up");
-    assert!(after.abandoned.is_empty(), "that is said once");
+    assert_eq!(after.purge_to, 970, "the member stays abandoned");
+    assert!(after.abandoned.is_empty(), "it is reported only once");
     within_limit.members = Some(vec![member(2, 1_000), member(3, 960)]);
-    assert_eq!(plan(within_limit, &mut abandoned).purge_to, 960, "until it is heard");
+    assert_eq!(plan(within_limit, &mut abandoned).purge_to, 960, "until the member responds");
     assert!(abandoned.is_empty());
 }
 
@@ -100,5 +104,5 @@ fn follower_purges_to_the_reported_index_or_the_retention_limit() {
     follower.reported_needed = 700;
     assert_eq!(plan_once(follower.clone()).purge_to, 700);
     follower.reported_needed = 5_000;
-    assert_eq!(plan_once(follower).purge_to, 950, "its own state machine decides");
+    assert_eq!(plan_once(follower).purge_to, 950, "its own durable index bounds the purge");
 }

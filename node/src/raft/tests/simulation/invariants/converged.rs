@@ -1,4 +1,4 @@
-//! Once healed, every member has applied everything, and has the rows that everything committed makes when one member applies it alone.
+//! After healing, every member has applied the whole log, and its rows equal those of the reference replay.
 
 use super::{FinalStatus, Replay};
 
@@ -12,7 +12,7 @@ pub(super) fn check(replay: &Replay, final_status: &FinalStatus) -> Result<(), S
             ));
         }
         if status.digest != replay.digest {
-            return Err(format!("converged: the rows of m{idx} are not those that its log makes"));
+            return Err(format!("converged: the rows of m{idx} differ from the replay of the log"));
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
-//! A record that a linearizable read saw as expired never comes back, whatever crashes; and no read finds a record past its expiry.
+//! A record that a linearizable read saw as expired never reappears, even across crashes, and no read returns a record past its expiry.
 //!
-//! Between two crashes the time of linearizable reads does not go back either, whichever member leads. A crash may take it back to the last
-//! stamp in the log, which is why a read has the log record an expiry before it reports one.
+//! Between crashes, the time of linearizable reads is also monotonic, whichever member leads. A crash may reset it to the last timestamp in
+//! the log, which is why a read records an expiry in the log before it reports it.
 
 use super::super::history::{History, OpResult, ReadResult, Request};
 
@@ -14,7 +14,7 @@ struct Read<'h> {
 }
 
 impl Read<'_> {
-    /// Whether this read found a record that was stored already when an earlier read found none.
+    /// Whether this read found a record that was already stored when an earlier read found none.
     fn revives(&self, earlier: &Read<'_>) -> bool {
         let is_later = self.key == earlier.key && earlier.completed < self.invoked;
         let found = self.result.record.as_ref();
@@ -49,7 +49,7 @@ pub(super) fn check(history: &History, crashes: &[u64]) -> Result<(), String> {
     for earlier in &reads {
         if let Some(later) = reads.iter().find(|later| later.revives(earlier)) {
             return Err(format!(
-                "expired stays absent: {} was absent in millisecond {}, and back in millisecond {}",
+                "expired stays absent: {} was absent at {} ms and reappeared at {} ms",
                 earlier.key, earlier.completed, later.completed
             ));
         }
@@ -60,7 +60,7 @@ pub(super) fn check(history: &History, crashes: &[u64]) -> Result<(), String> {
             .find(|later| earlier.completed < later.invoked && later.completed < until && later.now_ms < earlier.now_ms);
         if let Some(later) = regression {
             return Err(format!(
-                "expired stays absent: a read asked in millisecond {} is as of {}, one answered in millisecond {} was as of {}",
+                "expired stays absent: a read invoked at {} ms has time {}, but one completed at {} ms had time {}",
                 later.invoked, later.now_ms, earlier.completed, earlier.now_ms
             ));
         }

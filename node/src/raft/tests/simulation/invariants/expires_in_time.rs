@@ -1,11 +1,10 @@
-//! A record with an expiry is found until its time has come, and is absent soon after, whatever one clock says: the shard's time neither jumps
-//! nor stands still.
+//! A record is present until its expiry and absent soon after, even with one wrong clock: the shard's time neither jumps nor stalls.
 //!
-//! The bounds are wide because time may stand still with the processes (ADR 0016): a leader that was started a moment ago, and hears one right
-//! and one wrong clock, goes on from the last stamp in its log, and catches up when it hears the third. Each acknowledged write left a stamp in
-//! the logs of a quorum, so time can have stood still only while none was acknowledged, and no longer than that: [`ClockStalls`]. A record that
-//! was there meanwhile lives longer by as much; one that was put while time lagged may end early by as much when it catches up. Of two members
-//! whose clocks disagree neither is believed, so there it may take until the clock is right again; what is left to see is a jump by a day.
+//! The bounds are wide because time may stall while processes are down (ADR 0016). A newly started leader that sees one correct and one
+//! wrong clock continues from the last timestamp in its log, and catches up when it sees the third. Each acknowledged write leaves a
+//! timestamp in the logs of a quorum, so time can stall only between acknowledged writes: see [`ClockStalls`]. A record that exists during
+//! a stall lives that much longer. One that is written while time lags may expire that much earlier when time catches up. In a group of two
+//! with disagreeing clocks, neither is trusted, so the error may last until the clock is corrected, and only a jump by a day is detectable.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -15,14 +14,14 @@ use super::{
 };
 use crate::state::{self, Command, Delete, DeleteResult, OpResponse, Put, Ttl};
 
-/// How much may be missing when a record is gone …
+/// Maximum time by which a record may expire early.
 const MAX_EARLY_MS: u64 = 8_000;
-/// … and how much over when it is still there, milliseconds: for as long one member may be down. When the group was for longer, that counts.
+/// Maximum time by which a record may expire late, which covers the downtime of one member. Longer stalls replace either bound.
 const MAX_LATE_MS: u64 = 5_000;
-/// Both, of two members: longer than anything goes wrong.
+/// Both bounds for a group of two: longer than any fault lasts.
 const TWO_MEMBER_TOLERANCE_MS: u64 = 15_000;
 
-/// What was last done to a key at an entry: the value put and how long it was to live, or none for a deletion.
+/// A change to a key: the entry's index, with the value and TTL of a put or `None` for a delete.
 type Change<'r> = (u64, Option<(&'r [u8], Ttl)>);
 
 pub(super) fn check(replay: &Replay, history: &History, members: usize) -> Result<(), String> {
@@ -48,19 +47,19 @@ pub(super) fn check(replay: &Replay, history: &History, members: usize) -> Resul
             continue;
         };
         let Some(put) = puts.get(value) else { continue };
-        // It was put before this answer, whether or not its client was told.
+        // The put took effect before this read completed, whether or not it was acknowledged.
         if result.record.is_none() && completed + early.max(stalls.within(0, *completed)) < put.invoked + ttl_ms {
             return Err(format!(
-                "expires in time: {key} was put in millisecond {} for {ttl_ms} ms, and was gone in millisecond {completed}",
+                "expires in time: {key} was put at {} ms with a TTL of {ttl_ms} ms, and was absent at {completed} ms",
                 put.invoked
             ));
         }
-        // Time that was ahead passes slower by a tenth until it is right.
+        // A shard time that is ahead runs 10% slower until it is correct.
         if let (Some(_), Some((written, _))) = (&result.record, &put.completed)
             && operation.invoked > written + ttl_ms + ttl_ms / 9 + late.max(stalls.within(*written, operation.invoked))
         {
             return Err(format!(
-                "expires in time: {key} was put before millisecond {written} for {ttl_ms} ms, and was there in millisecond {}",
+                "expires in time: {key} was put before {written} ms with a TTL of {ttl_ms} ms, and was still present at {} ms",
                 operation.invoked
             ));
         }
@@ -68,12 +67,12 @@ pub(super) fn check(replay: &Replay, history: &History, members: usize) -> Resul
     Ok(())
 }
 
-/// When time may have stood still: between two acknowledged writes that are further apart than any new leader takes at least. One that loses
-/// time was elected after the last stamp; one that leadership was handed to has heard it.
+/// Intervals in which the shard's time may have stalled: gaps between acknowledged writes that are long enough for an election. Only a
+/// leader elected after the last timestamp can lose time; the target of a leadership transfer has received that timestamp.
 struct ClockStalls(Vec<(u64, u64)>);
 
 impl ClockStalls {
-    /// The shortest election: a third of the timeout of `settings_of`.
+    /// The shortest election: a third of the timeout in `group_settings`.
     const MIN_GAP_MS: u64 = 300;
 
     fn from_history(history: &History) -> Self {
@@ -91,7 +90,7 @@ impl ClockStalls {
         ClockStalls(pairs.filter(|(last, next)| next - last >= Self::MIN_GAP_MS).collect())
     }
 
-    /// How long it may have stood still between two moments.
+    /// Returns the total stall time between `from` and `to`.
     fn within(&self, from: u64, to: u64) -> u64 {
         let parts = self.0.iter().map(|(last, next)| (*next).min(to).saturating_sub((*last).max(from)));
         parts.sum()
@@ -101,9 +100,9 @@ impl ClockStalls {
 #[test]
 fn clock_stalls_only_between_acknowledged_writes() {
     let stalls = ClockStalls::between(vec![9_681, 663, 700, 756, 9_700]);
-    assert_eq!(stalls.within(663, 9_717), 9_681 - 756 + 17, "the last one is open");
+    assert_eq!(stalls.within(663, 9_717), 9_681 - 756 + 17, "the last stall is open-ended");
     assert_eq!(stalls.within(663, 756), 0);
-    assert_eq!(stalls.within(1_000, 3_000), 2_000, "what is inside only");
+    assert_eq!(stalls.within(1_000, 3_000), 2_000, "only the overlap counts");
     let busy = ClockStalls::between((0..100).map(|n| n * 299).collect());
     assert_eq!(busy.within(0, 29_000), 0);
 }
@@ -127,7 +126,7 @@ fn changes(replay: &Replay) -> BTreeMap<&str, Vec<Change<'_>>> {
     changes
 }
 
-/// Who asked for what; values are unique.
+/// Maps each value to the put that wrote it. Values are unique.
 fn puts(history: &History) -> HashMap<&[u8], &Operation> {
     history
         .iter()

@@ -1,13 +1,13 @@
-//! Linearizability by revision: every write has a revision of its own, and a read sees a prefix of them. Whatever was answered before
-//! something else was asked has the smaller revision; a read sees at least what was acknowledged before it was asked.
+//! Checks linearizability by revision. Every write has a unique revision, and a read sees a prefix of them. An operation invoked after
+//! another completed must not have a lower revision, and a write must have a higher one.
 
 use super::super::history::{History, OpResult, Request};
 
-/// What an operation shows of the order.
+/// An operation's position in real time and in the order of revisions.
 struct Point {
     invoked: u64,
     completed: u64,
-    /// A write's own revision, a read's last.
+    /// The revision that a write created, or the latest that a read saw.
     revision: u64,
     write: bool,
 }
@@ -20,7 +20,7 @@ pub(super) fn check(history: &History) -> Result<(), String> {
     let mut before = by_completion.into_iter().peekable();
     let (mut newest, mut newest_write) = (None::<&Point>, 0);
     for point in &points {
-        // Messages take at least a millisecond: within one, nothing is known to be before anything else.
+        // Messages take at least a millisecond, so operations within the same millisecond count as concurrent.
         while let Some(earlier) = before.next_if(|earlier| earlier.completed < point.invoked) {
             if earlier.write {
                 newest_write = earlier.revision.max(newest_write);
@@ -33,7 +33,7 @@ pub(super) fn check(history: &History) -> Result<(), String> {
         let stale = point.revision < newest.revision || (point.write && point.revision == newest.revision);
         if stale {
             return Err(format!(
-                "linearizable: a {} asked in millisecond {} has revision {}, and a {} answered in millisecond {} has {}",
+                "linearizable: a {} invoked at {} ms has revision {}, but a {} completed at {} ms has {}",
                 kind(point),
                 point.invoked,
                 point.revision,

@@ -1,4 +1,4 @@
-//! What one member answers without asking another never goes back, across its restarts too, and is never ahead of what was asked for.
+//! The revision of a member's local reads never decreases, even across restarts.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ pub(super) fn check(history: &History) -> Result<(), String> {
         let (revision, tick) = newest.entry(member).or_default();
         if result.revision < *revision && *tick < invoked {
             return Err(format!(
-                "local reads monotonic: m{member} answered with revision {revision} in millisecond {tick} and with {} in millisecond {invoked}",
+                "local reads monotonic: m{member} served revision {revision} at {tick} ms and revision {} at {invoked} ms",
                 result.revision
             ));
         }

@@ -1,4 +1,4 @@
-//! What one member has applied at an index is what every other one applies there, and it is in the log of each that applied it.
+//! All members apply the same entry at each index, and each has that entry in its log.
 
 use std::collections::BTreeMap;
 
@@ -20,12 +20,12 @@ impl LogMatching {
         ))
     }
 
-    /// Everything committed, from the first entry on.
+    /// Returns all committed entries, from the first one.
     pub(super) fn entries(&self) -> Result<Vec<Entry>, String> {
         let entries: Vec<_> = self.0.values().map(|(_, entry)| entry.clone()).collect();
         match entries.iter().zip(0..).find(|(entry, index)| entry.id.index != *index) {
             Some((_, missing)) => Err(format!(
-                "log matching: no member was ever seen with entry {missing}, which was applied"
+                "log matching: entry {missing} was applied but never observed on any member"
             )),
             None => Ok(entries),
         }

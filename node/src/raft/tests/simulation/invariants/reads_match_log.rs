@@ -1,4 +1,4 @@
-//! Every read, linearizable or not, finds what the log up to its view makes, as of its moment.
+//! Every read, linearizable or not, returns what the reference replay holds at the read's applied index and time.
 
 use super::{
     super::history::{History, OpResult, Request},
@@ -13,11 +13,11 @@ pub(super) fn check(replay: &Replay, history: &History) -> Result<(), String> {
             continue;
         };
         let Some(step) = replay.step_at(result.applied) else {
-            return Err(format!("reads true: a read saw entry {}, which no member has", result.applied));
+            return Err(format!("reads match log: a read saw entry {}, which no member has", result.applied));
         };
         let Some(tenant) = step.view.tenant("t") else {
             return Err(format!(
-                "reads true: a read saw a tenant at entry {}, which has none",
+                "reads match log: a read saw a tenant at entry {}, where there is none",
                 result.applied
             ));
         };
@@ -29,7 +29,7 @@ pub(super) fn check(replay: &Replay, history: &History) -> Result<(), String> {
             .map(|(value, revision, _)| (value.clone().into_bytes(), *revision));
         if expected != found || step.view.revision() != result.revision {
             return Err(format!(
-                "reads true: {key} at entry {}, answered in millisecond {tick}: found {found:?}, the log has {expected:?}",
+                "reads match log: {key} at entry {}, completed at {tick} ms: found {found:?}, but the log has {expected:?}",
                 result.applied
             ));
         }

@@ -1,4 +1,4 @@
-//! A write that a client was told was not applied is in no log.
+//! A write that was rejected as not applied is not in the committed log.
 
 use super::{
     super::history::{History, OpResult, Request},
@@ -14,7 +14,7 @@ pub(super) fn check(replay: &Replay, history: &History) -> Result<(), String> {
         let is_put = matches!(command.single_operation(), Some(Operation::Put(_)));
         if is_put && !result.is_unknown() && replay.steps_with(command).next().is_some() {
             return Err(format!(
-                "refusals untouched: a client was told {error:?} and {command:?} was applied"
+                "rejected not applied: a client received {error:?}, but {command:?} was applied"
             ));
         }
     }

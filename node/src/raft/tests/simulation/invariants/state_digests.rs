@@ -12,7 +12,7 @@ impl StateDigests {
             return Ok(());
         }
         Err(format!(
-            "state digests: m{first} and m{idx} have applied what is below entry {end} and have different rows"
+            "state digests: m{first} and m{idx} have different rows after applying the entries below {end}"
         ))
     }
 }

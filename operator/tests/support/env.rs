@@ -1,4 +1,4 @@
-//! A namespace of a real API server without a kubelet, and the operator in this process, working in it alone.
+//! Test environment: a fresh namespace on a real API server without a kubelet, and an in-process operator that watches only that namespace.
 
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
@@ -30,14 +30,13 @@ pub struct TestEnv {
     pub kube_config: kube::Config,
     pub client: Client,
     pub namespace: String,
-    /// How long a test waits for one thing.
+    /// Timeout of each wait.
     pub timeout: Duration,
 }
 
 impl TestEnv {
     pub async fn new(prefix: &str) -> Result<Self> {
-        let path =
-            std::env::var("KVFLEET_TEST_KUBECONFIG").context("KVFLEET_TEST_KUBECONFIG names no kubeconfig: run `make integration`")?;
+        let path = std::env::var("KVFLEET_TEST_KUBECONFIG").context("KVFLEET_TEST_KUBECONFIG is not set: run `make integration`")?;
         let kube_config = kube::Config::from_custom_kubeconfig(Kubeconfig::read_from(path)?, &KubeConfigOptions::default()).await?;
         let client = Client::try_from(kube_config.clone())?;
         let crds: Api<CustomResourceDefinition> = Api::all(client.clone());
@@ -62,7 +61,7 @@ impl TestEnv {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// The operator, as it is configured here but for a test's own wishes.
+    /// Returns the default operator configuration for this namespace.
     pub fn config(&self) -> Config {
         Config {
             node_image_repository: "example.org/kvnode".to_owned(),
@@ -83,11 +82,11 @@ impl TestEnv {
         }
     }
 
-    /// An operator of this configuration, with the rights of the account that `kubernetes` names.
+    /// Starts an operator that authenticates with `kube_config`.
     pub fn start_operator_as(&self, kube_config: kube::Config, config: Config) -> OperatorHandle {
         let (stop, stopped) = oneshot::channel();
         let task = tokio::spawn(run(config, kube_config, async move {
-            // Also when the sender is gone: the test is over.
+            // Dropping the sender also stops the operator, so it ends with the test.
             let _ = stopped.await;
         }));
         OperatorHandle { stop, task }
@@ -105,19 +104,19 @@ impl TestEnv {
         Ok(self.api().create(&PostParams::default(), &serde_json::from_value(object)?).await?)
     }
 
-    /// The KvCluster `prod`, as small as it can be but for what is said of it.
+    /// Creates the KvCluster `prod` from `spec`, with 1Gi of storage.
     pub async fn create_cluster(&self, mut spec: Value) -> Result<KvCluster> {
         spec["storage"]["size"] = json!("1Gi");
         self.create(json!({ "metadata": { "name": "prod" }, "spec": spec })).await
     }
 
-    /// The same, once an operator has made what its members need, and waits for them.
+    /// Creates the KvCluster `prod`, and waits until the operator has created its objects and reports `Forming`.
     pub async fn create_forming_cluster(&self, spec: Value) -> Result<KvCluster> {
         self.create_cluster(spec).await?;
         self.wait_for_cluster(ConditionType::PROGRESSING, "Forming", &[]).await
     }
 
-    /// A Tenant of `prod`.
+    /// Creates a Tenant of the KvCluster `prod`.
     pub async fn create_tenant(&self, name: &str, finalizers: &[&str], mut spec: Value) -> Result<Tenant> {
         spec["clusterRef"] = json!({ "name": "prod" });
         let metadata = json!({ "name": name, "finalizers": finalizers });
@@ -144,7 +143,7 @@ impl TestEnv {
         Ok(())
     }
 
-    /// The object, once this holds of it.
+    /// Waits until the object satisfies `predicate`, and returns it.
     pub async fn wait_for<K>(
         &self,
         name: &str,
@@ -159,12 +158,12 @@ impl TestEnv {
             Ok(object) => Ok(object?),
             Err(_) => {
                 let status = self.api::<KvCluster>().get_opt("prod").await?.and_then(|cluster| cluster.status);
-                bail!("{name}: not {description}; the KvCluster says {status:#?}")
+                bail!("timed out waiting for {name} ({description}); KvCluster status: {status:#?}")
             }
         }
     }
 
-    /// The object, once its condition has the reason, and its message all the words.
+    /// Waits until the condition has `reason` and its message contains all `fragments`. Returns the object.
     async fn wait_for_condition<K>(&self, name: &str, type_: ConditionType, reason: &str, fragments: &[&str]) -> Result<K>
     where
         K: Object + Send + Sync + 'static,
@@ -179,7 +178,7 @@ impl TestEnv {
         let matched = self
             .wait_for(name, &format!("{type_} {reason} {fragments:?}"), has_condition)
             .await?;
-        matched.context("it is gone")
+        matched.context("the object was deleted")
     }
 
     pub async fn wait_for_cluster(&self, type_: ConditionType, reason: &str, fragments: &[&str]) -> Result<KvCluster> {
@@ -191,7 +190,7 @@ impl TestEnv {
     }
 }
 
-/// The labels of pods that a StatefulSet makes for `prod`.
+/// Returns the labels that the StatefulSet gives the pods of `prod`.
 pub fn member_labels() -> Value {
     json!({
         "app.kubernetes.io/name": "kvnode", "app.kubernetes.io/instance": "prod", "app.kubernetes.io/managed-by": "kvfleet-operator",
@@ -199,7 +198,7 @@ pub fn member_labels() -> Value {
     })
 }
 
-/// The labels of their volume claims, which say whose data they hold.
+/// Returns the labels of the PVCs of `prod`. The cluster id identifies the data on the volume.
 pub fn claim_labels(cluster_id: &str) -> Value {
     let mut labels = member_labels();
     labels["kvfleet.dev/cluster-id"] = json!(cluster_id);

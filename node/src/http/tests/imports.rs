@@ -159,7 +159,7 @@ async fn other_formats_are_named_with_a_documented_conversion() {
         ..TenantLimits::default()
     };
     let client = Client::upgraded_with(limits).await;
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/api.md")).unwrap();
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/api/export-import.md")).unwrap();
     let record = json!({"key": "a", "value": {"flags": 1}});
     let pair = json!({"key": "YQ==", "create_revision": 2, "mod_revision": 2, "version": 1, "value": "eA=="});
     let etcd = |count| {
@@ -197,7 +197,7 @@ async fn other_formats_are_named_with_a_documented_conversion() {
         let detail = refused.problem().detail;
         assert!(detail.contains(hint), "{hint}: {detail}");
         if let Some(command) = detail.split('`').find(|quoted| quoted.starts_with("jq ")) {
-            assert!(manual.contains(command), "docs/api.md lacks {command}");
+            assert!(manual.contains(command), "docs/api/export-import.md lacks {command}");
         }
     }
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());

@@ -61,7 +61,7 @@ impl Format {
             Format::Truncated => Failure::new(code, "this line is cut off; copy or export the file again"),
             Format::Csv => Failure::new(
                 code,
-                "this is CSV, and an import takes one JSON object per line; convert it with Python's csv.DictReader, as \"Export and import\" in docs/api.md shows",
+                "this is CSV, and an import takes one JSON object per line; convert it with Python's csv.DictReader, as docs/api/export-import.md shows",
             ),
             Format::Etcd => Failure::new(
                 code,
@@ -73,7 +73,7 @@ impl Format {
             ),
             Format::Unknown => Failure::new(
                 code,
-                "an import takes one JSON object per line, such as {\"key\":\"a\",\"value\":\"b\"}; see \"Export and import\" in docs/api.md for conversions",
+                "an import takes one JSON object per line, such as {\"key\":\"a\",\"value\":\"b\"}; see docs/api/export-import.md for conversions",
             ),
         }
     }

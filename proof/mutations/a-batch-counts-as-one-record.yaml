@@ -1,4 +1,4 @@
-proves: batches share an entry only up to so many records, because every member applies all of them at once
+proves: the records in one log entry are bounded, because every member applies all of them at once
 file: node/src/raft/write/prepared.rs
 find: "records: (write.checks.len() + write.all_operations().count() + write.victims.len()).max(1),"
 replace: "records: 1,"

@@ -1,4 +1,4 @@
-proves: an owner that is being deleted does not take back what it has orphaned
+proves: an owner that is being deleted does not adopt the objects that it has orphaned
 file: operator/src/runtime/adoption.rs
 find: ' && live.deletion_timestamp.is_none()'
 replace: ''

@@ -1,4 +1,4 @@
-proves: a member that is back does not wait for a lookup from when it had no DNS record
+proves: a member that returns does not wait for a lookup that started while it had no DNS record
 file: node/src/peer/tls_dialer.rs
 find: ".take(MAX_EXTRA_LOOKUPS)"
 replace: '.take(0)'

@@ -1,4 +1,4 @@
-proves: a failure counts for the shard that failed
+proves: a failure delays only the shard that failed
 file: operator/src/runtime/call_limiter.rs
 find: ".or_default().queues.entry(target)"
 replace: ".or_default().queues.entry(if reason.is_empty() { target } else { CallTarget::Shard(0) })"

@@ -1,4 +1,4 @@
-proves: a join token lets in only the first that shows it
+proves: a join token admits only the first member that presents it
 file: node/src/state/join_tokens.rs
 find: |2-
           return Response::TokenSpent { member: *holder };

@@ -1,4 +1,4 @@
-proves: a certificate whose key is another's is made again
+proves: a certificate with a mismatched key is issued again
 file: identity/src/authority.rs
 find: "        public_key.is_some_and(|public_key| public_key == key.der_bytes())"
 replace: "        public_key.is_some_and(|public_key| !public_key.is_empty() && !key.der_bytes().is_empty())"

@@ -1,4 +1,4 @@
-proves: a voter that lives is taken out only while every voter that stays is heard and caught up
+proves: a live voter is removed only while every remaining voter is reachable and caught up
 file: operator/src/cluster/plan/membership.rs
 find: "        Some(blocked_by) if next.voter => Some("
 replace: "        Some(blocked_by) if next.voter && !next.heard => Some("

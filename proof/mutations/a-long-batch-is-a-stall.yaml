@@ -1,4 +1,4 @@
-proves: a member that is busy with a batch of many calls does not pass for one whose disk hangs
+proves: a member that is applying a large batch is not reported as having a hung disk
 file: node/src/raft/engine/state_machine/progress.rs
 find: |2-
               *observed = None;

@@ -1,4 +1,4 @@
-proves: Ready names a lost quorum, and it stalls
+proves: Ready reports a lost quorum, and a lasting one sets Stalled
 file: operator/src/cluster/status/conditions.rs
 find: "&& is_about_members {"
 replace: "&& !is_about_members {"

@@ -1,4 +1,4 @@
-proves: a new cluster is not ready before every call works
+proves: a new cluster is not ready before its feature level supports every request
 file: node/src/telemetry/health.rs
 find: "provisioned: AtomicBool::new(false)"
 replace: "provisioned: AtomicBool::new(true)"

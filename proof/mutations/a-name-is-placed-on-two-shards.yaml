@@ -1,4 +1,4 @@
-proves: a second try and a rival go to the shard that was chosen for the name
+proves: a retry and a competing Tenant get the shard that was already chosen for the name
 file: operator/src/tenant/apply/balancer.rs
 find: "self.assignments.get(name)"
 replace: "self.assignments.get(\"\")"

@@ -1,4 +1,4 @@
-proves: leadership is handed over before a restart
+proves: leadership is transferred before a restart
 file: operator/src/cluster/plan/restart.rs
 find: "true => Action::TransferLeadership(pod)"
 replace: "true => Action::Evict(pod)"

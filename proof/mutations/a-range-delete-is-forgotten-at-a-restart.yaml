@@ -1,4 +1,4 @@
-proves: what a range delete hides stays hidden over a restart
+proves: records that a range delete hides stay hidden after a restart
 file: node/src/state/tables.rs
 find: self.ranges = Arc::new(ranges);
 replace: let _ = ranges;

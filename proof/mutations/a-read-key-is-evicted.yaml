@@ -1,4 +1,4 @@
-proves: a record that was read stays when a colder one can go
+proves: a recently read record is not evicted while a colder one exists
 file: node/src/raft/lru/pool.rs
 find: "if read || view.record_revision("
 replace: "let _ = read; if view.record_revision("

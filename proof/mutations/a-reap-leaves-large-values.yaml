@@ -1,4 +1,4 @@
-proves: the large values of a deleted tenant go with its records
+proves: the large values of a deleted tenant are removed with its records
 file: node/src/state/batch/records.rs
 find: "if separate {"
 replace: "if separate && row.is_empty() {"

@@ -1,4 +1,4 @@
-proves: a request gets one verdict
+proves: a rebuild request is decided once, and is not kept for a later loss
 file: operator/src/cluster/status/rebuild.rs
 find: "request == Some(&record.request)"
 replace: "false"

@@ -1,4 +1,4 @@
-proves: a request left in a manifest is ignored when the KvCluster is made again
+proves: a rebuild request left in a manifest is ignored when the KvCluster is recreated
 file: operator/src/cluster/status/rebuild.rs
 find: "available.is_empty() ||"
 replace: "available.is_empty() &&"

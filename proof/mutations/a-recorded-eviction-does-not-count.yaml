@@ -1,4 +1,4 @@
-proves: an eviction that no cache shows yet uses up the budget
+proves: an eviction counts against the budget before any cache shows it
 file: operator/src/cluster/plan/budget.rs
 find: "if is_restarting || "
 replace: "if is_restarting && "

@@ -1,4 +1,4 @@
-proves: a refused write has evicted nothing, whatever it was refused for
+proves: a rejected write evicts nothing, whatever the reason for the rejection
 file: node/src/state/write.rs
 find: "operation.validates_first() && !batch.may_evict() {"
 replace: "operation.validates_first() {"

@@ -1,4 +1,4 @@
-proves: an image that admission wrote is not taken for the template's
+proves: an image that an admission webhook wrote is not mistaken for the template's
 file: operator/src/cluster/observe/pods.rs
 find: "image) == *hash)"
 replace: "image).len() == hash.len())"

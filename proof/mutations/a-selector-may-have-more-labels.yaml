@@ -1,4 +1,4 @@
-proves: a Service that selects no pod is not taken for the one that was applied
+proves: a Service with extra selector labels, which selects no pod, counts as drift
 file: operator/src/runtime/apply.rs
 find: "&& has_extra_fields(live, desired) => false"
 replace: "&& has_extra_fields(live, live) => false"

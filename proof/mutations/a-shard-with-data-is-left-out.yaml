@@ -1,4 +1,4 @@
-proves: a cluster that is made again runs every shard that has data
+proves: a recreated cluster runs every shard that has data
 file: operator/src/cluster/shards/count.rs
 find: |2-
   last_with_data(cluster, status, claims)

@@ -1,4 +1,4 @@
-proves: the right on Secrets goes with its KvCluster, whatever the cache held
+proves: the RoleBinding for Secrets is deleted with its KvCluster, even if the cache was stale
 file: operator/src/cluster/apply/secrets.rs
 find: '.chain([own])'
 replace: '.chain(std::iter::repeat_n(own, 0))'

@@ -1,4 +1,4 @@
-proves: a KvCluster that is made again gets no pod for a claim that only a cache still has
+proves: a recreated KvCluster gets no pod for a claim that exists only in a cache
 file: operator/src/cluster/observe/live_claims.rs
 find: "surplus(claim).is_none() || live"
 replace: "surplus(claim) != Some(0) || live"

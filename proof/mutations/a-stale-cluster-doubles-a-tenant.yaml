@@ -1,4 +1,4 @@
-proves: a tenant is not placed on sight of fewer shards than there are
+proves: a tenant is not placed from a cached KvCluster that lacks some shards
 file: operator/src/tenant/observe/input.rs
 find: 'self.cluster.as_deref().map(cluster_version) == other.cluster.as_deref().map(cluster_version)'
 replace: 'true'

@@ -1,4 +1,4 @@
-proves: a Tenant's status is written only on sight of the one before
+proves: a Tenant's status is written only on top of the latest status
 file: operator/src/tenant/status.rs
 find: ', "resourceVersion": tenant.resource_version() }'
 replace: ' }'

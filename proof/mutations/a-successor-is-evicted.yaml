@@ -1,4 +1,4 @@
-proves: only the pod that was seen is evicted, whatever has its name by now
+proves: only the observed pod is evicted, not a replacement with the same name
 file: operator/src/cluster/execute/pods.rs
 find: "if live.is_none_or(|live| live.metadata.uid != info.uid) {"
 replace: "let _ = info; let info = live.map(|live| live.metadata).unwrap_or_default(); if info.uid.is_none() {"

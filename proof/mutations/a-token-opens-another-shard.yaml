@@ -1,4 +1,4 @@
-proves: a token never opens the tenant of the same id on another shard
+proves: a token never gives access to the tenant with the same id on another shard
 file: node/src/http/request/context.rs
 find: |2-
   !self.port.relay.is_own_shard(claims.shard, &self.head)

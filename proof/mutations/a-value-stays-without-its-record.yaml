@@ -1,4 +1,4 @@
-proves: a large value goes with its record, whatever takes the record away or replaces it
+proves: a large value is removed whenever its record is removed or replaced
 file: node/src/state/batch/records.rs
 find: "if old.is_some_and(|old| old.is_separate()) {"
 replace: "if old.is_some_and(|old| old.is_separate() && old.revision == 0) {"

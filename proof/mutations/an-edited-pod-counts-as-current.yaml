@@ -1,4 +1,4 @@
-proves: a pod of a template that was edited by hand is outdated
+proves: a pod of a manually edited template is outdated
 file: operator/src/cluster/observe/pods.rs
 find: "contains_key(ANNOTATION_EDITED)"
 replace: "is_empty()"

@@ -1,4 +1,4 @@
-proves: a size that was edited makes no more places than a cluster can have pods
+proves: an edited pod count is capped at the maximum for a cluster
 file: operator/src/cluster/observe/sizing.rs
 find: "recorded.or(set_size).map(|pods| pods.min(MAX_PODS))"
 replace: "recorded.or(set_size)"

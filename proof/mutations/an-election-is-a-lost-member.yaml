@@ -1,4 +1,4 @@
-proves: members that answer without a leader are not called missing while an election may be under way
+proves: members that respond without a leader are not reported as missing while an election may be in progress
 file: operator/src/cluster/status/conditions.rs
 find: "&& !(in_election && is_member(polled))"
 replace: "&& !(in_election && is_member(polled) && member.ready)"

@@ -1,4 +1,4 @@
-proves: a token that is no longer accepted does not use up what its tenant may send
+proves: a token that is no longer valid does not consume its tenant's rate limit
 file: node/src/app/admission.rs
 find: |2-
           let admission = self.admit_uncounted(principal, action, deadline).await?;

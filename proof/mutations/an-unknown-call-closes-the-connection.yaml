@@ -1,4 +1,4 @@
-proves: a call that a member's program does not know costs that call alone, never the connection
+proves: a call that a member's binary does not support fails without closing the connection
 file: node/src/peer/session.rs
 find: "(RpcMethod::Unknown(_), _) => reply.refuse(PeerRefusal::Unknown),"
 replace: "(RpcMethod::Unknown(_), _) => return Err(\"a call that is not known\".to_owned()),"

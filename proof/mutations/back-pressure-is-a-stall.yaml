@@ -1,4 +1,4 @@
-proves: a write that is on disk and waits for the engine does not pass for a disk that hangs
+proves: a write that is on disk and waits for the engine is not reported as a hung disk
 file: node/src/storage/io_tracker.rs
 find: "is_some_and(|is_written| is_written())"
 replace: "is_some_and(|is_written| is_written() && id == 0)"

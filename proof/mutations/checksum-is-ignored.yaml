@@ -1,4 +1,4 @@
-proves: a flipped bit in a record is seen before the record is used
+proves: a flipped bit in a record is detected before the record is used
 file: node/src/log/record.rs
 find: |2-
           if salt.checksum([&length_bytes, covered]) != checksum {

@@ -1,4 +1,4 @@
-proves: a limit that a member of 0.1.0 does not know is refused, and not silently left out
+proves: a limit that a member of 0.1.0 does not support is rejected, not silently dropped
 file: api/src/v0_1.rs
 find: |2-
       omit_defaults(&mut body, "/limits", &LIMITS, &json!(TenantLimits::default()));

@@ -1,4 +1,4 @@
-proves: the changes of a deleted tenant leave the files
+proves: the changes of a deleted tenant are erased from the history files
 file: node/src/changefeed/compactor.rs
 find: "!is_dropped && !self.deleted.contains(&header.tenant)"
 replace: "!is_dropped"

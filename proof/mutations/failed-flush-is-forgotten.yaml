@@ -1,4 +1,4 @@
-proves: a flush that fails ends the log, and is never taken for one that worked
+proves: a failed flush stops the log, and is never treated as a success
 file: node/src/log/writer.rs
 find: "        self.active.file.flush().map_err(StopReason::Fatal)?;"
 replace:         let _ = self.active.file.flush();

@@ -1,4 +1,4 @@
-proves: a log that answers without a flush is seen to lose what it answered, at a power cut
+proves: the crash tests detect a log that acknowledges without a flush
 file: node/src/log/writer.rs
 find: "        self.active.file.flush().map_err(StopReason::Fatal)?;"
 replace: ""

@@ -1,4 +1,4 @@
-proves: a member knows the epoch after a restart
+proves: a member keeps the epoch across a restart
 file: node/src/admin/epoch.rs
 find: "highest: AtomicU64::new(epoch),"
 replace: |2-

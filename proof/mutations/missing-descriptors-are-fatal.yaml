@@ -1,4 +1,4 @@
-proves: a log that gets no file descriptor for its next segment waits for one, and does not end the member
+proves: a log that gets no file descriptor for its next segment waits for one, and does not stop the member
 file: node/src/log/spares.rs
 find: " || descriptors::is_exhausted(error)"
 replace: ""

@@ -1,4 +1,4 @@
-proves: a reader gets rows as of its own moment from the row cache
+proves: the row cache returns rows as of the reader's own snapshot
 file: node/src/storage/row_cache.rs
 find: "cached.since <= batch"
 replace: "cached.since <= batch.max(cached.since)"

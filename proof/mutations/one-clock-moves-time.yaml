@@ -1,4 +1,4 @@
-proves: it takes a majority of all voters' clocks, not of those that are known, to correct the shard's time
+proves: correcting the shard's time takes a majority of all voters' clocks, not only of the known ones
 file: node/src/peer/clock.rs
 find: |2-
           let majority = self.voters.len().max(self.sorted.len()) / 2 + 1;

@@ -1,4 +1,4 @@
-proves: looks that hang leave workers to other namespaces
+proves: hung reconciles leave workers for other namespaces
 file: operator/src/runtime/controller/queue.rs
 find: "held < max_share(held + free)"
 replace: "held < held + max_share(free)"

@@ -1,4 +1,4 @@
-proves: one tenant's requests that wait leave connections for the others
+proves: one tenant's waiting requests leave connections for the others
 file: node/src/app/memory.rs
 find: "    waiting.try_acquire(tenant, 1).ok_or_else(|| {"
 replace: |2-

@@ -1,4 +1,4 @@
-proves: whatever waits for the stores is woken when they are full, however many wait
+proves: every task that waits for the caches is woken when they are synced
 file: operator/src/runtime/caches.rs
 find: "        synced.send_replace(true);"
 replace: "        std::mem::forget(synced);"

@@ -1,4 +1,4 @@
-proves: a pod that the cache lacks goes with its KvCluster between two StatefulSets too
+proves: a pod that is missing from the cache is also deleted with its KvCluster while the StatefulSet is being replaced
 file: operator/src/cluster/execute/volumes.rs
 find: "for pod in pods {"
 replace: "for pod in pods.into_iter().take(observed.members.iter().flat_map(|member| &member.pod_info).count()) {"

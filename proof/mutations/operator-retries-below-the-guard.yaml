@@ -1,4 +1,4 @@
-proves: a write is not repeated where the Lease is not asked
+proves: a write is never retried without a check of the Lease
 file: operator/src/runtime/api_client.rs
 find: |2-
   config.default_retry = false;

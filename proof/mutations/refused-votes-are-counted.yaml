@@ -1,4 +1,4 @@
-proves: a candidate that too few members vote for does not lead (a quorum that is one off)
+proves: a candidate without a majority of votes does not become leader (an off-by-one quorum)
 file: node/src/raft/network.rs
 find: "        self.call(RpcMethod::Vote, request.encode(), &option, RPCTypes::Vote).await"
 replace: |2-

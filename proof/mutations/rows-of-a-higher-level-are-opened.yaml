@@ -1,4 +1,4 @@
-proves: a program opens no rows of a level that it does not know
+proves: a binary opens no rows of a feature level that it does not support
 file: node/src/state/meta.rs
 find: "max_level.ensure_supports(Level(level))"
 replace: "Ok(max_level.ensure_supports(Level(level)).unwrap_or(Level(level)))"

@@ -1,4 +1,4 @@
-proves: records that an older life of a segment left behind do not pass for the log's own
+proves: records left from an earlier use of a segment file are not accepted as part of the log
 file: node/src/log/record.rs
 find: |2-
               seed: crc32c::crc32c(&bytes),

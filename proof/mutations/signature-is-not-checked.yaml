@@ -1,4 +1,4 @@
-proves: a token that the cluster has not signed opens nothing
+proves: a token that the cluster has not signed is rejected
 file: identity/src/token.rs
 find: |2-
   .map_err(|_| "its signature is wrong")?;

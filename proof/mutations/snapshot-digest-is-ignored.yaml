@@ -1,4 +1,4 @@
-proves: a snapshot that came differently than it was sent is refused
+proves: a snapshot that was corrupted in transit is rejected
 file: node/src/state/snapshot/receiver.rs
 find: |2-
           if found != digest {

@@ -1,4 +1,4 @@
-proves: the rows of deleted tenants go while records expire without end
+proves: the rows of deleted tenants are removed even while records expire continuously
 file: node/src/raft/maintenance/sweep.rs
 find: if sweep && !(self.swept_last && reap.is_some()) {
 replace: if sweep && !(self.swept_last && reap.is_some() && !sweep_due) {

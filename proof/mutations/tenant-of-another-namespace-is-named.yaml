@@ -1,4 +1,4 @@
-proves: who else uses a cluster is not told across namespaces
+proves: a status message does not name a Tenant of another namespace
 file: operator/src/tenant/validate.rs
 find: |2-
   "a Tenant of another namespace".to_owned()

@@ -1,4 +1,4 @@
-proves: labels that are not known give no consent
+proves: unknown namespace labels give no consent
 file: operator/src/tenant/observe/consent.rs
 find: |2-
   zip(labels).is_some_and(

@@ -1,4 +1,4 @@
-proves: only the generation before is accepted during an overlap
+proves: only the previous generation is accepted during an overlap
 file: api/src/tenant.rs
 find: |2-
   Some(1) => self.previous

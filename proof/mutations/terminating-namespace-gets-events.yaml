@@ -1,4 +1,4 @@
-proves: no event is tried where one was refused for good
+proves: no more events are sent to a namespace that rejected one because it is terminating
 file: operator/src/runtime/context.rs
 find: "if self.terminating.contains(object)"
 replace: |2-

@@ -1,4 +1,4 @@
-proves: the NetworkPolicy opens nothing that was not asked for
+proves: the NetworkPolicy allows only what the spec requests
 file: operator/src/cluster/objects/network_policy.rs
 find: |2-
   type_ != ServiceType::ClusterIP

@@ -1,4 +1,4 @@
-proves: members without a common wire format do not speak to each other
+proves: members without a common wire format do not connect
 file: node/src/peer/hello.rs
 find: ".filter(|_| common >= remote.lowest.max(self.local.lowest))"
 replace: ".filter(|_| common >= remote.lowest.min(self.local.lowest))"

@@ -1,4 +1,4 @@
-proves: the keys of another cluster's data are neither used nor written over
+proves: the keys of another cluster's data are neither used nor overwritten
 file: operator/src/cluster/apply/secrets.rs
 find: |2-
           Some(id) if *id == validated.cluster_id => Ok(()),

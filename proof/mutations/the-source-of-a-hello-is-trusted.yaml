@@ -1,4 +1,4 @@
-proves: a connection to the source of a hello counts only if the member itself answers
+proves: a connection to the source address of a hello is used only if the expected member responds
 file: node/src/peer/tls_dialer.rs
 find: ".await.ok().filter(Established::reaches_target),"
 replace: .await.ok(),

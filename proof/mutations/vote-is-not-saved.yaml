@@ -1,4 +1,4 @@
-proves: openraft's suite sees a vote that was acknowledged and cannot be read back
+proves: openraft's storage suite detects an acknowledged vote that cannot be read back
 file: node/src/raft/engine/log_store.rs
 find: "        self.write_durably(|wal, done| wal.save_vote(vote, done)).await"
 replace: |2-

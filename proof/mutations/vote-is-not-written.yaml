@@ -1,4 +1,4 @@
-proves: a vote that is answered but not on disk is seen to be gone after a power cut
+proves: the crash tests detect a vote that is acknowledged but not on disk
 file: node/src/log/writer.rs
 find: |2-
                       self.buffer.push(number, record);

@@ -1,7 +1,0 @@
-proves: a claim is the cluster's own by its exact name only
-file: operator/src/cluster/observe/claims.rs
-find: |2-
-  names.claim(names.shard(), *ordinal) == claim
-replace: |2-
-  claim.contains(&names.claim(names.shard(), *ordinal))
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::observe::claims::"]

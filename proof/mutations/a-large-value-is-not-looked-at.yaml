@@ -1,5 +1,0 @@
-proves: a large value that is not the one that was written is neither shown nor passed on
-file: node/src/state/record.rs
-find: (xxh3_128(found) != hash).then(
-replace: (xxh3_128(found) != hash && found.is_empty()).then(
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::values"]

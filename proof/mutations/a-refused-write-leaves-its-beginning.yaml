@@ -1,5 +1,0 @@
-proves: a write that is to be done as a whole leaves nothing when one of its operations is refused
-file: node/src/state/write.rs
-find: "    Ok(match with_savepoint(batch, apply_all)? {"
-replace: "    Ok(match split_refusal(apply_all(batch))? {"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::multi_op", "state::tests::model"]

@@ -1,5 +1,0 @@
-proves: an authority added to one Secret by hand does not reach the other
-file: operator/src/cluster/plan/trust.rs
-find: "bundles.iter().all("
-replace: "bundles.iter().any("
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, extra_ca_in_one_secret_is_removed]

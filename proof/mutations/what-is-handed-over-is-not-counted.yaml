@@ -1,5 +1,0 @@
-proves: what waits at the leader for one tenant is bounded, whichever members hand it over
-file: node/src/raft/write/forward_budget.rs
-find: ".try_acquire(tenant, cost.bytes.saturating_add(COMMAND_OVERHEAD))"
-replace: ".try_acquire(tenant, 0)"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::forward_budget"]

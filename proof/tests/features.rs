@@ -1,4 +1,4 @@
-//! Checks `docs/features.md` against the tests: every working feature is covered by a test, and no test names an unknown row.
+//! Checks `proof/features.md` against the tests: every working feature is covered by a test, and no test names an unknown row.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic; its helper functions are not seen as tests")]
 
@@ -11,7 +11,7 @@ fn root() -> &'static Path {
 }
 
 fn page() -> String {
-    fs::read_to_string(root().join("docs/features.md")).unwrap()
+    fs::read_to_string(root().join("proof/features.md")).unwrap()
 }
 
 #[test]
@@ -21,12 +21,12 @@ fn every_working_feature_is_covered_by_a_test() {
     let untested: Vec<_> = works.filter(|number| !covered.contains(number)).collect();
     assert!(
         untested.is_empty(),
-        "docs/features.md lists rows {untested:?} as working, but no test `covers` them"
+        "proof/features.md lists rows {untested:?} as working, but no test `covers` them"
     );
     let unknown: Vec<_> = covered.iter().filter(|number| !rows.contains_key(number)).collect();
     assert!(
         unknown.is_empty(),
-        "tests cover rows {unknown:?}, which docs/features.md does not have"
+        "tests cover rows {unknown:?}, which proof/features.md does not have"
     );
 }
 
@@ -45,7 +45,7 @@ fn every_feature_has_a_valid_state_and_existing_pages() {
         );
         for link in pages.split("](").skip(1) {
             let file = link.split([')', '#']).next().unwrap();
-            assert!(root().join("docs").join(file).exists(), "row {number}: docs/{file} does not exist");
+            assert!(root().join("proof").join(file).exists(), "row {number}: {file} does not exist");
         }
     }
 }
@@ -61,9 +61,9 @@ fn row_list_ends_after_its_last_number() {
 #[test]
 fn report_counts_tested_features_and_lists_the_rest() {
     let directory = std::env::temp_dir().join(format!("kvfleet-features-{}", std::process::id()));
-    fs::create_dir_all(directory.join("docs")).unwrap();
+    fs::create_dir_all(directory.join("proof")).unwrap();
     let table = "| # | what |\n| 1 | read | works | x |\n| 2 | write | works | x |\n| 3 | fly | planned | |\n";
-    fs::write(directory.join("docs/features.md"), table).unwrap();
+    fs::write(directory.join("proof/features.md"), table).unwrap();
     fs::write(directory.join("test.rs"), ["/// covers row", " 1"].concat()).unwrap();
     let output = report(&directory);
     fs::remove_dir_all(&directory).unwrap();

@@ -486,3 +486,10 @@ pub struct SettingsStatus {
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub settings: Settings,
 }
+
+/// Alias of [`MemberInfo`].
+#[deprecated(since = "0.3.0", note = "renamed to `MemberInfo`")]
+pub type MemberStanding = MemberInfo;
+/// Alias of [`DiskStats`].
+#[deprecated(since = "0.3.0", note = "renamed to `DiskStats`")]
+pub type DiskRoom = DiskStats;

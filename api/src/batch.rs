@@ -111,3 +111,13 @@ pub struct TransactionResponse {
     /// One result per executed operation, in request order.
     pub results: Vec<OperationResult>,
 }
+
+/// Alias of [`OperationResult`].
+#[deprecated(since = "0.3.0", note = "renamed to `OperationResult`")]
+pub type Done = OperationResult;
+/// Alias of [`BatchResponse`].
+#[deprecated(since = "0.3.0", note = "renamed to `BatchResponse`")]
+pub type BatchAnswer = BatchResponse;
+/// Alias of [`TransactionResponse`].
+#[deprecated(since = "0.3.0", note = "renamed to `TransactionResponse`")]
+pub type TransactionAnswer = TransactionResponse;

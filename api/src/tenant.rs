@@ -264,7 +264,7 @@ pub struct TenantStatus {
     /// The log time at which the current credential generation was stored, in Unix seconds. Used as the token's `iat`.
     pub credential_issued_at: u64,
     /// The tenant's current usage.
-    pub usage: crate::usage::Used,
+    pub usage: Used,
 }
 
 /// The `mode` parameter of `DELETE /admin/tenants/{name}`.
@@ -275,4 +275,13 @@ pub enum DeleteMode {
     Release,
     /// Delete the data. It is invisible at once, and the sweep frees its space.
     Delete,
+}
+
+/// The usage counters of one tenant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Used {
+    /// Bytes of keys, values and metadata.
+    pub storage: u64,
+    /// Number of records, excluding expired ones.
+    pub keys: u64,
 }

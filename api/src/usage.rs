@@ -2,16 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::tenant::Used;
 use crate::{tenant::TenantLimits, tolerant};
-
-/// The usage counters of one tenant.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Used {
-    /// Bytes of keys, values and metadata.
-    pub storage: u64,
-    /// Number of records, excluding expired ones.
-    pub keys: u64,
-}
 
 /// The usage of one resource, and its quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,3 +38,7 @@ pub struct Usage {
     #[serde(deserialize_with = "tolerant::deserialize")]
     pub limits: TenantLimits,
 }
+
+/// Alias of [`RetainedBytes`].
+#[deprecated(since = "0.3.0", note = "renamed to `RetainedBytes`")]
+pub type Kept = RetainedBytes;

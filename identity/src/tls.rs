@@ -109,7 +109,6 @@ fn unusable(file: &'static str, wanted: &'static str) -> MaterialError {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
     use crate::{Authority, handshake::handshake};

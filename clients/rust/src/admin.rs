@@ -162,6 +162,13 @@ impl AdminClient {
         self
     }
 
+    /// Alias of [`Self::with_fence`].
+    #[deprecated(since = "0.3.0", note = "renamed to `with_fence`")]
+    #[must_use]
+    pub fn fenced(self, fence: impl Fence) -> Self {
+        self.with_fence(fence)
+    }
+
     /// Returns the member's view of itself and its group.
     pub async fn members(&self, address: SocketAddr) -> Result<MemberReport, Error> {
         self.call(address, Method::GET, path::admin::MEMBERS, NO_BODY).await

@@ -11,10 +11,12 @@ mod batch;
 mod changes;
 mod client;
 mod counters;
+mod deprecated;
 mod error;
 mod headers;
 mod lists;
 mod operation;
+mod options;
 mod ranges;
 mod records;
 mod scan;
@@ -29,7 +31,11 @@ pub use batch::Transaction;
 pub use changes::{Change, Changes, ChangesOptions};
 pub use client::Client;
 pub use counters::{AddOptions, CounterValue};
+#[allow(deprecated)]
+pub use deprecated::{Counted, Several};
 pub use error::Error;
+#[allow(deprecated)]
+pub use kvfleet_api::batch::{BatchAnswer, Done, TransactionAnswer};
 pub use kvfleet_api::{
     batch::{BatchResponse, OperationResult, TransactionResponse},
     record::{Ack, Consistency},
@@ -38,7 +44,8 @@ pub use kvfleet_api::{
 };
 pub use lists::{ChangedList, ListOptions};
 pub use operation::{Check, End, Operation, Value};
+pub use options::{DeleteOptions, GetOptions, PutOptions};
 pub use ranges::RangeDeletion;
-pub use records::{DeleteOptions, GetOptions, Item, Patch, Patched, PutOptions, Written};
+pub use records::{Item, Patch, Patched, Written};
 pub use scan::{GetManyResponse, Page, Record, ScanOptions};
 pub use transfer::{Export, ExportOptions, ExportedRecord, Import, Imported, NewRecord, OnConflict};

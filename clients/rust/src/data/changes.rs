@@ -12,7 +12,7 @@ use serde::Deserialize;
 use super::{
     client::{Client, check_status},
     error::Error,
-    records::GetOptions,
+    options::GetOptions,
     scan::{Record, ScanOptions},
 };
 

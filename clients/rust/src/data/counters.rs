@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::{
     client::{Client, Effect},
     error::Error,
-    records::{format_millis, with_ack, with_condition, with_timestamp},
+    options::{format_millis, with_ack, with_condition, with_timestamp},
 };
 
 /// Options for adding to a counter. The default has no bounds.

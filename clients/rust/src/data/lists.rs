@@ -10,7 +10,7 @@ use super::{
     client::{Client, Effect},
     error::Error,
     operation::End,
-    records::{format_millis, with_ack, with_condition, with_timestamp},
+    options::{format_millis, with_ack, with_condition, with_timestamp},
 };
 
 /// Options for changing a list. The default changes its tail unconditionally.

@@ -6,7 +6,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use serde::Serialize;
 
-use super::records::{PutOptions, format_millis};
+use super::options::{PutOptions, format_millis};
 
 /// A value in a JSON body. The variant selects the record's kind: `string`, `json` or `bytes`.
 #[derive(Clone, Debug, PartialEq)]

@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use super::{
     client::{Client, Effect},
     error::Error,
-    records::GetOptions,
+    options::GetOptions,
 };
 
 /// Options of a scan. The default starts at the first key.

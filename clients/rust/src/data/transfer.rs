@@ -14,7 +14,7 @@ use super::{
     error::Error,
     headers::response_revision,
     operation::Operation,
-    records::GetOptions,
+    options::GetOptions,
     scan::{Envelope, Record},
 };
 

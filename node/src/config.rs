@@ -23,7 +23,8 @@ pub use error::{ConfigError, Origin};
 pub use reference::markdown;
 pub(crate) use scalar::Scalar;
 pub use validated::{
-    Addresses, Config, DataLocation, HistoryConfig, JoinToken, LogFormat, LogLevel, LoggingConfig, Mode, OtlpConfig, Peer, PeerPort,
-    RaftTiming, StandaloneConfig,
+    Addresses, Config, DataLocation, HistoryConfig, JoinToken, Mode, OtlpConfig, Peer, PeerPort, RaftTiming, StandaloneConfig,
 };
+
+pub use crate::logging::{LogFormat, LogLevel, LoggingConfig};
 pub(crate) use value::is_dns_label;

@@ -3,6 +3,7 @@
 //! The format and initial level come from the configuration, and later levels from the replicated settings. Logging never blocks: if
 //! standard error is not drained, lines are dropped and counted. Record values, metadata and tokens must never be logged.
 
+mod config;
 mod queue;
 mod sampler;
 
@@ -12,6 +13,7 @@ use std::{
     time::Duration,
 };
 
+pub use config::{LogFormat, LogLevel, LoggingConfig};
 pub use sampler::LogSampler;
 use tracing_subscriber::{
     Registry,
@@ -23,7 +25,6 @@ use tracing_subscriber::{
 };
 
 use self::queue::LogQueue;
-use crate::config::{LogFormat, LogLevel, LoggingConfig};
 
 /// Maximum wait for final output at exit. The log's reader may be stalled, or writing to a hung disk.
 pub const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);

@@ -4,3 +4,4 @@ pub(crate) mod accept;
 pub(crate) mod json;
 pub(crate) mod legacy_client;
 pub mod problem;
+pub(crate) mod trace_id;

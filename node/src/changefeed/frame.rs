@@ -107,7 +107,7 @@ impl FrameHeader {
     }
 
     /// Decodes a change from a body that has passed [`FrameHeader::matches_body`].
-    pub(super) fn to_change(&self, kind: ChangeKind, mut body: Bytes) -> Option<Change> {
+    pub(super) fn decode_change(&self, kind: ChangeKind, mut body: Bytes) -> Option<Change> {
         let key = body.split_to(usize::from(self.key_len));
         let header = body.split_to(usize::try_from(self.header_len).ok()?);
         Some(Change {
@@ -158,7 +158,7 @@ pub(crate) fn decode_batch(mut bytes: Bytes) -> Option<ChangeBatch> {
             return None;
         }
         match header.kind {
-            Some(kind) => changes.push(header.to_change(kind, body)?),
+            Some(kind) => changes.push(header.decode_change(kind, body)?),
             None => {
                 return Some(ChangeBatch {
                     before: mark_start(&body)?,

@@ -19,7 +19,10 @@ fn history(bytes: &[u8]) {
     let Some(body) = usize::try_from(header.body_len()).ok().and_then(|length| rest.get(..length)) else {
         return;
     };
-    let Some(change) = header.kind.and_then(|kind| header.to_change(kind, Bytes::copy_from_slice(body))) else {
+    let Some(change) = header
+        .kind
+        .and_then(|kind| header.decode_change(kind, Bytes::copy_from_slice(body)))
+    else {
         return;
     };
     let changes = ChangeBatch {
@@ -38,7 +41,7 @@ fn history(bytes: &[u8]) {
     let body = Bytes::copy_from_slice(&written[HEADER_BYTES..HEADER_BYTES + usize::try_from(decoded.body_len()).unwrap()]);
     assert!(decoded.matches_body(&body));
     assert_eq!(
-        decoded.kind.and_then(|kind| decoded.to_change(kind, body)).as_ref(),
+        decoded.kind.and_then(|kind| decoded.decode_change(kind, body)).as_ref(),
         changes.changes.first()
     );
 }

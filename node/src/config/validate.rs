@@ -1,18 +1,25 @@
 //! Parses the raw settings into a [`Config`], validating each field and the constraints between fields.
 
-use std::{path::PathBuf, time::Duration};
+mod network;
+mod storage;
+mod timing;
 
+use self::{
+    network::{addresses, check_ports, otlp},
+    storage::{data_in_memory, is_memory, single_node_data},
+    timing::{parse_disk_timeout, parse_drain_delay, parse_retention, raft_timing},
+};
 use super::{
-    arguments::{Merged, RawValue, required},
+    arguments::{Merged, required},
     cluster::{parse_join_token, peer_port, reject_cluster_settings, required_in_cluster, standalone},
-    error::{ConfigError, Origin},
-    validated::{Addresses, Config, DataLocation, HistoryConfig, LoggingConfig, Mode, OtlpConfig, PeerPort, RaftTiming},
+    error::ConfigError,
+    validated::{Config, HistoryConfig, Mode},
     value,
 };
-use crate::state::{Level, LevelSupport};
-
-/// The election timeout must cover a few lost heartbeats, or the shard would change its leader needlessly.
-const HEARTBEATS_PER_ELECTION: u32 = 6;
+use crate::{
+    logging::LoggingConfig,
+    state::{Level, LevelSupport},
+};
 
 pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, ConfigError> {
     let Merged {
@@ -151,138 +158,6 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
     })
 }
 
-fn otlp(endpoint: Option<RawValue>, ca_file: Option<RawValue>, headers_file: Option<RawValue>) -> Result<Option<OtlpConfig>, ConfigError> {
-    let Some(endpoint) = endpoint else {
-        let unused = ca_file.or(headers_file);
-        return unused.map_or(Ok(None), |raw| Err(raw.invalid("needs --otlp-endpoint")));
-    };
-    let path = |raw: &Option<RawValue>| raw.as_ref().map(|raw| raw.parse(value::path)).transpose();
-    let otlp = OtlpConfig {
-        endpoint: endpoint.parse(value::collector_url)?,
-        ca_file: path(&ca_file)?,
-        headers_file: path(&headers_file)?,
-    };
-    match ca_file {
-        Some(raw) if !otlp.is_https() => Err(raw.invalid("needs an https --otlp-endpoint")),
-        _ => Ok(Some(otlp)),
-    }
-}
-
 fn parse_shard(text: &str) -> Result<u32, String> {
     text.parse().map_err(|_| "must be the index of a shard: 0 or more".to_owned())
-}
-
-fn parse_drain_delay(text: &str) -> Result<Duration, String> {
-    match value::duration(text)? {
-        // A supervisor kills the process after its grace period, and requests in flight need some of that.
-        delay if delay.as_secs() > 30 => Err("is too long: at most 30s".to_owned()),
-        delay => Ok(delay),
-    }
-}
-
-fn parse_disk_timeout(text: &str) -> Result<Duration, String> {
-    match value::duration(text)? {
-        short if short.as_secs() < 2 => {
-            Err("is too short: at least 2s, so that a leader can transfer leadership before it exits".to_owned())
-        }
-        timeout => Ok(timeout),
-    }
-}
-
-fn parse_retention(text: &str) -> Result<Duration, String> {
-    match value::duration(text)? {
-        long if long.as_secs() > 7 * 24 * 3_600 => Err("is too long: at most 168h".to_owned()),
-        retention => Ok(retention),
-    }
-}
-
-fn is_memory(text: &str) -> Result<bool, String> {
-    match text.trim() {
-        "file" => Ok(false),
-        "memory" => Ok(true),
-        _ => Err("must be file or memory".to_owned()),
-    }
-}
-
-fn single_node_data(raw: Option<RawValue>, dev: bool, name: &str) -> Result<DataLocation, ConfigError> {
-    match raw {
-        Some(raw) => raw.parse(value::path).map(DataLocation::Persistent),
-        None if dev => Ok(DataLocation::Temporary),
-        None => Ok(DataLocation::Persistent(PathBuf::from(format!("kvnode-{name}")))),
-    }
-}
-
-/// Rejects an explicit data directory, which implies that the data should persist.
-fn data_in_memory(data_dir: Option<RawValue>) -> Result<DataLocation, ConfigError> {
-    match data_dir {
-        None => Ok(DataLocation::InMemory),
-        Some(raw) => Err(ConfigError::Conflict {
-            field: raw.field,
-            with: "engine",
-            reason: "the memory engine does not use a data directory; remove one of the two settings",
-        }),
-    }
-}
-
-fn addresses(listeners: [RawValue; 4], single_node: bool, peer: Option<PeerPort>) -> Addresses {
-    let movable = listeners.iter().filter(|raw| single_node && raw.origin == Origin::Default);
-    let movable = movable.map(|raw| raw.field).collect();
-    let [data, health, metrics, admin] = listeners.map(|raw| raw.text.trim().to_owned());
-    Addresses {
-        data,
-        health,
-        metrics,
-        admin,
-        peer,
-        movable,
-    }
-}
-
-fn raft_timing(heartbeat: &RawValue, election: &RawValue, max_batch: &RawValue) -> Result<RaftTiming, ConfigError> {
-    let heartbeat_interval = heartbeat.parse(value::duration)?;
-    let election_timeout = election.parse(value::duration)?;
-    if heartbeat_interval.as_millis() < 10 {
-        return Err(heartbeat.invalid("is too short: at least 10ms"));
-    }
-    if election_timeout < heartbeat_interval * HEARTBEATS_PER_ELECTION {
-        return Err(election.invalid(format!(
-            "must be at least {HEARTBEATS_PER_ELECTION} times heartbeatInterval ({}): raise it, or shorten heartbeatInterval",
-            heartbeat.text
-        )));
-    }
-    if election_timeout.as_secs() > 60 {
-        return Err(election.invalid("is too long: at most 60s, or the shard stays without a leader for minutes"));
-    }
-    let max_batch = max_batch.parse(|text| match value::unsigned(text)? {
-        count @ 1..=65_536 => Ok(count),
-        _ => Err("must be between 1 and 65536".to_owned()),
-    })?;
-    Ok(RaftTiming {
-        heartbeat_interval,
-        election_timeout,
-        max_batch,
-    })
-}
-
-/// Validates each listen address and rejects duplicates.
-fn check_ports<'a>(raw: impl IntoIterator<Item = &'a RawValue>) -> Result<(), ConfigError> {
-    let mut used: Vec<(&'static str, String)> = Vec::new();
-    for port in raw {
-        let address = port.parse(value::address)?;
-        // `[::]` also binds the IPv4 port.
-        let address = address.replace("[::]:", "0.0.0.0:");
-        if let Some((other, _)) = used
-            .iter()
-            .find(|(_, other_address)| *other_address == address && !address.ends_with(":0"))
-        {
-            let reason = "both listen on the same address; give each its own port";
-            return Err(ConfigError::Conflict {
-                field: port.field,
-                with: other,
-                reason,
-            });
-        }
-        used.push((port.field, address));
-    }
-    Ok(())
 }

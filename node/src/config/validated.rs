@@ -3,11 +3,10 @@
 use std::{path::PathBuf, time::Duration};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use clap::ValueEnum;
 use kvfleet_api::token::{JOIN_AUDIENCE, JoinClaims};
 use kvfleet_identity::ClusterId;
 
-use crate::state::LevelSupport;
+use crate::{logging::LoggingConfig, state::LevelSupport};
 
 /// The validated startup configuration of a member.
 #[derive(Clone, Debug)]
@@ -164,43 +163,4 @@ pub struct HistoryConfig {
     pub bytes: Option<u64>,
     /// `None` uses the cluster's setting.
     pub retention: Option<Duration>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LoggingConfig {
-    pub level: LogLevel,
-    pub format: LogFormat,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogLevel {
-    Trace,
-    Debug,
-    Info,
-    Warn,
-    Error,
-}
-
-impl std::str::FromStr for LogLevel {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        <Self as ValueEnum>::from_str(text, false).map_err(|_| "must be trace, debug, info, warn or error".to_owned())
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
-    /// One JSON object per line.
-    Json,
-    /// Human-readable text.
-    Text,
-}
-
-impl std::str::FromStr for LogFormat {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        <Self as ValueEnum>::from_str(text, false).map_err(|_| "must be json or text".to_owned())
-    }
 }

@@ -150,7 +150,6 @@ impl<O: Write> Writer<O> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use std::sync::{Mutex, mpsc};
 

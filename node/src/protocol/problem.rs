@@ -1,15 +1,7 @@
-//! Renders a [`Problem`] as an `application/problem+json` response, and generates trace ids.
+//! Renders a [`Problem`] as an `application/problem+json` response.
 //!
 //! It also maps the errors of `raft` to problems, so that every port uses the same wording. Refusals of the state machine are mapped where
 //! they occur.
-
-use std::{
-    hash::{BuildHasher, RandomState},
-    sync::{
-        LazyLock,
-        atomic::{AtomicU64, Ordering},
-    },
-};
 
 use axum::{
     http::{HeaderValue, Method, StatusCode, Uri, header},
@@ -17,29 +9,8 @@ use axum::{
 };
 use kvfleet_api::{Code, Problem, error::Outcome};
 
+use super::trace_id::new_trace_id;
 use crate::raft::{ProposeError, ReadError};
-
-/// Generates a W3C Trace Context trace id: 32 hexadecimal digits.
-pub fn new_trace_id() -> String {
-    let mut id = String::with_capacity(32);
-    push_random_hex(&mut id);
-    push_random_hex(&mut id);
-    id
-}
-
-/// Appends a new random id as 16 hexadecimal digits.
-pub fn push_random_hex(text: &mut String) {
-    let digits = random_id();
-    let digit = |shift: u32| char::from_digit((digits >> shift & 0xf) as u32, 16).unwrap_or('0');
-    text.extend((0..64).step_by(4).rev().map(digit));
-}
-
-/// Returns a counter hashed with a random per-process key. This avoids a system call for randomness in every request.
-pub fn random_id() -> u64 {
-    static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-    static NEXT: AtomicU64 = AtomicU64::new(0);
-    KEY.hash_one(NEXT.fetch_add(1, Ordering::Relaxed))
-}
 
 /// The error type of handlers. The trace id is added when the response is built.
 #[derive(Debug)]

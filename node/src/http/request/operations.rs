@@ -1,172 +1,26 @@
-//! Parses the operations in a JSON body (batch, transaction, `POST /keys`) into operations of the state machine. Each error has a JSON
+//! Converts the operations in a JSON body (batch, transaction, `POST /keys`) into operations of the state machine. Each error has a JSON
 //! pointer to its field. The tenant's limits are checked later.
 //!
 //! Values are taken from the body verbatim: a JSON value is never re-encoded, so its numbers keep their digits.
 
 pub(in crate::http) mod import_line;
-
-use std::{collections::BTreeMap, fmt, marker::PhantomData};
+mod raw;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use kvfleet_api::{Code, record::Kind, tenant::bounds};
-use serde::{
-    Deserialize, Deserializer,
-    de::{IgnoredAny, SeqAccess, Visitor},
-};
 use serde_json::value::RawValue;
 
-use super::{
-    expiry, kind,
-    metadata::{self, string_map},
-    timestamp,
-};
+use self::raw::RawCondition;
+pub(in crate::http) use self::raw::{BoundedList, OpType, RawAdd, RawCheck, RawListChange, RawOperation, present};
+use super::{expiry, kind, metadata, timestamp};
 use crate::{
-    app::batch_too_large,
     protocol::{
         json::{Object, invalid},
         problem::Failure,
     },
     state::{Add, Check, Condition, Delete, ListEnd, NewValue, Operation, Pop, Push, Put, Ttl, Update, each_element},
 };
-
-/// An operation as sent by the client.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(in crate::http) struct RawOperation<'b> {
-    op: Option<OpType>,
-    #[serde(borrow)]
-    key: std::borrow::Cow<'b, str>,
-    #[serde(borrow, default, deserialize_with = "present")]
-    value: Option<&'b RawValue>,
-    value_base64: Option<String>,
-    kind: Option<std::borrow::Cow<'b, str>>,
-    content_type: Option<String>,
-    #[serde(default, deserialize_with = "string_map")]
-    meta: Option<BTreeMap<String, String>>,
-    #[serde(borrow, default, deserialize_with = "present")]
-    ttl: Option<&'b RawValue>,
-    #[serde(borrow, default, deserialize_with = "present")]
-    expires_at: Option<&'b RawValue>,
-    r#if: Option<Object<RawCondition>>,
-    /// For `add`: the amount, and the bounds that the result must stay within. Integers, optionally quoted.
-    #[serde(borrow, default, deserialize_with = "present")]
-    add: Option<&'b RawValue>,
-    #[serde(borrow)]
-    min: Option<&'b RawValue>,
-    #[serde(borrow)]
-    max: Option<&'b RawValue>,
-    /// For `push`: an array of strings.
-    #[serde(borrow, default, deserialize_with = "present")]
-    values: Option<&'b RawValue>,
-    /// For `pop`: the number of elements.
-    count: Option<u32>,
-    /// For `push` and `pop`: the end of the list.
-    end: Option<ListEnd>,
-    /// The client's time of the write.
-    #[serde(borrow)]
-    timestamp: Option<&'b RawValue>,
-}
-
-/// A list in a batch. Items beyond the hard limit of any request are counted but not kept.
-#[derive(Debug)]
-pub(in crate::http) struct BoundedList<T> {
-    items: Vec<T>,
-    excess: usize,
-}
-
-impl<T> Default for BoundedList<T> {
-    fn default() -> Self {
-        BoundedList {
-            items: Vec::new(),
-            excess: 0,
-        }
-    }
-}
-
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for BoundedList<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct ListVisitor<T>(PhantomData<T>);
-
-        impl<'de, T: Deserialize<'de>> Visitor<'de> for ListVisitor<T> {
-            type Value = BoundedList<T>;
-
-            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-                formatter.write_str("a list")
-            }
-
-            fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<BoundedList<T>, A::Error> {
-                let mut list = BoundedList::default();
-                while list.items.len() < bounds::BATCH_OPERATIONS_MAX {
-                    match seq.next_element()? {
-                        Some(Object(item)) => list.items.push(item),
-                        None => return Ok(list),
-                    }
-                }
-                while seq.next_element::<IgnoredAny>()?.is_some() {
-                    list.excess += 1;
-                }
-                Ok(list)
-            }
-        }
-        deserializer.deserialize_seq(ListVisitor(PhantomData))
-    }
-}
-
-impl<T> BoundedList<T> {
-    /// Returns the items, or fails if there are more than `max`.
-    pub(in crate::http) fn into_vec(self, max: u64) -> Result<Vec<T>, Failure> {
-        if self.excess == 0 && self.items.len() as u64 <= max {
-            Ok(self.items)
-        } else {
-            Err(batch_too_large("operations", max))
-        }
-    }
-}
-
-/// The `op` field of an operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(in crate::http) enum OpType {
-    /// Creates or replaces a record.
-    Put,
-    /// Creates a record that must not exist.
-    Create,
-    /// Changes a record that must exist.
-    Update,
-    /// Deletes a record.
-    Delete,
-    /// Adds to a counter.
-    Add,
-    /// Adds elements to a list.
-    Push,
-    /// Removes elements from a list.
-    Pop,
-}
-
-/// The condition of an operation. Exactly one field must be set.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(in crate::http) struct RawCondition {
-    revision: Option<u64>,
-    #[serde(default, deserialize_with = "super::boolean::optional")]
-    exists: Option<bool>,
-}
-
-/// A condition on any record.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(in crate::http) struct RawCheck {
-    key: String,
-    revision: Option<u64>,
-    #[serde(default, deserialize_with = "super::boolean::optional")]
-    exists: Option<bool>,
-}
-
-/// Deserializes a present field as `Some`, even if it is `null`.
-pub(super) fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de RawValue>, D::Error> {
-    <&RawValue>::deserialize(deserializer).map(Some)
-}
 
 impl RawCondition {
     /// Fails unless exactly one field is set.
@@ -392,21 +246,6 @@ pub(in crate::http) fn check_key(key: &str, pointer: &str) -> Result<(), Failure
     Ok(())
 }
 
-/// The body of `POST /lists/{key}`.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(in crate::http) struct RawListChange<'b> {
-    op: OpType,
-    #[serde(borrow, default, deserialize_with = "present")]
-    values: Option<&'b RawValue>,
-    count: Option<u32>,
-    end: Option<ListEnd>,
-    #[serde(borrow, default, deserialize_with = "present")]
-    ttl: Option<&'b RawValue>,
-    #[serde(borrow, default, deserialize_with = "present")]
-    expires_at: Option<&'b RawValue>,
-}
-
 impl RawListChange<'_> {
     pub(in crate::http) fn into_operation(
         self,
@@ -483,22 +322,6 @@ impl ListChange<'_> {
             _ => Err(invalid(&field("op"), "a list takes push and pop; other operations go to /batch")),
         }
     }
-}
-
-/// The body of `POST /counters/{key}`.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(in crate::http) struct RawAdd<'b> {
-    #[serde(borrow)]
-    add: &'b RawValue,
-    #[serde(borrow)]
-    min: Option<&'b RawValue>,
-    #[serde(borrow)]
-    max: Option<&'b RawValue>,
-    #[serde(borrow, default, deserialize_with = "present")]
-    ttl: Option<&'b RawValue>,
-    #[serde(borrow, default, deserialize_with = "present")]
-    expires_at: Option<&'b RawValue>,
 }
 
 impl RawAdd<'_> {

@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
-use crate::{protocol::problem, telemetry::otlp::SpanIds};
+use crate::{protocol::trace_id, telemetry::otlp::SpanIds};
 
 /// The id is generated at most once, and only if it is needed.
 pub(in crate::http) struct TraceContext {
@@ -23,7 +23,7 @@ impl TraceContext {
         let caller = parsed.and_then(|(id, parent)| {
             // Cannot fail: the cell is new.
             let _ = cell.set(id.to_owned());
-            let span = problem::random_id();
+            let span = trace_id::random_id();
             parent.map(|parent| SpanIds { parent, span })
         });
         TraceContext { id: cell, caller }
@@ -31,7 +31,7 @@ impl TraceContext {
 
     /// The trace id: 32 hexadecimal digits.
     pub(in crate::http) fn id(&self) -> &str {
-        self.id.get_or_init(problem::new_trace_id)
+        self.id.get_or_init(trace_id::new_trace_id)
     }
 
     /// The `traceparent` of the response: this trace, and the request's own span.
@@ -42,15 +42,15 @@ impl TraceContext {
             Some(id) => parent.push_str(id),
             // Nothing has read the id, and nothing will after this, so it need not be stored.
             None => {
-                problem::push_random_hex(&mut parent);
-                problem::push_random_hex(&mut parent);
+                trace_id::push_random_hex(&mut parent);
+                trace_id::push_random_hex(&mut parent);
             }
         }
         match self.caller {
             Some(SpanIds { span, .. }) => parent.push_str(&format!("-{span:016x}-01")),
             None => {
                 parent.push('-');
-                problem::push_random_hex(&mut parent);
+                trace_id::push_random_hex(&mut parent);
                 parent.push_str("-00");
             }
         }

@@ -6,7 +6,10 @@ use axum::{
 };
 use kvfleet_api::Code;
 
-use crate::protocol::problem::{self, Failure};
+use crate::protocol::{
+    problem::{self, Failure},
+    trace_id,
+};
 
 /// Limit on path and query. A key has at most 2,048 bytes, tripled by percent-encoding; a scan has four keys and a cursor.
 const MAX_TARGET_BYTES: usize = 32 << 10;
@@ -52,8 +55,8 @@ pub(super) fn error_response(mut failure: Failure) -> Response {
 
 /// Gives the problem a trace id, and returns the `traceparent` for it.
 fn start_trace(Failure(problem): &mut Failure) -> String {
-    problem.trace_id = problem::new_trace_id();
-    format!("00-{}-{:016x}-00", problem.trace_id, problem::random_id())
+    problem.trace_id = trace_id::new_trace_id();
+    format!("00-{}-{:016x}-00", problem.trace_id, trace_id::random_id())
 }
 
 /// Checks the size limits of the data port, which are far below hyper's.

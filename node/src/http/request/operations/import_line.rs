@@ -6,9 +6,9 @@ use bytes::Bytes;
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 
-use super::{OpType, RawOperation, parse_expiry, present, string_map, unquote};
+use super::{OpType, RawOperation, parse_expiry, present, unquote};
 use crate::{
-    http::request::expiry,
+    http::request::{expiry, metadata::string_map},
     protocol::{json::invalid, problem::Failure},
     state::Operation,
 };

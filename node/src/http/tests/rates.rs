@@ -108,7 +108,7 @@ async fn request_counts_once_and_writes_report_the_remaining_quota() {
     let json = [("content-type", "application/json")];
     let mut remaining = 20;
     let mut assert_counted = |response: &TestResponse| {
-        assert!(response.status.is_success(), "{answer:?}", answer = response.body);
+        assert!(response.status.is_success(), "{:?}", response.body);
         let now = rate_param(response, "ratelimit", "r");
         assert!(now + 1 >= remaining, "{now} of {remaining}");
         assert!(now < 20 && rate_param(response, "ratelimit-policy", "q") == 20);

@@ -1,3 +1,5 @@
+//! Tests of fair sharing between tenants.
+
 use std::time::Duration;
 
 use futures::FutureExt;

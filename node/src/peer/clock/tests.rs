@@ -1,3 +1,5 @@
+//! Tests of the shard clock.
+
 use super::*;
 
 const NOON: u64 = 1_800_000_000_000;

@@ -96,7 +96,7 @@ async fn only_member_without_space_transfers_leadership() {
     let (cluster, leader, _) = TestCluster::with_leader().await;
     cluster.set_free_space(leader, 0);
     let next = cluster.wait_for_other_leader(leader).await;
-    cluster.put(leader, "through the one without room", "v").await;
+    cluster.put(leader, "through the full member", "v").await;
     assert_eq!(cluster.leader().await, next, "leadership does not move again");
 }
 

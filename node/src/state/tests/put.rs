@@ -1,3 +1,5 @@
+//! Tests of puts, deletes and their conditions.
+
 use kvfleet_api::tenant::Access;
 
 use super::*;

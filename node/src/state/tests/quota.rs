@@ -1,3 +1,5 @@
+//! Tests of quotas and usage counters.
+
 use super::*;
 
 fn storage_quota(quota: u64) -> TenantLimits {

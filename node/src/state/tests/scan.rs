@@ -1,3 +1,5 @@
+//! Tests of key scans.
+
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests of the commands that create, change and delete tenants.
+
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},
     tenant::{TenantState, TenantStatus},

@@ -1,3 +1,5 @@
+//! Tests of record expiry.
+
 use super::*;
 
 #[test]

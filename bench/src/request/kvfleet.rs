@@ -1,10 +1,11 @@
 //! Request templates for kvfleet's REST API.
 
-use std::sync::Arc;
-
 use base64::{Engine, engine::general_purpose::STANDARD};
 
-use super::{BATCH_SIZE, KEY_BYTES, Operation, Request, Slot, StringTable, Template, VALUE_BYTES, batch_body, key_names, random_values};
+use super::{
+    operation::{BATCH_SIZE, KEY_BYTES, Operation, VALUE_BYTES},
+    template::{Request, Slot, StringTable, Template, batch_body, random_values},
+};
 
 /// Number of elements per push while a list is being created.
 pub const PUSH_BATCH: usize = 1_000;
@@ -109,15 +110,5 @@ impl Template {
         let query = format!("?expires_at={at_ms}");
         let request = tenant.request(("PUT", "keys", &query), "application/octet-stream", &"v".repeat(VALUE_BYTES), true);
         Template::new(vec![request], 'x', keys, StringTable::new(random_values()), 0)
-    }
-
-    fn new(requests: Vec<Request>, letter: char, keys: usize, values: StringTable, min_body_len: usize) -> Template {
-        Template {
-            requests,
-            next: 0,
-            keys: Arc::new(StringTable::new(key_names(letter, keys))),
-            values: Arc::new(values),
-            min_body_len,
-        }
     }
 }

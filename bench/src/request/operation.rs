@@ -1,7 +1,10 @@
 //! The operations that can be benchmarked, with the data that each needs and stores.
 
-use super::{BATCH_SIZE, KEY_BYTES, VALUE_BYTES};
-
+pub const VALUE_BYTES: usize = 256;
+/// A key is one letter and seven digits.
+pub const KEY_BYTES: usize = 8;
+/// Number of puts per batch.
+pub const BATCH_SIZE: usize = 100;
 /// Maximum total number of elements in all lists of one length.
 const TOTAL_ELEMENTS: usize = 1_000_000;
 

@@ -14,7 +14,10 @@ use kvfleet_client::data::{Client, Error, PutOptions, Written};
 use kvfleet_local_cluster::wait;
 use tokio::task::JoinHandle;
 
-use super::record::{OpRecord, OpResult, Recorder, failed_write};
+use super::{
+    record::{OpRecord, OpResult, failed_write},
+    recorder::Recorder,
+};
 use crate::{
     fleet::{Consistency, Fleet},
     linearizability::{Condition, Request, Value},

@@ -1,13 +1,6 @@
-//! One operation as its client observed it, and the recorder that collects them.
+//! One operation as its client observed it.
 
-use std::{
-    collections::HashMap,
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Instant,
-};
+use std::collections::HashMap;
 
 use kvfleet_api::error::Outcome;
 use kvfleet_client::data::Error;
@@ -97,56 +90,5 @@ pub(super) fn failed_write(error: &Error) -> OpResult {
         },
         (_, Outcome::NotApplied) => OpResult::NotApplied,
         (_, Outcome::Unknown) => OpResult::Unknown,
-    }
-}
-
-/// Collects the operations of many clients, timed by one clock.
-#[derive(Clone, Debug)]
-pub struct Recorder {
-    origin: Instant,
-    records: Arc<Mutex<Vec<OpRecord>>>,
-    clients: Arc<AtomicU64>,
-}
-
-impl Default for Recorder {
-    /// Starts the clock.
-    fn default() -> Self {
-        Recorder {
-            origin: Instant::now(),
-            records: Arc::default(),
-            clients: Arc::default(),
-        }
-    }
-}
-
-impl Recorder {
-    /// Returns the nanoseconds since the recorder was created.
-    pub fn now(&self) -> u64 {
-        u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX)
-    }
-
-    /// Reserves `count` consecutive client ids and returns the first.
-    pub(super) fn allocate_client_ids(&self, count: u64) -> u64 {
-        self.clients.fetch_add(count, Ordering::Relaxed)
-    }
-
-    pub fn add(&self, record: OpRecord) {
-        self.records.lock().unwrap_or_else(PoisonError::into_inner).push(record);
-    }
-
-    /// Counts the acknowledged puts that were sent to these members at or after `since`.
-    pub fn written_since(&self, since: u64, members: &[usize]) -> usize {
-        let records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
-        let recent = records
-            .iter()
-            .filter(|record| record.invoked >= since && members.contains(&record.member));
-        recent.filter(|record| matches!(record.result, OpResult::Written { .. })).count()
-    }
-
-    /// Returns a copy of all operations so far.
-    pub fn history(&self) -> super::History {
-        super::History {
-            records: self.records.lock().unwrap_or_else(PoisonError::into_inner).clone(),
-        }
     }
 }

@@ -1,4 +1,4 @@
-/* A pod's first process: keeps its namespaces open, and reaps the processes that lose their parent inside them. */
+/* A pod's first process: keeps its namespaces open, and reaps orphaned processes. */
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/wait.h>

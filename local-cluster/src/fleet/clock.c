@@ -1,4 +1,4 @@
-/* Preloaded into a member: its clock is as many milliseconds ahead as the file named by KVFLEET_CLOCK says, at every moment. Monotonic time is not touched. */
+/* Preloaded into a member. Shifts its wall clock by the milliseconds currently stored in the file that KVFLEET_CLOCK names. Monotonic time is unchanged. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>

@@ -1,4 +1,4 @@
-/* power DIRECTORY: cuts the power of the ext4 file system that holds the directory. What its journal and its files have not written is lost. */
+/* power DIRECTORY: simulates a power cut of the ext4 file system that holds the directory. Unflushed journal and file data is lost. */
 #include <fcntl.h>
 #include <linux/types.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
-"""The examples of docs/api.md and of the Python client's README work as printed.
+"""The examples of docs/api and of the Python client's README work as printed.
 
-In: every fenced `sh` block of docs/api.md, run in order in one shell against a fresh `kvnode --dev`. Out: each curl call is answered as the page
+In: every fenced `sh` block of docs/api, run in index order in one shell against a fresh `kvnode --dev`. Out: each curl call is answered as the page
 says, and every call of the OpenAPI document has one. What the page says is:
 
 - a comment after the call that begins with a status (`# 409 …`); without one, the call must succeed;
@@ -17,7 +17,7 @@ from __future__ import annotations
 import json
 import re
 import subprocess
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import httpx
@@ -26,7 +26,7 @@ import pytest
 import member as members
 from member import ROOT, clear
 
-GUIDE = ROOT / "docs/api.md"
+GUIDE = ROOT / "docs/api"
 VARIES = {
     "used",
     "revision",
@@ -64,9 +64,10 @@ class Example:
     command: str
     status: str | None = None
     answer: str | None = None
+    page: str = ""
 
     def __str__(self) -> str:
-        return f"docs/api.md, line {self.line}: {self.command}"
+        return f"docs/api/{self.page}, line {self.line}: {self.command}"
 
 
 def examples(text: str) -> list[Example]:
@@ -131,7 +132,9 @@ def ran(tmp_path_factory):
 
 
 def run(member, directory):
-    found = examples(GUIDE.read_text())
+    pages = ["README.md", *re.findall(r"^\| \[.+?\]\((.+?)\) \|", (GUIDE / "README.md").read_text(), re.MULTILINE)]
+    assert sorted(pages) == sorted(page.name for page in GUIDE.glob("*.md")), "the index must list every page once"
+    found = [replace(example, page=page) for page in pages for example in examples((GUIDE / page).read_text())]
     script = SHELL + "".join(f"{example.command}\nkeep {number} $?\n" for number, example in enumerate(found))
     environment = {"T": member.endpoint("demo"), "TOKEN": member.tokens["demo"], "PATH": "/usr/local/bin:/usr/bin:/bin"}
     shell = subprocess.run(["bash", "-c", script], check=False, cwd=directory, env=environment, capture_output=True, text=True, timeout=300)
@@ -172,7 +175,7 @@ def test_every_call_has_a_line(ran):
         for method in methods.keys() & {"get", "put", "post", "patch", "delete"}:
             if not any(method.upper() == used and re.fullmatch(pattern, at) for used, at in shown):
                 missing.append(f"{method.upper()} {path}")
-    assert not missing, f"docs/api.md shows no curl line for: {', '.join(sorted(missing))}"
+    assert not missing, f"docs/api shows no curl line for: {', '.join(sorted(missing))}"
 
 
 def _json(text: str) -> Any:

@@ -1,4 +1,4 @@
-"""What docs/api.md promises, over plain HTTP: status, headers and problem documents. (covers row 95)
+"""What docs/api promises, over plain HTTP: status, headers and problem documents. (covers row 95)
 
 In: a member (`member.py`). Out: nothing that a client library could hide. Absent: what takes minutes or a second member, which the node's own
 tests and the proof show.
@@ -205,7 +205,7 @@ def _state(http) -> list[Any]:
 
 
 def test_every_refusal_of_the_guide_is_tried():
-    table = (ROOT / "docs/api.md").read_text().partition("\n## Errors\n")[2]
+    table = (ROOT / "docs/api/errors.md").read_text()
     rows = re.findall(r"^\| 4\d\d.*$", table, re.MULTILINE)
     codes = {code for row in rows for code in re.findall(r"errors/([a-z-]+)\.md", row)}
     assert len(codes) > 20

@@ -1,4 +1,4 @@
-# The tenants of a cluster without Kubernetes: the fields of a Tenant resource. What is left out has its default (docs/api.md, Limits).
+# The tenants of a cluster without Kubernetes: the fields of a Tenant resource. What is left out has its default (docs/api/limits.md).
 tenants:
   - name: acme
   - name: small

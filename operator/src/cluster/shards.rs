@@ -79,31 +79,17 @@ impl Shards {
         let shards = self.fetch(context, cluster, count).await;
         let (mut results, mut parts) = (Vec::new(), Vec::new());
         let mut rolling = None;
-        for (mut observed, state) in shards.into_iter().zip(&mut self.states) {
+        for (observed, state) in shards.into_iter().zip(&mut self.states) {
             state.written.clone_from(&self.written);
-            for other in &mut observed.siblings {
-                other.is_rolling = rolling == Some(other.shard);
-            }
-            let validated = validate(&observed, &context.config).and_then(|validated| or_last_good(validated, &observed));
-            let built = validated.map(|validated| (build(&validated), validated));
-            let hash = built.as_ref().ok().map(|(objects, _)| objects.spec_hash.clone());
-            let mut outcome = Box::pin(apply(context, &mut observed, built, state)).await;
-            if hash.is_some_and(|hash| is_rolling(&observed, &hash)) {
-                rolling.get_or_insert(observed.shard);
-            }
-            outcome.error = outcome
-                .error
-                .take()
-                .or_else(|| count::mismatch(&observed, outcome.step.as_ref(), count));
-            let status = report(context, &mut observed, &mut outcome, state).await;
+            let result = reconcile_shard(context, observed, state, count, &mut rolling).await;
             self.written = state.written.take();
-            let is_available = is_true(&status.conditions, ConditionType::AVAILABLE, cluster.metadata.generation);
-            state.is_added = !is_available && (state.is_added || is_added(&observed));
+            let is_available = is_true(&result.status.conditions, ConditionType::AVAILABLE, cluster.metadata.generation);
+            state.is_added = !is_available && (state.is_added || is_added(&result.observed));
             parts.push(ShardPart {
-                status: status.clone(),
+                status: result.status.clone(),
                 is_added: state.is_added,
             });
-            results.push(ShardResult { observed, outcome, status });
+            results.push(result);
         }
         let status = merge(&parts, &before, cluster.spec.replicas, &Time(Timestamp::now()));
         if status != self.status(cluster) {
@@ -128,6 +114,37 @@ impl Shards {
         link_siblings(&mut shards);
         shards
     }
+}
+
+/// Reconciles one of `count` shards. `rolling` is the first shard that was found to be rolling out in this reconcile.
+async fn reconcile_shard(
+    context: &Context,
+    mut observed: Observed,
+    state: &mut ReconcileState,
+    count: u32,
+    rolling: &mut Option<u32>,
+) -> ShardResult {
+    // 1. Observe. All shards were fetched together, so only the effect of the earlier shards is missing.
+    for other in &mut observed.siblings {
+        other.is_rolling = *rolling == Some(other.shard);
+    }
+    // 2. Validate.
+    let validated = validate(&observed, &context.config).and_then(|validated| or_last_good(validated, &observed));
+    // 3. Build.
+    let built = validated.map(|validated| (build(&validated), validated));
+    let hash = built.as_ref().ok().map(|(objects, _)| objects.spec_hash.clone());
+    // 4. Apply.
+    let mut outcome = Box::pin(apply(context, &mut observed, built, state)).await;
+    if hash.is_some_and(|hash| is_rolling(&observed, &hash)) {
+        rolling.get_or_insert(observed.shard);
+    }
+    // 5. Status.
+    outcome.error = outcome
+        .error
+        .take()
+        .or_else(|| count::mismatch(&observed, outcome.step.as_ref(), count));
+    let status = report(context, &mut observed, &mut outcome, state).await;
+    ShardResult { observed, outcome, status }
 }
 
 /// Gives each shard the state of the others, and the cluster id, which shard 0 determines.

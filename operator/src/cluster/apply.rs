@@ -22,7 +22,7 @@ use super::{
     outcome::Outcome,
     plan::{input::PlanInput, next_steps},
     reconcile_state::ReconcileState,
-    runnable,
+    runnable, stop_all,
     validate::{Validated, check_tenancy, check_window, default_image},
 };
 use crate::{error::Error, runtime::context::Context};
@@ -148,10 +148,7 @@ async fn report_upgrade(context: &Context, validated: &Validated, observed: &Obs
     if !is_newer || std::mem::replace(&mut state.upgrade_reported, true) {
         return;
     }
-    let note = format!(
-        "the operator's default image is {default}, but the members run {}: set spec.image.tag to upgrade",
-        validated.image
-    );
+    let note = stop_all::upgrade_note(observed, &validated.image, &default);
     let cluster = observed.cluster.as_ref();
     context.event(cluster, EventType::Normal, "UpgradeAvailable", "Upgrade", note).await;
 }

@@ -30,6 +30,15 @@ pub fn kept_image(observed: &Observed, desired: &str) -> Option<String> {
     (observed.members.len() > 1 && !release_0_1::is_image(observed, desired)).then(|| in_use.to_owned())
 }
 
+/// Returns the message of the `UpgradeAvailable` event.
+pub fn upgrade_note(observed: &Observed, running: &str, default: &str) -> String {
+    let note = format!("the operator's default image is {default}, but the members run {running}: set spec.image.tag to upgrade");
+    match kept_image(observed, default) {
+        Some(_) => format!("{note}. Members of kvnode 0.1.0 must also all stop once: {STOP_INSTRUCTIONS}"),
+        None => note,
+    }
+}
+
 /// Resets the fields that 0.1.0 rejects or ignores, and returns their names.
 pub fn restrict(observed: &Observed, image: &str, spec: &mut KvClusterSpec, settings: &mut Settings) -> Vec<&'static str> {
     // An unknown key in the configuration file keeps 0.1.0 from starting.

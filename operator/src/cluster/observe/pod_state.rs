@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod, PodCondit
 
 /// The kubelet writes both compared timestamps with a resolution of one second.
 const TIMESTAMP_TOLERANCE_SECONDS: i64 = 1;
+const PULL_FAILURE: &str = "cannot be pulled (ImagePullBackOff)";
 
 /// The startup state of a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +19,10 @@ pub enum PodState {
 }
 
 impl PodState {
+    pub fn is_pull_failure(&self) -> bool {
+        matches!(self, PodState::Blocked(cause) if cause.contains(PULL_FAILURE))
+    }
+
     pub fn of(pod: &Pod) -> Self {
         let Some(status) = &pod.status else { return PodState::Starting };
         if status.phase.as_deref() == Some("Failed") {
@@ -85,10 +90,7 @@ fn waiting_reason(container: &ContainerStatus) -> Option<String> {
         "ErrImagePull" | "ImagePullBackOff" | "ImageInspectError" | "RegistryUnavailable" => {
             let cause = message.split_once("ErrImagePull: ").map_or(message, |(_, cause)| cause);
             let cause = if cause.starts_with("Back-off") { "" } else { cause };
-            Some(join([
-                Some(&format!("its image {} cannot be pulled (ImagePullBackOff)", container.image)),
-                Some(cause),
-            ]))
+            Some(join([Some(&format!("its image {} {PULL_FAILURE}", container.image)), Some(cause)]))
         }
         "CrashLoopBackOff" => {
             let last = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());

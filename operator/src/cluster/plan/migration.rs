@@ -46,11 +46,13 @@ pub(super) fn advance(observed: &Observed, desired: &Template, rollout: &mut Rol
 
 /// Returns the reason why a 0.1.0 image cannot be rolled out, if a newer one has run since.
 pub(super) fn rejection(images: &[KnownImage], image: &str) -> Option<String> {
-    let newer = images.last().filter(|last| last.highest_level > LEVEL && last.image != image)?;
+    let newer = &images
+        .last()
+        .filter(|last| last.highest_level > LEVEL && last.image != image)?
+        .image;
     Some(format!(
-        "the image {image} is not rolled out: it is kvnode 0.1.0, which cannot open the data that {} has migrated. Set spec.image to \
-             that version or a newer one",
-        newer.image
+        "the image {image} is not rolled out: it is kvnode 0.1.0, which cannot open the data that {newer} has migrated. Set spec.image \
+         to {newer} or a newer version"
     ))
 }
 

@@ -24,6 +24,7 @@ pub(super) struct MaintenanceState {
     missing_claims: Vec<String>,
     is_any_pod_ready: bool,
     is_any_pod_blocked: bool,
+    has_pull_failure: bool,
     has_error: bool,
     rebuilding: Option<String>,
     rebuild_rejection: Option<String>,
@@ -41,6 +42,11 @@ impl MaintenanceState {
             missing_claims: hibernation::missing_claims(observed),
             is_any_pod_ready: observed.members.iter().any(Member::is_pod_ready),
             is_any_pod_blocked: !outcome.blockers.is_empty(),
+            has_pull_failure: observed
+                .members
+                .iter()
+                .flat_map(|member| &member.pod_info)
+                .any(|pod| pod.state.is_pull_failure()),
             has_error: outcome.error.as_ref().is_some_and(|error| !error.is_pending()),
             rebuilding: match &outcome.step {
                 Some(Step::Rebuild(action)) => Some(action.to_string()),
@@ -118,9 +124,12 @@ impl MaintenanceState {
             },
         }
         if available.reason == Reason::QUORUM_LOST {
-            available
-                .message
-                .push_str("; if a majority is permanently lost, use spec.rebuild to recover from the survivors");
+            available.message.push_str(match self.has_pull_failure {
+                true => {
+                    "; an image cannot be pulled, which loses no data: fix the image or the registry access instead of using spec.rebuild"
+                }
+                false => "; if a majority is permanently lost, use spec.rebuild to recover from the survivors",
+            });
         }
         match &self.rebuild_rejection {
             Some(rebuild_rejection) if degraded.status == ConditionStatus::True => {

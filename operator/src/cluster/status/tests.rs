@@ -1,3 +1,5 @@
+//! Tests of the status that a reconcile composes.
+
 use std::sync::Arc;
 
 use kvfleet_api::admin::{MemberReport, MemberState, Role};
@@ -6,7 +8,7 @@ use kvfleet_crds::conditions::{Reason, find};
 use super::*;
 use crate::cluster::{
     fixtures::{config, observed, pod, report},
-    observe::{Member, PodInfo, PollError, blockers::PodBlocker, members::is_level_raise_pending},
+    observe::{Member, PodInfo, PollError, blockers::PodBlocker, members::is_level_raise_pending, pod_state::PodState},
     outcome::STATUS_GRACE_PERIOD,
     plan::{
         membership::{Action, ChangeCause, MemberChange},
@@ -156,6 +158,20 @@ fn lasting_quorum_loss_sets_stalled() {
     let stalled = find(&later.conditions, ConditionType::STALLED).unwrap();
     assert_eq!(stalled.reason, "QuorumLost");
     assert!(stalled.message.contains("prod-s0-1, prod-s0-2 are missing") && stalled.message.contains("spec.rebuild"));
+}
+
+#[test]
+fn rebuild_is_not_advised_while_an_image_cannot_be_pulled() {
+    for (reason, advice) in [("ErrImagePull", "fix the image"), ("CrashLoopBackOff", "use spec.rebuild")] {
+        let mut case = healthy();
+        let waiting = serde_json::json!({"status": {"containerStatuses": [{"state": {"waiting": {"reason": reason}}}]}});
+        let state = PodState::of(&serde_json::from_value(waiting).unwrap());
+        case.pods().for_each(|pod| (pod.ready, pod.state) = (false, state.clone()));
+        (0..3).for_each(|ordinal| case.time_out(ordinal));
+        let message = case.message(ConditionType::AVAILABLE);
+        assert!(message.contains(advice), "{message}");
+        assert_eq!(message.contains("use spec.rebuild"), reason == "CrashLoopBackOff", "{message}");
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests with members of release 0.1.0: the takeover from its operator, and the upgrade that stops all members.
 
 use super::*;
-use crate::cluster::observe::release_0_1::ANNOTATION_COPY;
+use crate::cluster::{observe::release_0_1::ANNOTATION_COPY, stop_all::upgrade_note};
 
 const OLD: &str = "0.1.0";
 const COPY: &str = "copy";
@@ -215,6 +215,11 @@ fn one_migrated_member_prevents_rollback() {
     sim.down.clear();
     sim.converge();
     sim.assert_status("RolloutStuck: the image example.org/kvnode:0.1.0 is not rolled out");
+    assert!(
+        sim.ready_text().contains("Set spec.image to example.org/kvnode:2 or"),
+        "{}",
+        sim.ready_text()
+    );
     assert_eq!(sim.tags(), ["2"; 3]);
 }
 
@@ -282,5 +287,18 @@ fn releases_never_mix_under_random_faults() {
             }
             sim.reconcile(rng.usize(..12));
         }
+    }
+}
+
+#[test]
+fn upgrade_note_mentions_hibernation_only_if_it_is_needed() {
+    for (sim, needs_stop) in [
+        (Simulator::running_0_1(3), true),
+        (Simulator::running_0_1(1), false),
+        (Simulator::running(3), false),
+    ] {
+        let note = upgrade_note(&sim.observe(), &image(sim.tags()[0]), &image("2"));
+        assert!(note.contains("set spec.image.tag"), "{note}");
+        assert_eq!(note.contains("spec.maintenance.hibernated"), needs_stop, "{note}");
     }
 }

@@ -60,7 +60,7 @@ mod tests {
     use crate::cluster::fixtures::config;
 
     #[test]
-    fn the_binding_is_the_one_that_the_chart_allows() {
+    fn binding_matches_chart_policy() {
         insta::assert_yaml_snapshot!(role_binding(NAMESPACE_BINDING_TENANTS, "apps", None, &config()));
     }
 }

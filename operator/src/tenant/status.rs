@@ -197,7 +197,7 @@ fn keep_first_unavailable_message(old: &[Condition], new: &mut [Condition]) {
 
 fn accepted(report: &StatusReport) -> Observation {
     let (status, reason, message) = match &report.acceptance {
-        Acceptance::Accepted => (ConditionStatus::True, Reason::ACCEPTED, "the cluster takes the tenant".to_owned()),
+        Acceptance::Accepted => (ConditionStatus::True, Reason::ACCEPTED, "the cluster accepts the tenant".to_owned()),
         Acceptance::Rejected(rejection) => (ConditionStatus::False, rejection.reason, rejection.message.clone()),
         Acceptance::Unknown(cause) => (ConditionStatus::Unknown, Reason::CLUSTER_UNAVAILABLE, unavailable(cause)),
         Acceptance::Hibernated => (ConditionStatus::Unknown, Reason::CLUSTER_HIBERNATED, hibernated()),

@@ -18,13 +18,13 @@ fn hash(spec: &str) -> String {
 
 /// covers row 71
 #[test]
-fn the_smallest_cluster() {
-    insta::assert_yaml_snapshot!("the_smallest_cluster", build(&validated(SMALL)));
+fn minimal_spec_builds_expected_objects() {
+    insta::assert_yaml_snapshot!(build(&validated(SMALL)));
 }
 
 /// covers row 118
 #[test]
-fn a_cluster_with_everything_set() {
+fn full_spec_builds_expected_objects() {
     let spec = "
   replicas: 5
   image: {repository: mine/kvnode, tag: '2', pullPolicy: Always, pullSecrets: [{name: registry}]}
@@ -39,7 +39,7 @@ fn a_cluster_with_everything_set() {
   service: {type: LoadBalancer, annotations: {lb: internal}}
   replication: {heartbeatInterval: 100ms, electionTimeout: 1s, maxBatch: 64, compressAbove: 64Ki}
   logging: {level: debug, format: text}";
-    insta::assert_yaml_snapshot!("a_cluster_with_everything_set", build(&validated(spec)));
+    insta::assert_yaml_snapshot!(build(&validated(spec)));
 }
 
 #[test]

@@ -27,8 +27,8 @@ pub fn rejection(error: &Error, limits: &TenantLimits) -> Option<TenantRejection
     (!fields.is_empty()).then(|| TenantRejection {
         reason: Reason::INVALID_SPEC,
         message: format!(
-            "the members run kvnode 0.1.0, which cannot obey {}: leave that out of the Tenant and of the cluster's tenancy, or upgrade the \
-             members",
+            "the members run kvnode 0.1.0, which does not support {}: remove that from the Tenant and from the cluster's tenancy, or \
+             upgrade the members",
             fields.join(", ")
         ),
     })

@@ -111,7 +111,7 @@ fn lagging_member_is_named() {
 }
 
 #[test]
-fn the_whole_status_of_a_tenant_that_is_ready() {
+fn ready_tenant_has_expected_status() {
     insta::assert_yaml_snapshot!(build_status(&tenant(None), &ready_report(), &time("2026-01-01T00:00:00Z")));
 }
 

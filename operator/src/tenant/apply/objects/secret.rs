@@ -83,7 +83,7 @@ mod tests {
         "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEIJ1hsZ3v/VpguoRK9JLsLMREScVpezJpGXA7rAMcrn9g\n-----END PRIVATE KEY-----\n";
 
     #[test]
-    fn the_secret_holds_what_a_program_needs_and_no_key() {
+    fn secret_has_credentials_and_no_private_key() {
         let stored = TenantStatus {
             name: "shop".to_owned(),
             id: 7,

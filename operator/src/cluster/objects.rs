@@ -64,7 +64,6 @@ pub fn build(validated: &Validated) -> Objects {
 }
 
 #[cfg(test)]
-#[path = "objects/tests.rs"]
 mod tests;
 
 #[cfg(test)]

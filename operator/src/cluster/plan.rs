@@ -290,5 +290,4 @@ fn pod_names(members: &[MemberRef]) -> String {
 }
 
 #[cfg(test)]
-#[path = "plan/tests.rs"]
 mod tests;

@@ -160,7 +160,6 @@ fn compose_with_grace(observed: &Observed, outcome: &mut Outcome, state: &mut Re
 }
 
 #[cfg(test)]
-#[path = "status/tests.rs"]
 mod tests;
 
 #[cfg(test)]

@@ -513,5 +513,4 @@ fn binding_owners(context: &Context, validated: &Validated) -> Vec<OwnerReferenc
 }
 
 #[cfg(test)]
-#[path = "secrets/tests.rs"]
 mod tests;

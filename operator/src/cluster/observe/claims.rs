@@ -173,5 +173,4 @@ fn foreign_error(claim: &Claim, known_id: Option<&str>) -> Error {
 }
 
 #[cfg(test)]
-#[path = "claims/tests.rs"]
 mod tests;

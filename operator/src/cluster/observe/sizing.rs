@@ -109,5 +109,4 @@ pub fn ordinal(names: &ClusterNames, pod: &str) -> Option<u32> {
 }
 
 #[cfg(test)]
-#[path = "sizing/tests.rs"]
 mod tests;

@@ -188,5 +188,4 @@ fn first_term(term: u64) -> u64 {
 }
 
 #[cfg(test)]
-#[path = "rebuild/tests.rs"]
 mod tests;

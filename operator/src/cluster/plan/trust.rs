@@ -153,5 +153,4 @@ impl Leaf {
 }
 
 #[cfg(test)]
-#[path = "trust/tests.rs"]
 mod tests;

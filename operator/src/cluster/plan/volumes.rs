@@ -11,5 +11,4 @@ pub mod loss;
 pub use self::action::Action;
 
 #[cfg(test)]
-#[path = "volumes/tests.rs"]
 mod tests;

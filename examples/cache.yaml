@@ -1,6 +1,6 @@
-# A cache: data in the memory of three members, and a tenant that makes room by itself.
+# A cache: three members with the memory engine, and a tenant that evicts records at its quota.
 #
-# The loss of one pod loses no record. When all pods are lost at once, the cluster begins again, empty, with a Warning event DataLost.
+# Losing one pod loses no record. If all pods are lost at once, the cluster restarts empty, with the Warning event DataLost.
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
@@ -9,7 +9,7 @@ spec:
   replicas: 3
   storage:
     engine: memory
-    # It counts to the memory of each pod, with 512Mi for the process.
+    # Each pod requests this much memory, plus 512Mi for the process.
     size: 2Gi
 ---
 apiVersion: kvfleet.dev/v1alpha1
@@ -23,5 +23,5 @@ spec:
     storage: 512Mi
   ttl:
     default: 1h
-  # A write above the quota removes the records that were used least recently.
+  # A write above the quota evicts the least recently used records.
   eviction: LeastRecentlyUsed

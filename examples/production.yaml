@@ -1,5 +1,5 @@
-# A store to depend on: five members, so that two may fail at once, spread over zones, on a class of disk chosen for it, and protected
-# from deletion. Change the StorageClass and the sizes to your own.
+# A production cluster: five members that tolerate two failures, spread over zones and protected from deletion. Adjust the StorageClass
+# and the sizes.
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
@@ -18,7 +18,7 @@ spec:
       memory: 1Gi
     limits:
       memory: 2Gi
-  # Never two members on one node. Zones are used where there are any.
+  # Members never share a node, and prefer different zones.
   spread: Required
   tolerations:
   - key: dedicated

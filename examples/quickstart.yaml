@@ -1,4 +1,4 @@
-# The smallest useful setting: a store of three members, and one tenant in it.
+# A minimal setup: a cluster of three members with one tenant.
 #
 #   kubectl apply -f examples/quickstart.yaml
 #   kubectl wait --for=condition=Ready kvcluster/demo tenant/acme --timeout=60s

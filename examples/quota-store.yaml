@@ -1,7 +1,7 @@
 # A store of small objects under strict limits: keys of at most 32 characters, values of at most 16 KiB, and a quota.
 #
-# A longer key is refused with 400, a larger value with 413 while it is still streaming in, and a write that would pass the quota with
-# 403; nothing of it is kept.
+# A longer key is rejected with 400, a larger value with 413 during the upload, and a write that would exceed the quota with 403.
+# A rejected write stores nothing.
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
@@ -11,7 +11,7 @@ spec:
   storage:
     size: 5Gi
   tenancy:
-    # Tenants that ask for nothing get this, and none can ask for more.
+    # Defaults apply to fields that a Tenant omits. No Tenant can exceed the ceilings.
     defaults:
       quota:
         storage: 256Mi

@@ -1,10 +1,10 @@
 apiVersion: v2
 name: kvfleet
-description: A multi-tenant key-value service on Kubernetes, from two manifests.
+description: An operator for a multi-tenant, Raft-replicated key-value store.
 type: application
 version: 0.3.0
-# The tag of the images when the values name none. A release writes its number here; in a checkout it is what `make images` builds.
+# The default image tag. A release sets it to its version. In a checkout it is the tag that `make images` builds.
 appVersion: dev
-# ValidatingAdmissionPolicy and the quantity functions of CEL.
+# Required for ValidatingAdmissionPolicy and the CEL quantity functions.
 kubeVersion: ">=1.30.0-0"
 keywords: [key-value, database, raft, operator]

@@ -1,4 +1,4 @@
--- The health of a KvCluster or a Tenant, for Argo CD. docs/operations/status.md says how to install it.
+-- Argo CD health check for KvClusters and Tenants. See docs/operations/status.md for the installation.
 local status = obj.status or {}
 local conditions = {}
 for _, condition in ipairs(status.conditions or {}) do

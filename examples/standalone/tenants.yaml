@@ -1,4 +1,4 @@
-# The tenants of a cluster without Kubernetes: the fields of a Tenant resource. What is left out has its default (docs/api/limits.md).
+# Tenants of a cluster without Kubernetes, with the fields of the Tenant resource. Omitted fields have their defaults (docs/api/limits.md).
 tenants:
   - name: acme
   - name: small

@@ -9,42 +9,42 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: No kvfleet operator is active.
-      description: Clusters serve and fail over, but nothing is repaired and the other alerts are silent. Look at the operator's pods.
+      description: Clusters serve and fail over, but nothing is repaired and the other alerts are silent. Check the operator's pods.
   - alert: KvfleetOperatorLate
     expr: kvfleet_operator_objects_late > 0
     for: 5m
     labels: {severity: warning}
     annotations:
       summary: The operator is late for {{ $value }} objects of kind {{ $labels.kind }}.
-      description: Their status may be old. The operator's log names them.
+      description: Their status may be stale. The operator's log names them.
   - alert: KvfleetClusterUnavailable
     expr: max by (namespace, name) (kvfleet_cluster_condition{type="Available", status="False", reason!~"Hibernated|Waking|NotFormed"}) == 1
     for: 1m
     labels: {severity: critical}
     annotations:
       summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} has no quorum.
-      description: Its condition Available says which members are missing.
+      description: Its Available condition names the missing members.
   - alert: KvfleetClusterUnreachable
     expr: max by (namespace, name) (kvfleet_cluster_condition{type="Available", status="Unknown"}) == 1
     for: 5m
     labels: {severity: warning}
     annotations:
       summary: The operator cannot ask the members of KvCluster {{ $labels.namespace }}/{{ $labels.name }}.
-      description: They may still serve. The condition Available says what is in the way.
+      description: They may still be serving. The Available condition gives the cause.
   - alert: KvfleetClusterDegraded
     expr: max by (namespace, name) (kvfleet_cluster_condition{type="Degraded", status="True", reason!="MemberFenced"}) == 1
     for: 5m
     labels: {severity: warning}
     annotations:
       summary: KvCluster {{ $labels.namespace }}/{{ $labels.name }} is degraded.
-      description: Its condition Degraded says what is wrong and what to change.
+      description: Its Degraded condition gives the cause and the remedy.
   - alert: KvfleetTenantNotReady
     expr: max by (namespace, name) (kvfleet_tenant_ready) == 0 unless on (namespace, name) kvfleet_tenant_cluster_on_hold
     for: 15m
     labels: {severity: warning}
     annotations:
       summary: Tenant {{ $labels.namespace }}/{{ $labels.name }} is not ready.
-      description: Its condition Ready says why.
+      description: Its Ready condition gives the cause.
   - alert: KvfleetTenantNearQuota
     expr: >-
       max by (namespace, name) (kvfleet_tenant_used_bytes / (kvfleet_tenant_quota_bytes > 0)) > 0.9
@@ -53,4 +53,4 @@ groups:
     labels: {severity: info}
     annotations:
       summary: Tenant {{ $labels.namespace }}/{{ $labels.name }} uses {{ $value | humanizePercentage }} of its storage quota.
-      description: At the quota its writes are refused. Raise quota.storage, or delete records.
+      description: At the quota, its writes are rejected. Raise quota.storage, or delete records.

@@ -1,4 +1,4 @@
-{{- /* The whole milliseconds of a duration that matches the schema, such as 1m30s or 1.5m. */}}
+{{- /* Converts a duration that matches the schema, such as 1m30s or 1.5m, to whole milliseconds. */}}
 {{- define "kvfleet.milliseconds" -}}
 {{- $factors := dict "w" 604800000 "d" 86400000 "h" 3600000 "m" 60000 "s" 1000 "ms" 1 }}
 {{- $total := 0.0 }}

@@ -1,4 +1,4 @@
-{{/* The name of the operator's objects: the release's, with the chart's where that is not in it already. */}}
+{{/* The name of the operator's objects: the release name, plus the chart name unless it already contains that. */}}
 {{- define "kvfleet.name" -}}
 {{- $chart := .Values.nameOverride | default .Chart.Name -}}
 {{- $name := contains $chart .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name $chart) -}}
@@ -13,12 +13,12 @@
 {{ .Values.serviceAccount.name | default (include "kvfleet.name" .) }}
 {{- end }}
 
-{{/* The operator's account as the API server names it, for the admission policies. */}}
+{{/* The API server's username of the operator's ServiceAccount, for the admission policies. */}}
 {{- define "kvfleet.username" -}}
 system:serviceaccount:{{ include "kvfleet.namespace" . }}:{{ include "kvfleet.account" . }}
 {{- end }}
 
-{{/* No value changes the name here: the members' NetworkPolicy admits the operator by it. */}}
+{{/* The name label is fixed, because the members' NetworkPolicy selects the operator by it. */}}
 {{- define "kvfleet.selector" -}}
 app.kubernetes.io/name: kvfleet-operator
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
@@ -31,12 +31,12 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 
-{{/* A scalar as text. Helm reads the numbers of a values file as floats, and would print 20261225 as 2.0261225e+07. */}}
+{{/* Formats a scalar. Helm reads the numbers of a values file as floats, and would print 20261225 as 2.0261225e+07. */}}
 {{- define "kvfleet.text" -}}
 {{ if kindIs "float64" . }}{{ int64 . }}{{ else if not (kindIs "invalid" .) }}{{ . }}{{ end }}
 {{- end }}
 
-{{/* A map as YAML whose values are all strings, as Kubernetes requires of labels and annotations. */}}
+{{/* Formats a map as YAML with string values, as Kubernetes requires for labels and annotations. */}}
 {{- define "kvfleet.texts" -}}
 {{- $texts := dict -}}
 {{- range $key, $value := . -}}
@@ -45,7 +45,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ toYaml $texts }}
 {{- end }}
 
-{{/* The labels and annotations of an object. Takes root, and optionally labels and annotations of its own. */}}
+{{/* The labels and annotations of an object. Takes root, and optionally additional labels and annotations. */}}
 {{- define "kvfleet.metadata" -}}
 labels:
   {{- merge (include "kvfleet.labels" .root | fromYaml) (.labels | default dict) .root.Values.commonLabels | include "kvfleet.texts" | nindent 2 }}
@@ -55,7 +55,7 @@ annotations:
 {{- end }}
 {{- end }}
 
-{{/* The same with the name and the namespace of the operator. Takes a suffix for the name too. */}}
+{{/* Like kvfleet.metadata, plus the operator's name and namespace. Also takes a suffix for the name. */}}
 {{- define "kvfleet.named" -}}
 name: {{ include "kvfleet.name" .root }}{{ .suffix | default "" }}
 namespace: {{ include "kvfleet.namespace" .root | quote }}
@@ -66,7 +66,7 @@ namespace: {{ include "kvfleet.namespace" .root | quote }}
 {{ include "kvfleet.metadata" (dict "root" . "annotations" (.Values.crds.keep | ternary (dict "helm.sh/resource-policy" "keep") dict)) }}
 {{- end }}
 
-{{/* Takes root and image. As in container engines, a first part with a dot or a port, or `localhost`, is a registry. */}}
+{{/* An image reference. Takes root and image. As in container engines, a first component with a dot or a port, or `localhost`, is a registry. */}}
 {{- define "kvfleet.image" -}}
 {{- $repository := .image.repository -}}
 {{- with .root.Values.global.imageRegistry | default .image.registry -}}

@@ -1,6 +1,6 @@
-{{/* What the pods of the operator, of the hook and of the test have in common. */}}
+{{/* Shared parts of the operator, hook and test pods. */}}
 
-{{/* Takes root and the pod's application label, which no value replaces. */}}
+{{/* Takes root and the pod's application label, which values cannot override. */}}
 {{- define "kvfleet.podLabels" -}}
 {{- $own := dict "app.kubernetes.io/name" .application "app.kubernetes.io/instance" .root.Release.Name -}}
 {{ merge $own .root.Values.podLabels .root.Values.commonLabels | include "kvfleet.texts" }}
@@ -62,7 +62,7 @@ env:
       fieldPath: {{ $field }}
 {{- end }}
 {{- $settings := include "kvfleet.settings" . | fromYaml }}
-{{- /* Server-side apply refuses a name twice. */}}
+{{- /* Server-side apply rejects duplicate names. */}}
 {{- range .Values.extraEnv }}
 {{- $_ := unset $settings .name }}
 {{- end }}
@@ -81,7 +81,7 @@ env:
 {{- end }}
 {{- end }}
 
-{{/* The operator's settings. An empty one is left out. */}}
+{{/* The operator's environment variables. Empty ones are omitted. */}}
 {{- define "kvfleet.settings" -}}
 KVFLEET_LEASE_NAME: {{ include "kvfleet.name" . | quote }}
 KVFLEET_LEASE_DURATION: {{ .Values.leaderElection.leaseDuration | quote }}

@@ -1,4 +1,4 @@
-{{- /* Values that cannot work together. */}}
+{{- /* Rejects conflicting values. */}}
 {{- if not (or .Values.createGlobalResources .Values.watchNamespaces) }}
 {{- fail "createGlobalResources: false is for a further release, which must not work in all namespaces: list its own in watchNamespaces" }}
 {{- end }}
@@ -15,7 +15,7 @@
 {{- if or (lt $lease 2000) (gt $lease 300000) (mod $lease 1000) }}
 {{- fail "leaderElection.leaseDuration must be a whole number of seconds from 2s to 5m" }}
 {{- end }}
-{{- /* Values with which no pod can run. */}}
+{{- /* Rejects values with which no pod can run. */}}
 {{- range $field, $image := dict "image" .Values.image "node.image" .Values.node.image }}
 {{- if not (regexMatch "^([a-zA-Z0-9][-a-zA-Z0-9.]*(:[0-9]+)?/|\\[[0-9a-fA-F:]+\\](:[0-9]+)?/)?[a-z0-9]+(([./]|__?|-+)[a-z0-9]+)*(@sha256)?$" $image.repository) }}
 {{- fail (printf "%s.repository is %q: write the repository alone, in lower case and without a scheme; a tag goes into %s.tag, and a digest into %s.digest" $field $image.repository $field $field) }}

@@ -38,7 +38,7 @@ spec:
       {{- with .Values.topologySpreadConstraints }}
       {{- toYaml . | nindent 6 }}
       {{- else }}
-      {{- /* Nodes are kept apart by affinity: the scheduler ignores all constraints on a node that lacks the key of one. */}}
+      {{- /* Anti-affinity spreads over nodes, because the scheduler ignores all constraints on a node that lacks the key of one. */}}
       - topologyKey: topology.kubernetes.io/zone
         maxSkew: 1
         whenUnsatisfiable: ScheduleAnyway

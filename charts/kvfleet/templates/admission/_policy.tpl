@@ -1,4 +1,4 @@
-{{/* A policy's binding, and the policy up to the first field of its spec. Takes root and name; with a paramKind also notFound. */}}
+{{/* Renders a binding and its policy, up to `spec:`. Takes root and name, and notFound if the policy has a paramKind. */}}
 {{- define "kvfleet.policy" -}}
 {{- $name := printf "%s-%s" (include "kvfleet.name" .root) .name -}}
 ---
@@ -24,7 +24,7 @@ metadata:
 spec:
 {{- end }}
 
-{{/* The same for a policy on every write of the operator's account. Takes root, name and resources: lists by API group. */}}
+{{/* Like kvfleet.policy, matching every write by the operator's account. Takes root, name and resources (lists by API group). */}}
 {{- define "kvfleet.bound" -}}
 {{ include "kvfleet.policy" . }}
   failurePolicy: Fail
@@ -41,16 +41,17 @@ spec:
     expression: request.userInfo.username == {{ include "kvfleet.username" .root | quote }}
 {{- end }}
 
-{{/* CEL: the labels that say whose a pod or a claim is are unchanged. The others may come from `inheritedMetadata`. */}}
+{{/* CEL: the identity labels of a pod or claim are unchanged. Other labels may come from `inheritedMetadata`. */}}
 {{- define "kvfleet.keepsIdentity" -}}
 ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'kvfleet.dev/shard', 'kvfleet.dev/cluster-id']
 .all(key, object.metadata.?labels[?key] == oldObject.metadata.?labels[?key])
 {{- end }}
 
 {{/*
-The API server looks for a policy's parameter before it evaluates conditions, so a policy that needs a KvCluster or a Tenant cannot be limited
-to the operator's account, and would refuse a restore that has not reached them yet. Such policies skip objects with one of these labels. The
-operator adds the first after it has created an object, so backups have it; Velero adds the second. The operator may create nothing with either.
+The API server resolves a policy's parameter before it evaluates conditions. A policy that needs a KvCluster or a Tenant therefore cannot be
+limited to the operator's account, and would reject a restore that has not reached them yet. Such policies skip objects with one of these
+labels. The operator adds the first after it creates an object, so backups have it. Velero adds the second. The operator may not create an
+object with either.
 */}}
 {{- define "kvfleet.restoreLabels" -}}
 ["kvfleet.dev/admitted", "velero.io/restore-name"]

@@ -1,7 +1,7 @@
 {{- if and .Values.admissionPolicies.enabled (not .Values.watchNamespaces) }}
 {{- /*
-The operator may create RoleBindings. These policies bound what it can do with that: its account writes nothing but the two bindings
-of its own account to kvfleet-namespace, and each of them only where its reason is: a KvCluster, or a Tenant.
+The operator can create RoleBindings. These policies restrict it to two bindings of its own account to kvfleet-namespace, one in namespaces
+with a KvCluster and one in namespaces with a Tenant.
 */}}
 {{ include "kvfleet.policy" (dict "root" $ "name" "bindings") }}
   failurePolicy: Fail
@@ -33,8 +33,8 @@ of its own account to kvfleet-namespace, and each of them only where its reason 
 {{- range $binding, $kind := dict "kvfleet-clusters" "KvCluster" "kvfleet-tenants" "Tenant" }}
 
 {{- /*
-Selected by name and not by a condition on the account: the API server looks for the parameter before it evaluates conditions, and
-would refuse everyone's bindings. Deletion is not matched, so that a namespace can go.
+Matches by name, not by account: the API server resolves the parameter before it evaluates conditions, and would reject everyone's bindings.
+Deletion is not matched, so that a namespace can be deleted.
 */}}
 {{ include "kvfleet.policy" (dict "root" $ "name" (print "bindings-" (lower $kind)) "notFound" "Deny") }}
   failurePolicy: Fail

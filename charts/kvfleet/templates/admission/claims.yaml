@@ -1,6 +1,6 @@
 {{- if .Values.admissionPolicies.enabled }}
 {{- /*
-The operator marks, expands and deletes the volume claims of members, and no others: a copy with the same labels has another name.
+The operator may annotate, expand and delete only the members' volume claims. A copy with the same labels has another name.
 */}}
 {{ include "kvfleet.policy" (dict "root" $ "name" "claims") }}
   failurePolicy: Fail

@@ -1,7 +1,7 @@
 {{- if and .Values.admissionPolicies.enabled .Values.createGlobalResources }}
 {{- /*
-`spec.deletionProtection` of a KvCluster. The second policy is for its namespace, whose deletion would take the KvCluster and, with the
-claims, the data.
+Enforces `spec.deletionProtection` of a KvCluster. The second policy protects its namespace, whose deletion would remove the KvCluster and
+its claims.
 */}}
 {{ include "kvfleet.policy" (dict "root" $ "name" "deletion") }}
   failurePolicy: Fail

@@ -1,7 +1,7 @@
 {{- if .Values.admissionPolicies.enabled }}
 {{- /*
-The operator's account has rights on whole kinds, in every namespace that it looks after. These policies bound it to its own objects, and
-those to what members need: a thief of its token gains no other workload, and no other object.
+RBAC grants the operator whole kinds in every watched namespace. These policies restrict it to its own objects, and those objects to what
+members need, so that a stolen token gives control of no other workload or object.
 */}}
 {{- $kinds := dict "" (list "services" "configmaps" "serviceaccounts" "secrets") "apps" (list "statefulsets") "policy" (list "poddisruptionbudgets") }}
 {{- $kinds = merge $kinds (dict "networking.k8s.io" (list "networkpolicies") "monitoring.coreos.com" (list "podmonitors")) }}
@@ -40,7 +40,7 @@ those to what members need: a thief of its token gains no other workload, and no
       || (request.operation == 'UPDATE' && dyn(object).spec.?externalIPs == dyn(oldObject).spec.?externalIPs)))
     message: the operator of kvfleet may give no Service an external name or address
 
-{{- /* Of a Tenant the operator writes the finalizer, never what it asks for. */}}
+{{- /* The operator writes a Tenant's finalizer, never its spec. */}}
 {{ include "kvfleet.bound" (dict "root" . "name" "specs" "resources" (dict "kvfleet.dev" (list "tenants" "kvclusters"))) }}
   validations:
   - expression: request.operation == 'UPDATE' && object.spec == oldObject.spec

@@ -1,5 +1,5 @@
 {{- if .Values.admissionPolicies.enabled }}
-{{- /* Of a member's pod the operator changes labels and annotations and adds its KvCluster as an owner, and it deletes one that is to be made again. */}}
+{{- /* The operator may label, annotate and delete member pods, and add their KvCluster as an owner. */}}
 {{ include "kvfleet.bound" (dict "root" . "name" "pods" "resources" (dict "" (list "pods"))) }}
   validations:
   - expression: >-
@@ -21,13 +21,13 @@
       && owner.name == oldObject.metadata.?labels[?'app.kubernetes.io/instance'].orValue(''))))
     message: the operator of kvfleet may take no owner from a pod, and give it none but its KvCluster
 
-{{- /* An eviction shows the policy nothing of the pod but its name. */}}
+{{- /* For an eviction, the policy sees only the pod's name. */}}
 {{ include "kvfleet.bound" (dict "root" . "name" "evictions" "resources" (dict "" (list "pods/eviction"))) }}
   validations:
   - expression: request.name.matches('-s[0-9]+-[0-9]$')
     message: the operator of kvfleet may evict no pod but members
 
-{{- /* The pods that it starts, through a StatefulSet. */}}
+{{- /* Restricts the pod templates of the operator's StatefulSets. */}}
 {{ include "kvfleet.bound" (dict "root" . "name" "templates" "resources" (dict "apps" (list "statefulsets"))) }}
   - name: written
     expression: request.operation != 'DELETE'
@@ -54,9 +54,8 @@
   {{- include "kvfleet.createsNothingRestored" . | nindent 2 }}
 
 {{- /*
-A StatefulSet with the operator's label belongs only where a KvCluster is. Selected by the label and not by the account: the API server
-looks for the parameter before it evaluates conditions, and would refuse everyone's. Creation alone, so that nothing keeps a namespace from
-going.
+A StatefulSet with the operator's label requires a KvCluster in its namespace. Matches by label, not by account: the API server resolves the
+parameter before it evaluates conditions, and would reject everyone's StatefulSets. Only creation is matched, so that a namespace can be deleted.
 */}}
 {{ include "kvfleet.policy" (dict "root" $ "name" "statefulsets" "notFound" "Deny") }}
   failurePolicy: Fail

@@ -32,7 +32,7 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       restartPolicy: Never
-      {{- /* Volumes and variables may come from extraObjects, which are gone by now. Plain values stay: they may name a proxy. */}}
+      {{- /* Volumes and variables may refer to extraObjects, which are already deleted. Literal values are kept: they may configure a proxy. */}}
       {{- $values := omit .Values "extraVolumes" "extraVolumeMounts" "extraEnv" }}
       {{- range .Values.extraEnv }}
       {{- if not .valueFrom }}

@@ -1,6 +1,6 @@
 {{- define "kvfleet.endpoint" -}}
 - port: metrics
-  {{- /* Prometheus reads no fractions. */}}
+  {{- /* Prometheus does not accept fractional durations. */}}
   interval: {{ contains "." .interval | ternary (printf "%sms" (include "kvfleet.milliseconds" .interval)) .interval }}
   # The label `namespace` of a series is that of its KvCluster or Tenant, not the operator's.
   honorLabels: true

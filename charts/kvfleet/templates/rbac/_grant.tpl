@@ -1,6 +1,6 @@
 {{/*
-A role and its binding to an account of the release. Takes root, name, rules; and optionally namespace (without: cluster-wide), account
-(without: the operator's) and annotations.
+Renders a role and its binding to an account of the release. Takes root, name and rules, and optionally namespace (default: cluster-wide),
+account (default: the operator's) and annotations.
 */}}
 {{- define "kvfleet.grant" -}}
 {{- $kind := empty .namespace | ternary "ClusterRole" "Role" -}}

@@ -1,4 +1,4 @@
-{{- /* The Lease that decides which operator is active. */}}
+{{- /* The Lease for leader election. */}}
 {{- define "kvfleet.leaseRules" -}}
 # The name of an object that does not exist yet cannot be part of a rule.
 - apiGroups: [coordination.k8s.io]

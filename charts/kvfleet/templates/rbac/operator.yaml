@@ -1,6 +1,6 @@
 {{- /*
-What the operator does to namespaced objects other than Secrets: no verb that its code does not use. The policies in admission/ bound each
-write to the operator's own objects.
+Permissions on namespaced objects other than Secrets, limited to the verbs that the code uses. The policies in admission/ restrict each write
+to the operator's own objects.
 */}}
 {{- define "kvfleet.rules" -}}
 - apiGroups: [kvfleet.dev]
@@ -59,7 +59,7 @@ write to the operator's own objects.
   verbs: [list]
 {{- end }}
 
-{{- /* What it reads outside of namespaces. With watchNamespaces it has none of these rights, and works without them. */}}
+{{- /* Cluster-scoped reads. With watchNamespaces, the operator works without these permissions. */}}
 {{- define "kvfleet.clusterRules" -}}
 # Whether a primary's node is cordoned, and whether a volume is local to a node that is gone.
 - apiGroups: [""]
@@ -77,7 +77,7 @@ write to the operator's own objects.
 {{- if .Values.rbac.create }}
 {{- $name := include "kvfleet.name" . }}
 {{- range .Values.watchNamespaces }}
-{{- /* Not the plain name: earlier charts gave that to a binding of a ClusterRole, and the role of a binding cannot change. */}}
+{{- /* Has a suffix, because earlier charts use the plain name for a binding to a ClusterRole, and roleRef is immutable. */}}
 {{- $rules := printf "%s\n%s" (include "kvfleet.rules" $) (include "kvfleet.secretRules" $) }}
 {{ include "kvfleet.grant" (dict "root" $ "name" (print $name "-operator") "namespace" . "rules" $rules) }}
 {{- else }}

@@ -1,11 +1,11 @@
-{{- /* Rights on Secrets, which the operator has nowhere by itself: a RoleBinding gives them in one namespace at a time. */}}
+{{- /* Permissions on Secrets. They are never cluster-wide: a RoleBinding grants them per namespace. */}}
 {{- define "kvfleet.secretRules" -}}
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, patch, delete]
 {{- end }}
 
-{{- /* The operator makes these bindings itself, as far as the policies in admission/bindings.yaml let it. */}}
+{{- /* The operator creates these bindings itself, within the policies in admission/bindings.yaml. */}}
 {{- define "kvfleet.bindingRules" -}}
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [rolebindings]

@@ -2,4 +2,4 @@ proves: a quarantined member is released only while all other voters are caught 
 file: operator/src/cluster/plan/budget.rs
 find: "if !(voter.reachable && voter.caught_up) {"
 replace: "if !voter.reachable {"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::plan::membership::"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "membership::"]

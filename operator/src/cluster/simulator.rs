@@ -50,6 +50,9 @@ pub struct Simulator {
     pub disks: BTreeMap<u32, Disk>,
     pub group: Vec<SimMember>,
     pub leader: Option<SimMember>,
+    replacement: Option<Replacement>,
+    /// Seconds that a new learner needs to catch up. With 0, as in the preview, a replacement completes at once.
+    join_seconds: u32,
     pub term: u64,
     /// The group's feature level and data format. Every member supports both.
     pub versions: (u32, u32),
@@ -96,6 +99,15 @@ pub struct SimMember {
     pub voter: bool,
 }
 
+/// A replacement in progress: the learner `new` becomes a voter in place of `old` once it has caught up.
+#[derive(Clone, Copy, Debug)]
+struct Replacement {
+    old: u64,
+    new: u64,
+    /// Seconds for which the learner has been down.
+    down_seconds: u32,
+}
+
 /// The decision of one reconcile. Its writes happen in this order: the record in status, each step, the final status.
 pub struct Decision {
     pub observed: Observed,
@@ -129,6 +141,8 @@ impl Simulator {
             disks: BTreeMap::new(),
             group: Vec::new(),
             leader: None,
+            replacement: None,
+            join_seconds: 0,
             term: 1,
             versions: (1, 1),
             images_of_0_1: BTreeSet::new(),

@@ -287,9 +287,4 @@ fn await_pod_removal(input: &PlanInput) -> Option<Action> {
 }
 
 #[cfg(test)]
-#[path = "membership/tests.rs"]
 mod tests;
-
-#[cfg(test)]
-#[path = "membership/model.rs"]
-mod model;

@@ -2,11 +2,13 @@
 //!
 //! Invariants:
 //! - No step takes down a live voter while another is missing.
+//! - No data that might be the last copy is released, and the leader receives no request that it must reject.
 //! - A group on persistent volumes is formed only once.
 //! - Once the faults stop, the shard converges to the spec, and to the same state after a crash at any write.
 //! - During CA rotations all pods and the operator trust each other, and every rotation completes.
 
 mod certificates;
+mod membership;
 mod release_0_1;
 mod rollouts;
 
@@ -72,6 +74,9 @@ impl Simulator {
 
     fn check_invariants(&self, after: &Simulator, steps: &[Step]) {
         let last = steps.last().unwrap();
+        if let Step::Change(change) = last {
+            self.check_request(&change.action);
+        }
         assert!(!matches!(last, Step::RecordIntent(_)) || self.group.is_empty(), "formed twice");
         if matches!(last, Step::Hibernate | Step::Rebuild(_)) {
             return;
@@ -176,16 +181,18 @@ impl Simulator {
         }
     }
 
+    /// Whether the member's data exists and is undamaged, even if its process is down.
+    fn is_intact(&self, member: &SimMember) -> bool {
+        self.disks
+            .get(&member.ordinal)
+            .is_some_and(|disk| disk.id == member.id && !disk.quarantined)
+    }
+
     /// Whether the group can recover from one more lost copy. The loss of a majority needs manual recovery, so it is not injected.
     fn can_lose_data(&self) -> bool {
-        let is_intact = |member: &SimMember| {
-            self.disks
-                .get(&member.ordinal)
-                .is_some_and(|disk| disk.id == member.id && !disk.quarantined)
-        };
         let none_deleted = self.claims.values().all(|claim| claim.metadata.deletion_timestamp.is_none());
         let is_formed = self.observe().formation() == kvfleet_crds::cluster::Formation::Formed;
-        is_formed && self.voters().count() >= 3 && self.voters().all(is_intact) && none_deleted
+        is_formed && self.voters().count() >= 3 && self.voters().all(|voter| self.is_intact(voter)) && none_deleted
     }
 
     fn inject_fault(&mut self, rng: &mut Rng) {
@@ -223,6 +230,7 @@ fn run_seed(seed: u64) {
     let mut sim = Simulator::from_spec(&format!("{{replicas: {}, storage: {{size: 1Gi}}}}", [1, 3, 3, 5][rng.usize(..4)]));
     let when_scaled = [WhenScaled::Delete, WhenScaled::Retain][seed as usize % 2];
     Arc::make_mut(&mut sim.cluster).spec.storage.retention.when_scaled = when_scaled;
+    sim.join_seconds = (seed % 3) as u32 * 2;
     let mut max_pods = None;
     // Only some seeds use certificates, because real signatures dominate the run time.
     let mut certificates = seed.is_multiple_of(5).then(Certificates::new);
@@ -278,15 +286,19 @@ fn run_seed(seed: u64) {
     );
 }
 
-/// Set `SEEDS=5000` for a longer run.
-#[test]
-fn plan_is_safe_and_converges_under_random_faults() {
-    let seeds = std::env::var("SEEDS").map_or(150, |seeds| seeds.parse().unwrap());
+/// Runs `default` seeds, and reports those that fail. Set `SEEDS=5000` for a longer run.
+fn run_seeds(default: u64, mut run: impl FnMut(u64)) {
+    let seeds = std::env::var("SEEDS").map_or(default, |seeds| seeds.parse().unwrap());
     let failed: Vec<u64> = (0..seeds)
-        .filter(|seed| std::panic::catch_unwind(|| run_seed(*seed)).is_err())
+        .filter(|seed| std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run(*seed))).is_err())
         .take(20)
         .collect();
     assert!(failed.is_empty(), "seeds {failed:?}");
+}
+
+#[test]
+fn plan_is_safe_and_converges_under_random_faults() {
+    run_seeds(150, run_seed);
 }
 
 #[test]

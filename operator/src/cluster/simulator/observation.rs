@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use kvfleet_api::admin::{LevelRange, MemberAddress, MemberInfo, MemberReport, MemberState, Role};
+use kvfleet_api::admin::{
+    ChangeKind, ChangeStage, LevelRange, MemberAddress, MemberInfo, MemberReport, MemberState, MembershipChange, Role,
+};
 use kvfleet_crds::cluster::Formation;
 
 use super::{SimMember, Simulator};
@@ -127,7 +129,18 @@ impl Simulator {
             applied_index: member.map(|_| 1),
             applied_revision: 1,
             members: member.iter().flat_map(|_| &self.group).map(member_info).collect(),
-            change: None,
+            change: self
+                .replacement
+                .filter(|_| member == self.leader.as_ref())
+                .map(|replacement| MembershipChange {
+                    kind: ChangeKind::Replace,
+                    id: replacement.new,
+                    replaces: Some(replacement.old),
+                    since_ms: 0,
+                    stage: ChangeStage::CatchingUp,
+                    entries_behind: None,
+                    bytes_behind: None,
+                }),
             level: member.filter(|_| has_levels).map(|_| level),
             level_held_by: Vec::new(),
             supported_levels: match has_levels {

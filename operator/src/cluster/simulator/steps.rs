@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use kvfleet_crds::cluster::RebuildPhase;
 use kvfleet_units::quantity;
 
-use super::{Decision, SimMember, Simulator};
+use super::{Decision, Replacement, SimMember, Simulator};
 use crate::cluster::{
     execute::{intended_status, volumes::TRANSFER_COOLDOWN},
     observe::sizing::ordinal,
@@ -48,13 +48,12 @@ impl Simulator {
         use membership::Action;
         match action {
             Action::Wait(_) | Action::Halt(_) => {}
-            Action::AddLearner { pod, id } => self.group.push(SimMember {
-                voter: false,
-                ..self.voter(pod, *id)
-            }),
-            Action::Promote { pod, id: new @ old } | Action::Replace { pod, old, new } => {
-                self.group.retain(|member| member.id != *old && member.id != *new);
-                self.group.push(self.voter(pod, *new));
+            Action::AddLearner { pod, id } => self.add_learner(pod, *id),
+            Action::Promote { pod, id } => self.promote(self.voter(pod, *id), *id),
+            Action::Replace { pod, old, new } if self.join_seconds == 0 => self.promote(self.voter(pod, *new), *old),
+            &Action::Replace { ref pod, old, new } => {
+                self.add_learner(pod, new);
+                self.replacement = Some(Replacement { old, new, down_seconds: 0 });
             }
             Action::Remove { pod, id } => {
                 self.group.retain(|member| member.id != *id);
@@ -64,6 +63,21 @@ impl Simulator {
             }
             Action::Release { pod } => drop(self.wipe(self.ordinal(pod))),
         }
+    }
+
+    /// Adds a learner, unless it remains from an abandoned replacement.
+    fn add_learner(&mut self, pod: &str, id: u64) {
+        let ordinal = self.ordinal(pod);
+        if self.group.iter().all(|member| member.id != id) {
+            self.group.push(SimMember { id, ordinal, voter: false });
+            self.disks.entry(ordinal).and_modify(|disk| disk.lag_seconds += self.join_seconds);
+        }
+    }
+
+    /// Makes `new` a voter in place of the member `old`.
+    pub(super) fn promote(&mut self, new: SimMember, old: u64) {
+        self.group.retain(|member| member.id != old && member.id != new.id);
+        self.group.push(SimMember { voter: true, ..new });
     }
 
     fn apply_volumes(&mut self, action: &volumes::Action) {
@@ -137,7 +151,7 @@ impl Simulator {
         }
     }
 
-    fn ordinal(&self, pod: &str) -> u32 {
+    pub(super) fn ordinal(&self, pod: &str) -> u32 {
         ordinal(&self.names, pod).unwrap_or(u32::MAX)
     }
 }

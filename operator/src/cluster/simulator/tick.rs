@@ -1,4 +1,4 @@
-//! Advances time in a [`Simulator`]: pod lifecycle, volume binding, catch-up and elections.
+//! Advances time in a [`Simulator`]: pod lifecycle, volume binding, catch-up, replacements and elections.
 
 use k8s_openapi::{api::core::v1::PersistentVolumeClaimStatus, jiff::SignedDuration};
 
@@ -10,6 +10,8 @@ use crate::cluster::{
 
 /// Minimum time before Kubernetes removes the pods of a deleted node.
 const POD_GC_DELAY: SignedDuration = SignedDuration::from_secs(40);
+/// The leader abandons a replacement whose learner has been down for this long.
+const REPLACE_TIMEOUT_SECONDS: u32 = 4;
 
 impl Simulator {
     /// Advances one second. Each pod makes at most one transition, so that the plan observes every state.
@@ -34,6 +36,7 @@ impl Simulator {
             });
         }
         self.elect(None);
+        self.advance_replacement();
         for ordinal in 0..MAX_PODS {
             let ready = self.report(ordinal).is_some_and(|report| report.ready);
             // Without a kubelet, a pod keeps its last status.
@@ -50,6 +53,21 @@ impl Simulator {
         let is_fenced = |member: &SimMember| self.disks.get(&member.ordinal).is_some_and(|disk| disk.fenced);
         let best = live().min_by_key(|member| (is_fenced(member), Some(*member) == steps_down, Some(*member) != self.leader));
         self.leader = best.filter(|_| live().count() * 2 > self.voters().count());
+    }
+
+    /// Completes the replacement, or abandons it if it times out or the leader or the learner is gone.
+    fn advance_replacement(&mut self) {
+        let Some(mut replacement) = self.replacement.take().filter(|_| self.leader.is_some()) else {
+            return;
+        };
+        match self.group.iter().find(|member| member.id == replacement.new) {
+            Some(learner) if self.is_caught_up(learner) => self.promote(*learner, replacement.old),
+            Some(learner) if replacement.down_seconds < REPLACE_TIMEOUT_SECONDS => {
+                replacement.down_seconds += u32::from(!self.is_live(learner));
+                self.replacement = Some(replacement);
+            }
+            _ => {}
+        }
     }
 
     pub(super) fn remove_pod(&mut self, ordinal: u32) {

@@ -30,7 +30,7 @@ pub fn serve(port: u16) -> Result<()> {
 /// Starts the server as a child process and waits until it serves requests.
 pub fn start(parent: &Path) -> Result<Cluster> {
     let directory = TempDir::new(parent, "bare")?;
-    let port = ports::find_free(1, 18_000)?;
+    let port = ports::find_free(1)?;
     let mut command = Command::new(env::current_exe()?);
     command.args([COMMAND, &port.to_string()]);
     let members = vec![Process::start(&mut command, &directory.path().join("bare.log"))?];

@@ -42,7 +42,7 @@ pub fn start(binary: &Path, parent: &Path, members: usize) -> Result<Cluster> {
     }
     let directory = TempDir::new(parent, "etcd")?;
     let root = directory.path();
-    let base = ports::find_free(2 * members as u16, 9_000)?;
+    let base = ports::find_free(2 * members as u16)?;
     let client = move |member: usize| base + 2 * member as u16;
     let peer = |member: usize| format!("http://127.0.0.1:{}", client(member) + 1);
     let name = |member: usize| format!("n{}", member + 1);

@@ -82,7 +82,7 @@ pub fn start_with_followers(binary: &Path, parent: &Path, members: usize, tenant
     let root = directory.path();
     let names = NAMES.get(..members).context("the benchmark supports at most 3 kvfleet members")?;
     let group = GroupConfig::new(binary, root, &tenants)?;
-    let base = ports::find_free(5 * members as u16, 0)?;
+    let base = ports::find_free(5 * members as u16)?;
     let port = move |member: usize, offset: u16| base + 5 * member as u16 + offset;
     let address = |member: usize, offset: u16| format!("127.0.0.1:{}", port(member, offset));
     let peers = names
@@ -95,9 +95,7 @@ pub fn start_with_followers(binary: &Path, parent: &Path, members: usize, tenant
     for (number, name) in names.iter().enumerate() {
         let mut command = Command::new(binary);
         command.args(group.arguments(name, &root.join(name), &peers));
-        for (offset, listener) in (0..).zip(["listen", "health-listen", "metrics-listen", "admin-listen", "peer-listen"]) {
-            command.arg(format!("--{listener}={}", address(number, offset)));
-        }
+        command.args(ports::listen_arguments(port(number, 0)));
         processes.push(Process::start(&mut command, &root.join(format!("{name}.log")))?);
     }
 

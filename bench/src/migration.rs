@@ -45,13 +45,11 @@ pub fn run(options: &MigrationOptions) -> Result<()> {
     let directory = TempDir::new(&options.directory, "migration")?;
     let root = directory.path();
     let group = GroupConfig::new(&options.old, root, "- {name: acme, quota: {storage: 100Gi, keys: 100000000}}\n")?;
-    let port = ports::find_free(5, 0)?;
+    let port = ports::find_free(5)?;
     let start = |binary: &Path, log: &str| {
         let mut command = Command::new(binary);
         command.args(group.arguments("a", &root.join("a"), &format!("a=127.0.0.1:{}", port + 4)));
-        for (port, listener) in (port..).zip(["listen", "health-listen", "metrics-listen", "admin-listen", "peer-listen"]) {
-            command.arg(format!("--{listener}=127.0.0.1:{port}"));
-        }
+        command.args(ports::listen_arguments(port));
         Process::start(&mut command, &root.join(log))
     };
 

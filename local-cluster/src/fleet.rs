@@ -10,6 +10,7 @@ mod cleanup;
 mod clocks;
 mod environment;
 mod membership;
+mod metrics;
 mod network;
 mod observe;
 mod tool;
@@ -28,15 +29,18 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 pub use binary::Binary;
 pub use cgroup::MemoryCgroup;
-use kvfleet_client::data::Client;
+pub use kvfleet_api::record::Consistency;
+use kvfleet_client::{data::Client, without_trust};
+pub use metrics::MemberMetrics;
 pub use network::Network;
-pub use observe::{Consistency, MemberMetrics};
 pub use volume::Volume;
 
 use crate::{group::GroupConfig, process::Process, wait};
 
 /// Timeout for a group to form or a member to catch up, with a margin for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// A member that does not respond within this time counts as unavailable.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The tenant that every fleet has.
 pub const TENANT: &str = "acme";
@@ -139,7 +143,7 @@ impl Fleet {
             members: Vec::new(),
             network: Network::new(&fleet_name, spec.members)?,
             token: String::new(),
-            http: observe::client()?,
+            http: client_builder()?.timeout(REQUEST_TIMEOUT).build()?,
             group: GroupConfig::new(
                 &binary.path,
                 &directory,
@@ -246,7 +250,7 @@ impl Fleet {
     }
 
     fn client_with(&self, tenant: &str, token: &str, index: usize, timeout: Duration) -> Result<Client> {
-        let http = observe::client_builder()?.timeout(timeout).pool_max_idle_per_host(1).build()?;
+        let http = client_builder()?.timeout(timeout).pool_max_idle_per_host(1).build()?;
         let endpoint = format!("http://{}/api/v1/tenants/{tenant}", self.data_port(index));
         Ok(Client::with_http(&endpoint, token, http)?)
     }
@@ -279,7 +283,7 @@ impl Member {
 
     /// Sends SIGTERM and waits for the exit. Fails unless the exit status is 0.
     pub fn terminate(&mut self) -> Result<()> {
-        let process = self.take_process()?;
+        let mut process = self.take_process()?;
         process.signal("TERM")?;
         let status = process.wait()?;
         ensure!(status.success(), "member {} exited with {status} after SIGTERM", self.name);
@@ -318,6 +322,15 @@ impl Drop for Fleet {
             let _ = std::fs::remove_dir_all(&self.directory);
         }
     }
+}
+
+/// Returns an HTTP client builder without a request timeout.
+fn client_builder() -> Result<reqwest::ClientBuilder> {
+    Ok(reqwest::Client::builder()
+        .tls_backend_preconfigured(without_trust()?)
+        .no_proxy()
+        .tcp_nodelay(true)
+        .connect_timeout(Duration::from_secs(1)))
 }
 
 fn member_name(index: usize) -> String {

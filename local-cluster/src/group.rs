@@ -12,7 +12,8 @@ use anyhow::{Context, Result, ensure};
 pub struct GroupConfig {
     /// Cluster id.
     pub id: String,
-    directory: PathBuf,
+    /// Contains `certs/`, `tokens/` and `tenants.yaml`.
+    pub directory: PathBuf,
 }
 
 impl GroupConfig {
@@ -28,24 +29,37 @@ impl GroupConfig {
         })
     }
 
-    /// Returns the command-line arguments of a member. The first of `members` (`name=host:port,…`) bootstraps the group.
+    /// Returns the command-line arguments of a founding member. The first of `members` (`name=host:port,…`) bootstraps the group.
     pub fn arguments(&self, name: &str, data: &Path, members: &str) -> Vec<String> {
-        let shared = |name: &str| self.directory.join(name).display().to_string();
-        let settings = [
-            ("cluster-id", self.id.clone()),
-            ("name", name.to_owned()),
-            ("data-dir", data.display().to_string()),
-            ("members", members.to_owned()),
-            ("bootstrap", members.starts_with(&format!("{name}=")).to_string()),
-            ("tls-dir", shared("certs")),
-            ("token-keys", shared("certs/jwks.json")),
-            ("signing-key", shared("certs/jwt.pem")),
-            ("tenants", shared("tenants.yaml")),
-            ("credentials-dir", shared("tokens")),
-            ("drain-delay", "0s".to_owned()),
-            ("log-format", "text".to_owned()),
-        ];
-        settings.map(|(name, value)| format!("--{name}={value}")).into()
+        [self.member_arguments(name, data), self.founder_arguments(name, members)].concat()
+    }
+
+    /// Returns the arguments that every member needs, including one that joins later.
+    pub fn member_arguments(&self, name: &str, data: &Path) -> Vec<String> {
+        vec![
+            format!("--cluster-id={}", self.id),
+            format!("--name={name}"),
+            format!("--data-dir={}", data.display()),
+            self.path_argument("tls-dir", "certs"),
+            self.path_argument("token-keys", "certs/jwks.json"),
+            "--drain-delay=0s".to_owned(),
+            "--log-format=text".to_owned(),
+        ]
+    }
+
+    /// Returns the additional arguments with which a member forms the group and creates its tenants.
+    pub fn founder_arguments(&self, name: &str, members: &str) -> Vec<String> {
+        vec![
+            format!("--members={members}"),
+            format!("--bootstrap={}", members.starts_with(&format!("{name}="))),
+            self.path_argument("signing-key", "certs/jwt.pem"),
+            self.path_argument("tenants", "tenants.yaml"),
+            self.path_argument("credentials-dir", "tokens"),
+        ]
+    }
+
+    fn path_argument(&self, flag: &str, path: &str) -> String {
+        format!("--{flag}={}", self.directory.join(path).display())
     }
 
     /// Reads a tenant's token. Fails until the group has formed and created the tenant.

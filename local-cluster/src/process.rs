@@ -1,13 +1,16 @@
 //! A child process under test, and its resource usage from `/proc`.
 
 use std::{
+    ffi::OsStr,
     fs::{self, OpenOptions},
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
+
+use crate::wait;
 
 /// Time for a killed process to exit, or for a terminated one to drain.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -38,12 +41,13 @@ impl Process {
             .append(true)
             .open(log)
             .with_context(|| log.display().to_string())?;
-        let child = command
-            .stdin(Stdio::null())
-            .stdout(output.try_clone()?)
-            .stderr(output)
-            .spawn()
-            .with_context(|| format!("cannot start {}", command.get_program().display()))?;
+        Self::spawn(command.stdout(output.try_clone()?).stderr(output), log)
+    }
+
+    /// Spawns `command`, whose output the caller has redirected. `log` is the file for [`Process::log_tail`].
+    pub fn spawn(command: &mut Command, log: &Path) -> Result<Self> {
+        let child = command.stdin(Stdio::null()).spawn();
+        let child = child.with_context(|| format!("cannot start {}", command.get_program().display()))?;
         Ok(Process {
             child,
             log: log.to_owned(),
@@ -73,15 +77,9 @@ impl Process {
     }
 
     /// Waits up to `EXIT_TIMEOUT` for the process to exit.
-    pub fn wait(mut self) -> Result<ExitStatus> {
-        let started = Instant::now();
-        while started.elapsed() < EXIT_TIMEOUT {
-            if let Some(status) = self.child.try_wait()? {
-                return Ok(status);
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        bail!("process {} did not exit within {EXIT_TIMEOUT:?}", self.id())
+    pub fn wait(&mut self) -> Result<ExitStatus> {
+        let status = wait::blocking(EXIT_TIMEOUT, || self.try_wait().transpose());
+        status.with_context(|| format!("process {} did not exit", self.id()))?
     }
 
     /// Returns the exit status if the process has exited.
@@ -110,6 +108,15 @@ impl Drop for Process {
     }
 }
 
+/// Returns a command that does not inherit the `KVNODE_*` variables of the current process.
+pub fn command(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    for (variable, _) in std::env::vars().filter(|(variable, _)| variable.starts_with("KVNODE_")) {
+        command.env_remove(variable);
+    }
+    command
+}
+
 /// Returns the resource usage of the current process.
 pub fn own_usage() -> Result<ResourceUsage> {
     usage("self")
@@ -133,7 +140,7 @@ fn usage(process: &str) -> Result<ResourceUsage> {
 
 #[cfg(test)]
 mod tests {
-    use std::hint::black_box;
+    use std::{hint::black_box, time::Instant};
 
     use super::*;
 
@@ -156,11 +163,7 @@ mod tests {
         let log = std::env::temp_dir().join(format!("kvfleet-process-{}", std::process::id()));
         let mut process = Process::start(Command::new("sh").args(["-c", "echo begun; exec sleep 600"]), &log).unwrap();
         let id = process.id();
-        let deadline = Instant::now() + EXIT_TIMEOUT;
-        while process.log_tail() != "begun" {
-            assert!(Instant::now() < deadline, "{}", process.log_tail());
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        wait::blocking(EXIT_TIMEOUT, || (process.log_tail() == "begun").then_some(())).unwrap();
         assert!(process.try_wait().unwrap().is_none());
         process.usage().unwrap();
         drop(process);

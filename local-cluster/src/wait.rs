@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -15,5 +15,17 @@ pub async fn until<T>(timeout: Duration, mut poll: impl AsyncFnMut() -> Result<T
             Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
             result => return result,
         }
+    }
+}
+
+/// Blocks the thread until `poll` returns a value. Fails after `timeout`.
+pub fn blocking<T>(timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> Result<T> {
+    let started = Instant::now();
+    loop {
+        if let Some(value) = poll() {
+            return Ok(value);
+        }
+        ensure!(started.elapsed() < timeout, "timed out after {timeout:?}");
+        std::thread::sleep(POLL_INTERVAL / 2);
     }
 }

@@ -51,7 +51,7 @@ fn an_unknown_code_keeps_its_status_text_and_retry_after() {
     let directory = std::env::temp_dir().join(format!("kvfleet-new-codes-{}", std::process::id()));
     fs::create_dir_all(&directory).unwrap();
     harness::run(async {
-        let port = ports::find_free(7, 2_100)?;
+        let port = ports::find_free(7)?;
         let mut member = Member::start(&scenarios.join("tenants.yaml"), &directory, port)?;
         let _proxy = start_later_server(&scenarios, &directory, port, &["--new-codes"]).await?;
         member.port = port + 6;
@@ -99,8 +99,8 @@ fn run_scenarios(route: Route) {
     let directory = std::env::temp_dir().join(format!("kvfleet-conformance-{route:?}-{}", std::process::id()));
     fs::create_dir_all(&directory).unwrap();
     harness::run(async {
-        // Five ports for the member and two for nginx. The tests run concurrently, so they search from different offsets.
-        let port = ports::find_free(7, route as u16 * 700)?;
+        // Five ports for the member and two for nginx.
+        let port = ports::find_free(7)?;
         let mut member = Member::start(&scenarios.join("tenants.yaml"), &directory, port)?;
         let _proxy = match route {
             Route::Direct => None,
@@ -176,9 +176,7 @@ impl Member {
         let mut command = Command::new(binary);
         command.args(group.arguments("a", &directory.join("data"), &format!("a=127.0.0.1:{}", port + 4)));
         command.arg("--disk-reserve=16Mi");
-        for (port, name) in (port..).zip(["listen", "health-listen", "metrics-listen", "admin-listen", "peer-listen"]) {
-            command.arg(format!("--{name}=127.0.0.1:{port}"));
-        }
+        command.args(ports::listen_arguments(port));
         Ok(Member {
             group,
             port,

@@ -3,13 +3,14 @@
 use std::process::Command;
 
 use super::{Fleet, Member, clocks};
+use crate::process;
 
 impl Fleet {
-    /// Builds the member's command. It does not inherit the `KVNODE_*` variables of the test's environment.
+    /// Builds the member's command.
     pub(super) fn command(&self, index: usize, member: &Member) -> Command {
         // `setpriv`, `nsenter` and `prlimit` (all from util-linux) exec the next command, so the PID stays the same. `setpriv` ensures that
         // the member does not outlive the test, however the test ends.
-        let mut command = Command::new("setpriv");
+        let mut command = process::command("setpriv");
         command.args(["--pdeathsig", "KILL"]);
         if let Some(cgroup) = &member.cgroup {
             // The shell adds its own PID to the cgroup and then execs too.
@@ -24,9 +25,6 @@ impl Fleet {
         command.arg(&member.binary.path);
         if self.spec.fake_clocks {
             command.envs(clocks::environment(&self.directory, index));
-        }
-        for (variable, _) in std::env::vars().filter(|(variable, _)| variable.starts_with("KVNODE_")) {
-            command.env_remove(variable);
         }
         command
     }

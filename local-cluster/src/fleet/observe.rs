@@ -6,72 +6,21 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-pub use kvfleet_api::record::Consistency;
-use kvfleet_client::without_trust;
+use kvfleet_api::record::Consistency;
 use serde_json::Value;
 
-use super::{Fleet, TENANT, TIMEOUT};
+use super::{Fleet, TENANT, TIMEOUT, metrics::MemberMetrics};
 use crate::wait;
-
-/// A member that does not respond within this time counts as unavailable.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Timeout for a page of 1,000 records.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Selected values from a member's `/metrics`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct MemberMetrics {
-    pub term: u64,
-    /// Whether the member considers itself the leader.
-    pub is_leader: bool,
-    pub ready: bool,
-    /// Whether the member has stopped serving because its data may be damaged.
-    pub quarantined: bool,
-    /// Last log index on the member's disk.
-    pub last_log_index: u64,
-    pub applied_index: u64,
-    pub purged_index: u64,
-    /// Number of snapshots sent to other members.
-    pub snapshots_sent: u64,
-    /// A log index, and the low 53 bits of the state digest after that entry.
-    pub digest: (u64, u64),
-}
-
-/// Returns an HTTP client builder without a request timeout.
-pub(super) fn client_builder() -> Result<reqwest::ClientBuilder> {
-    Ok(reqwest::Client::builder()
-        .tls_backend_preconfigured(without_trust()?)
-        .no_proxy()
-        .tcp_nodelay(true)
-        .connect_timeout(Duration::from_secs(1)))
-}
-
-/// Returns the HTTP client for the requests in this module.
-pub(super) fn client() -> Result<reqwest::Client> {
-    Ok(client_builder()?.timeout(REQUEST_TIMEOUT).build()?)
-}
 
 impl Fleet {
     /// Scrapes a member's metrics. Returns `None` if it does not respond.
     pub async fn metrics(&self, index: usize) -> Option<MemberMetrics> {
         let url = format!("http://{}:9090/metrics", self.network.address(index));
         let text = self.http.get(url).send().await.ok()?.text().await.ok()?;
-        let metric = |name: &str| {
-            let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-            line.and_then(|value| value.trim().parse::<u64>().ok()).unwrap_or(0)
-        };
-        Some(MemberMetrics {
-            term: metric("kvfleet_raft_term"),
-            is_leader: metric("kvfleet_raft_is_leader") == 1,
-            ready: metric("kvfleet_ready") == 1,
-            quarantined: metric("kvfleet_quarantined") == 1,
-            last_log_index: metric("kvfleet_raft_last_log_index"),
-            applied_index: metric("kvfleet_raft_applied_index"),
-            purged_index: metric("kvfleet_raft_purged_index"),
-            snapshots_sent: metric("kvfleet_snapshots_sent_total"),
-            digest: (metric("kvfleet_state_digest_index"), metric("kvfleet_state_digest")),
-        })
+        Some(MemberMetrics::parse(&text))
     }
 
     /// Returns the index of the leader with the highest term, if there is a leader.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     http::{Response, Tenant, admin_request, request, tls},
-    member::{Member, eventually, generate_certs},
+    member::{Member, eventually, new_group},
 };
 
 /// A single member with its admin port, and client certificates for both roles.
@@ -108,9 +108,9 @@ fn unauthenticated_clients_are_rejected() {
     let plain = request(admin.address, "GET", "/admin/members", &[], b"");
     assert!(plain.is_err(), "a plain HTTP request was served: {plain:?}");
 
-    let other_certs = tempfile::tempdir().expect("a directory");
-    let cluster = generate_certs(other_certs.path());
-    let foreign = tls(other_certs.path(), "tls", &cluster);
+    let home = tempfile::tempdir().expect("a directory");
+    let other = new_group(home.path(), "");
+    let foreign = tls(&home.path().join("certs"), "tls", &other.id);
     let response = admin.request(&foreign, "GET", "/admin/members", None);
     assert!(response.is_err(), "another cluster's certificate was accepted: {response:?}");
     eventually("a log line about the rejection", || {

@@ -3,74 +3,108 @@
 use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
-    process::{Command, ExitStatus},
+    process::ExitStatus,
     sync::atomic::{AtomicBool, AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
 
+use kvfleet_local_cluster::{fleet::HIGH_RATE_LIMIT, group::GroupConfig, ports, process::command};
+use serde_json::Value;
+use tempfile::TempDir;
+
 use crate::{
     http::{Response, Tenant, admin_request, get, is_ready, request, tls},
-    member::{Member, eventually, free_ports},
+    member::{KVNODE, Member, eventually, new_group},
     time_limit,
 };
 
 pub const NAMES: [&str; 3] = ["a", "b", "c"];
 
-/// Three members on this machine.
+/// Up to three members on this machine.
 pub struct Cluster {
     base_port: u16,
-    variables: Vec<(&'static str, &'static str)>,
-    pub members: Vec<Option<Member>>,
+    /// Environment of the script that starts each member. `None` starts them without the script, and only the first forms the group.
+    script_env: Option<Vec<(&'static str, &'static str)>>,
+    pub group: GroupConfig,
+    pub members: [Option<Member>; 3],
     pub acme: Tenant,
     /// Number of keys that [`Cluster::write`] has written.
     written: usize,
     // Dropped last, because the processes write to it until they exit.
-    directory: tempfile::TempDir,
+    directory: TempDir,
 }
 
 impl Cluster {
+    fn new(group: GroupConfig, directory: TempDir) -> Cluster {
+        Cluster {
+            base_port: ports::find_free(40).unwrap(),
+            script_env: None,
+            group,
+            members: [None, None, None],
+            acme: Tenant::default(),
+            written: 0,
+            directory,
+        }
+    }
+
     pub fn start() -> Cluster {
         Cluster::with_env(&[])
     }
 
-    /// Starts the cluster with these environment variables on every member.
+    /// Starts three members with these environment variables.
     pub fn with_env(variables: &[(&'static str, &'static str)]) -> Cluster {
-        let directory = tempfile::tempdir().expect("a directory");
-        let mut cluster = Cluster {
-            directory,
-            base_port: free_ports(40),
-            variables: variables.to_vec(),
-            members: vec![None, None, None],
-            acme: Tenant::default(),
-            written: 0,
-        };
-        for index in 0..3 {
-            cluster.start_member(index);
-        }
-        cluster.acme = Tenant::load(cluster.home(), "acme");
-        for index in 0..3 {
-            cluster.wait_ready(index);
-        }
+        let home = tempfile::tempdir().expect("a directory");
+        // The script generates the certificates and the cluster id.
+        let (id, directory) = (String::new(), home.path().to_owned());
+        let mut cluster = Cluster::new(GroupConfig { id, directory }, home);
+        cluster.script_env = Some(variables.to_vec());
+        (0..3).for_each(|index| cluster.start_member(index));
+        cluster.acme = Tenant::load(&cluster.group, "acme");
+        cluster.group.id = std::fs::read_to_string(cluster.home().join("cluster-id"))
+            .unwrap()
+            .trim()
+            .to_owned();
+        (0..3).for_each(|index| cluster.wait_ready(index));
+        cluster
+    }
+
+    /// Starts a group of one member. The other two start blank, and wait to be added.
+    pub fn single_member() -> Cluster {
+        let home = tempfile::tempdir().expect("a directory");
+        let group = new_group(home.path(), &format!("- {{name: acme, {HIGH_RATE_LIMIT}}}\n"));
+        let mut cluster = Cluster::new(group, home);
+        cluster.start_member(0);
+        cluster.acme = Tenant::load(&cluster.group, "acme");
         cluster
     }
 
     pub fn start_member(&mut self, index: usize) {
-        self.start_member_with(index, &[]);
+        if self.script_env.is_some() {
+            return self.start_member_with(index, &[]);
+        }
+        let (name, base_port) = (NAMES[index], self.port(index, 0).port());
+        let founder_args = (index == 0).then(|| self.group.founder_arguments(name, &format!("{name}={}", self.port(index, 4))));
+        self.members[index] = Some(Member::in_group(
+            &self.group,
+            [name, name],
+            base_port,
+            &founder_args.unwrap_or_default(),
+        ));
     }
 
-    /// Starts a member with additional environment variables.
+    /// Starts a member through the script, with additional environment variables.
     pub fn start_member_with(&mut self, index: usize, extra_env: &[(&str, &str)]) {
-        let name = NAMES[index];
+        let (name, script_env) = (NAMES[index], self.script_env.as_ref().expect("a cluster of the script"));
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/standalone/member");
-        let mut command = Command::new(script);
+        let mut command = command(script);
         command
             .arg(name)
-            .env("KVNODE", env!("CARGO_BIN_EXE_kvnode"))
+            .env("KVNODE", KVNODE)
             .env("KVFLEET_DIR", self.home())
             .env("KVFLEET_PORT", self.base_port.to_string())
             // The tests need only a few MB, and must pass on a nearly full disk.
             .env("KVNODE_DISK_RESERVE", "1Mi")
-            .envs(self.variables.iter().copied())
+            .envs(script_env.iter().copied())
             .envs(extra_env.iter().copied());
         self.members[index] = Some(Member::start(self.home(), name, &mut command));
     }
@@ -111,11 +145,6 @@ impl Cluster {
         self.home().join(NAMES[index])
     }
 
-    pub fn cluster_id(&self) -> String {
-        let id = std::fs::read_to_string(self.home().join("cluster-id"));
-        id.expect("the cluster's id").trim().to_owned()
-    }
-
     /// Kills a member with SIGKILL.
     pub fn kill(&mut self, index: usize) {
         self.members[index].take().expect("it runs").kill();
@@ -126,12 +155,28 @@ impl Cluster {
         self.members[index].take().expect("it runs").terminate()
     }
 
-    /// Sends a request to a member's admin port with the operator's certificate.
+    /// Sends one request to a member's admin port with the operator's certificate.
+    pub fn try_admin(&self, index: usize, method: &str, path: &str, body: Option<&Value>) -> std::io::Result<Response> {
+        let tls = tls(&self.home().join("certs"), "operator", &self.group.id);
+        admin_request(self.port(index, 3), &tls, method, path, body)
+    }
+
+    /// Repeats an admin request without a body until the member responds.
     pub fn admin(&self, index: usize, method: &str, path: &str) -> Response {
-        let tls = tls(&self.home().join("certs"), "operator", &self.cluster_id());
-        eventually("a response from the admin port", || {
-            admin_request(self.port(index, 3), &tls, method, path, None).ok()
-        })
+        eventually("a response from the admin port", || self.try_admin(index, method, path, None).ok())
+    }
+
+    /// Returns a member's report on itself and its group.
+    pub fn report(&self, index: usize) -> Value {
+        self.admin(index, "GET", "/admin/members").json()
+    }
+
+    /// Returns the ids of the voters, according to this member.
+    pub fn voters(&self, index: usize) -> Vec<String> {
+        let report = self.report(index);
+        let members = report["members"].as_array().expect("a list");
+        let voters = members.iter().filter(|member| member["voter"] == true);
+        voters.map(|member| member["id"].as_str().expect("text").to_owned()).collect()
     }
 
     /// Returns the index of the leader, according to the metrics.

@@ -9,6 +9,7 @@ use std::{
 };
 
 use kvfleet_identity::TlsMaterial;
+use kvfleet_local_cluster::group::GroupConfig;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use serde_json::Value;
 
@@ -70,13 +71,11 @@ pub struct Tenant {
 }
 
 impl Tenant {
-    /// Waits for the tenant's token file below `home`, and reads it.
-    pub fn load(home: &Path, name: &str) -> Tenant {
-        let path = home.join("tokens").join(format!("{name}.token"));
-        let token = eventually("a token", || std::fs::read_to_string(&path).ok());
+    /// Waits for the tenant's token file, and reads it.
+    pub fn load(group: &GroupConfig, name: &str) -> Tenant {
         Tenant {
             name: name.to_owned(),
-            token: token.trim().to_owned(),
+            token: eventually("a token", || group.token(name).ok()),
         }
     }
 

@@ -2,12 +2,12 @@
 
 use std::net::SocketAddr;
 
-use serde_json::Value;
+use kvfleet_local_cluster::ports;
 
 use crate::{
     cluster::Cluster,
     http::is_ready,
-    member::{Member, eventually, free_ports, generate_certs, kvnode},
+    member::{Member, eventually, kvnode, new_group},
 };
 
 /// A fourth member, in addition to the three of `examples/standalone`.
@@ -28,13 +28,7 @@ impl FourthMember<'_> {
             format!("--discover={}", self.cluster.port(0, 4)),
             format!("--join-token={token}"),
         ];
-        Member::in_cluster(
-            self.cluster.home(),
-            &self.cluster.cluster_id(),
-            [name, directory],
-            self.base_port,
-            &extra_args,
-        )
+        Member::in_group(&self.cluster.group, [name, directory], self.base_port, &extra_args)
     }
 
     fn wait_ready(&self, member: &mut Member) {
@@ -62,7 +56,7 @@ fn join_token(cluster: &Cluster, key: &str, valid_for: &str) -> String {
     let output = kvnode(&[
         "join-token",
         &format!("--valid-for={valid_for}"),
-        &format!("--cluster-id={}", cluster.cluster_id()),
+        &format!("--cluster-id={}", cluster.group.id),
         &format!("--signing-key={}", key.display()),
     ]);
     assert!(output.status.success(), "{output:?}");
@@ -75,14 +69,14 @@ fn join_token_admits_exactly_one_process() {
     let cluster = Cluster::start();
     cluster.write_until_acknowledged(&[0], "before");
     let fourth = FourthMember {
-        base_port: free_ports(5),
+        base_port: ports::find_free(5).unwrap(),
         cluster: &cluster,
     };
 
     let expired = fourth.start("expired", "d", &join_token(&cluster, "certs/jwt.pem", "0s"));
     fourth.assert_refused(expired, "the join token has expired");
-    generate_certs(&cluster.home().join("foreign"));
-    let foreign = fourth.start("foreign-data", "d", &join_token(&cluster, "foreign/jwt.pem", "1h"));
+    new_group(&cluster.home().join("foreign"), "");
+    let foreign = fourth.start("foreign-data", "d", &join_token(&cluster, "foreign/certs/jwt.pem", "1h"));
     fourth.assert_refused(foreign, "the join token is invalid");
 
     let token = join_token(&cluster, "certs/jwt.pem", "1h");
@@ -93,8 +87,7 @@ fn join_token_admits_exactly_one_process() {
         .request(fourth.port(0), "GET", "keys/before", &[], b"")
         .expect("a response");
     assert_eq!(response.text(), "before");
-    let members = self::members(&cluster);
-    assert_eq!(members.iter().filter(|member| member["voter"] == true).count(), 4, "{members:?}");
+    assert_eq!(cluster.voters(0).len(), 4, "{}", cluster.report(0));
 
     // A member restarts from its own directory without needing the token. A spent token admits no other directory, neither under a new name
     // nor under the name of the member that spent it, which would then vote with an empty log.
@@ -108,15 +101,11 @@ fn join_token_admits_exactly_one_process() {
     }
 
     // The token stays spent after the member that used it has left.
-    let members = self::members(&cluster);
+    let report = cluster.report(0);
+    let members = report["members"].as_array().expect("a list");
     let joined = members.iter().find(|member| member["name"] == "d").expect("the fourth");
     let id = joined["id"].as_str().expect("text");
     let removed = cluster.admin(0, "DELETE", &format!("/admin/members/{id}"));
     assert_eq!(removed.status, 200, "{}", removed.text());
     fourth.assert_refused(fourth.start("f", "f", &token), "the join token has been used");
-}
-
-fn members(cluster: &Cluster) -> Vec<Value> {
-    let report = cluster.admin(0, "GET", "/admin/members").json();
-    report["members"].as_array().expect("a list").clone()
 }

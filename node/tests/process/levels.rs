@@ -16,7 +16,7 @@ const LEVEL_ERROR: &str = "this data is of feature level 4, this program knows u
 fn wait_for_level(cluster: &Cluster, level: u64) {
     for index in 0..3 {
         eventually("the level", || {
-            let report = cluster.admin(index, "GET", "/admin/members").json();
+            let report = cluster.report(index);
             (report["level"] == level).then_some(())
         });
     }
@@ -38,7 +38,7 @@ fn older_binary_rejects_data_of_a_higher_level() {
     let mut cluster = Cluster::start();
     cluster.write_until_acknowledged(&[0], "before");
     wait_for_level(&cluster, 4);
-    let report = cluster.admin(0, "GET", "/admin/members").json();
+    let report = cluster.report(0);
     assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": 1, "highest": 4}));
     let stats = cluster.admin(0, "GET", "/admin/stats").json();
     assert!(stats["level"] == 4 && stats["supportedLevels"]["highest"] == 4, "{stats}");
@@ -65,7 +65,7 @@ fn older_binary_rejects_data_of_a_higher_level() {
 fn held_level_allows_rollback_to_older_binary() {
     let mut cluster = Cluster::with_env(&[("KVNODE_HOLD_LEVEL", "true")]);
     eventually("a leader that reports what holds the level", || {
-        let report = cluster.admin(cluster.leader(), "GET", "/admin/members").json();
+        let report = cluster.report(cluster.leader());
         let held_by = report["levelHeldBy"].as_array()?;
         held_by.iter().any(|by| by == "a was started with --hold-level").then_some(())
     });
@@ -74,7 +74,7 @@ fn held_level_allows_rollback_to_older_binary() {
     cluster.start_member_with(2, &[("KVNODE_MAX_LEVEL", "1")]);
     cluster.wait_ready(2);
     cluster.write_until_acknowledged(&[2], "put-back");
-    let report = cluster.admin(2, "GET", "/admin/members").json();
+    let report = cluster.report(2);
     assert!(report["level"] == 1 && report["supportedLevels"]["highest"] == 1, "{report}");
 }
 
@@ -92,7 +92,7 @@ fn unsupported_max_level_is_rejected() {
 #[test]
 fn new_cluster_serves_the_full_api_once_ready() {
     let cluster = Cluster::start();
-    let small = Tenant::load(cluster.home(), "small");
+    let small = Tenant::load(&cluster.group, "small");
     for index in 0..3 {
         let port = cluster.port(index, 0);
         let added = cluster.acme.request(port, "POST", "counters/n", &[], br#"{"add":1}"#);

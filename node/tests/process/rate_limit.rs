@@ -37,7 +37,7 @@ fn median(mut latencies: Vec<Duration>) -> Duration {
 #[test]
 fn tenant_is_throttled_without_slowing_another() {
     let cluster = Cluster::start();
-    let greedy = Tenant::load(cluster.home(), "small");
+    let greedy = Tenant::load(&cluster.group, "small");
     eventually("the rate limit on every member", || {
         let limits = |member| {
             greedy

@@ -41,16 +41,9 @@ fn wait_replaced(cluster: &Cluster, index: usize, old_id: &str) -> String {
         if !settled || !is_ready(cluster.port(index, 1)) {
             return None;
         }
-        let voters = voters(cluster, index);
+        let voters = cluster.voters(index);
         (voters.len() == 3 && voters.contains(&id) && !voters.iter().any(|voter| voter == old_id)).then_some(id)
     })
-}
-
-fn voters(cluster: &Cluster, via: usize) -> Vec<String> {
-    let report = cluster.admin(via, "GET", "/admin/members").json();
-    let members = report["members"].as_array().expect("a list").clone();
-    let voters = members.into_iter().filter(|member| member["voter"] == true);
-    voters.map(|member| member["id"].as_str().expect("text").to_owned()).collect()
 }
 
 /// covers rows 67, 111
@@ -153,7 +146,7 @@ fn operator_release_requires_all_other_voters() {
     let old = id(&cluster, victim);
     restart_damaged(&mut cluster, victim);
     eventually("the quarantine", || {
-        (cluster.admin(victim, "GET", "/admin/members").json()["state"] == "Quarantined").then_some(())
+        (cluster.report(victim)["state"] == "Quarantined").then_some(())
     });
 
     // While another voter is down, no copy of the data can be spared.
@@ -186,7 +179,7 @@ fn member_removed_while_down_restarts_as_new_member() {
     assert!(removed.status < 300, "{removed:?}");
     cluster.start_member(victim);
     let report = eventually("a blank member", || {
-        let report = cluster.admin(victim, "GET", "/admin/members").json();
+        let report = cluster.report(victim);
         (report["state"] == "Blank" && report["id"] != old).then_some(report)
     });
     assert_eq!(report["id"], id(&cluster, victim));
@@ -274,6 +267,6 @@ fn damage_to_one_member_loses_no_writes() {
         }
         cluster.write(&[victim], 3);
         cluster.assert_written(victim);
-        assert_eq!(voters(&cluster, victim).len(), 3, "{name}");
+        assert_eq!(cluster.voters(victim).len(), 3, "{name}");
     }
 }

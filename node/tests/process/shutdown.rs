@@ -5,11 +5,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kvfleet_local_cluster::ports;
 use rustix::fs::{CWD, Mode, OFlags, mkfifoat, open};
 
 use crate::{
     cluster::Cluster,
-    member::{Member, eventually, free_ports, generate_certs},
+    member::{Member, eventually, new_group},
     time_limit,
 };
 
@@ -31,10 +32,10 @@ fn sigterm_is_caught_before_the_configuration_is_read() {
 #[test]
 fn sigterm_stops_startup_blocked_on_a_file() {
     let home = tempfile::tempdir().unwrap();
-    let cluster = generate_certs(&home.path().join("certs"));
+    let group = new_group(home.path(), "");
     let keys = home.path().join("certs/jwks.json");
     std::fs::remove_file(&keys).unwrap();
-    let start = || Member::in_cluster(home.path(), &cluster, ["a", "a"], free_ports(5), &[]);
+    let start = || Member::in_group(&group, ["a", "a"], ports::find_free(5).unwrap(), &[]);
     assert_eq!(terminate_while_reading(&keys, start), Some(143));
 }
 

@@ -2,11 +2,12 @@
 
 use std::{net::SocketAddr, path::Path, process::Command, time::Duration};
 
+use kvfleet_local_cluster::{group::GroupConfig, ports};
 use serde_json::Value;
 
 use crate::{
     http::{Response, Tenant, get, request},
-    member::{Member, eventually, free_ports, kvnode, parse_curl_line},
+    member::{Member, eventually, kvnode, parse_curl_line},
     time_limit,
 };
 
@@ -178,7 +179,8 @@ fn data_directory_of_another_cluster_fails_startup() {
     assert_eq!(single.terminate().0.code(), Some(0));
     let other = "00000000-0000-4000-8000-00000000000f";
     std::fs::rename(logs.path().join("data/certs"), logs.path().join("certs")).expect("moved");
-    let mut member = Member::in_cluster(logs.path(), other, ["a", "data"], free_ports(5), &[]);
+    let (id, directory) = (other.to_owned(), logs.path().to_owned());
+    let mut member = Member::in_group(&GroupConfig { id, directory }, ["a", "data"], ports::find_free(5).unwrap(), &[]);
     assert_eq!(member.wait().code(), Some(1));
     let stderr = member.stderr();
     assert!(stderr.contains("belongs to cluster") && stderr.contains(other), "{stderr}");

@@ -13,13 +13,14 @@ use kvfleet_api::{
     admin::SettingsStatus,
     tenant::{Access, RateLimit, TenantState, TenantStatus},
 };
+use kvfleet_local_cluster::{group::GroupConfig, ports};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use crate::{
     http::{self, Tenant, is_ready},
-    member::{Member, eventually, free_ports, kvnode},
+    member::{Member, eventually, kvnode},
 };
 
 fn compat() -> PathBuf {
@@ -46,7 +47,7 @@ impl StoredData {
         let output = kvnode(&["certs", "--cluster-id", cluster, "--out", certs.to_str().unwrap()]);
         assert!(output.status.success(), "{output:?}");
         fs::write(certs.join("jwks.json"), expected["jwks"].to_string()).unwrap();
-        let base_port = free_ports(5);
+        let base_port = ports::find_free(5).unwrap();
         StoredData { home, expected, base_port }
     }
 
@@ -56,7 +57,8 @@ impl StoredData {
 
     pub fn start(&self, flags: &[&str]) -> Member {
         let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
-        Member::in_cluster(self.home.path(), self.cluster(), ["a", "data"], self.base_port, &flags)
+        let (id, directory) = (self.cluster().to_owned(), self.home.path().to_owned());
+        Member::in_group(&GroupConfig { id, directory }, ["a", "data"], self.base_port, &flags)
     }
 
     /// Compares tenants, usage, settings, tokens and every record. Reactivates the tenants that refuse reads.

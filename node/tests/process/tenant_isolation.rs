@@ -7,9 +7,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kvfleet_local_cluster::ports;
+
 use crate::{
     http::{self, Response, Tenant},
-    member::{Member, bootstrap_args, eventually, free_ports, generate_certs},
+    member::{Member, eventually, new_group},
     time_limit,
 };
 
@@ -28,18 +30,16 @@ struct Shard {
 impl Shard {
     fn start() -> Shard {
         let directory = tempfile::tempdir().expect("a directory");
-        let home = directory.path();
-        let cluster = generate_certs(&home.join("certs"));
-        let tenants = "tenants:\n- {name: busy, limits: {maxValueSize: 8Mi}, rateLimit: {requestsPerSecond: 1000000}}\n- {name: other}\n";
-        std::fs::write(home.join("tenants.yaml"), tenants).expect("written");
-        let base_port = free_ports(5);
-        let mut extra_args = bootstrap_args("a", base_port);
+        let tenants = "- {name: busy, limits: {maxValueSize: 8Mi}, rateLimit: {requestsPerSecond: 1000000}}\n- {name: other}\n";
+        let group = new_group(directory.path(), tenants);
+        let base_port = ports::find_free(5).unwrap();
+        let mut extra_args = group.founder_arguments("a", &format!("a=127.0.0.1:{}", base_port + 4));
         extra_args.push("--log-level=debug".to_owned());
         Shard {
-            member: Member::in_cluster(home, &cluster, ["a", "a"], base_port, &extra_args),
+            member: Member::in_group(&group, ["a", "a"], base_port, &extra_args),
             data: ([127, 0, 0, 1], base_port).into(),
-            busy: Tenant::load(home, "busy"),
-            other: Tenant::load(home, "other"),
+            busy: Tenant::load(&group, "busy"),
+            other: Tenant::load(&group, "other"),
             _directory: directory,
         }
     }
@@ -85,7 +85,7 @@ impl Shard {
 
     /// Reads a field of `/proc/PID/<file>`, in bytes.
     fn proc_bytes(&self, file: &str, name: &str) -> u64 {
-        let text = std::fs::read_to_string(format!("/proc/{}/{file}", self.member.pid())).expect("the process");
+        let text = std::fs::read_to_string(format!("/proc/{}/{file}", self.member.process.id())).expect("the process");
         let line = text
             .lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))

@@ -3,8 +3,8 @@
 use std::{
     io::{Read, Write},
     net::{SocketAddr, TcpStream},
-    os::fd::AsFd,
-    process::{Command, Stdio},
+    os::fd::{AsFd, OwnedFd},
+    process::Stdio,
     sync::{
         Arc, Once,
         atomic::{AtomicBool, Ordering},
@@ -12,15 +12,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rustix::net::{AddressFamily, SocketType, bind, connect, ipproto, socket, sockopt};
+use kvfleet_local_cluster::{process::command, wait};
+use kvfleet_node::runtime::descriptors;
+use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, connect, socket_with, sockopt};
 
 use crate::{
     cluster::Cluster,
     http::{self, Response, Tenant, get},
-    member::{DEV_ARGS, Member, TIMEOUT, eventually_within},
+    member::{DEV_ARGS, KVNODE, Member, TIMEOUT},
     time_limit,
 };
-use kvfleet_node::runtime::descriptors;
 
 /// The member's descriptor limit: more than it needs, but less than [`FLOOD_CONNECTIONS`].
 const FD_LIMIT: &str = "1024";
@@ -86,9 +87,14 @@ fn idle_connections(address: SocketAddr, count: usize) -> Vec<TcpStream> {
     (0..count).map(|_| connect().expect("the port takes connections")).collect()
 }
 
+/// Creates an unconnected socket. Without `CLOEXEC`, the members of concurrent tests would inherit it and run out of descriptors.
+fn tcp_socket() -> OwnedFd {
+    socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None).expect("a socket")
+}
+
 /// Connects from a second loopback address.
 fn connect_from_other_address(address: SocketAddr) -> TcpStream {
-    let socket = socket(AddressFamily::INET, SocketType::STREAM, Some(ipproto::TCP)).expect("a socket");
+    let socket = tcp_socket();
     let source: SocketAddr = "127.0.0.2:0".parse().expect("an address");
     bind(&socket, &source).expect("an address of this machine");
     connect(&socket, &address).expect("the port takes connections");
@@ -146,7 +152,7 @@ fn clients_that_never_read_are_disconnected() {
     let pipelined = request.repeat(2_000);
     let mut never_read = Vec::new();
     for _ in 0..FLOOD_CONNECTIONS {
-        let socket = socket(AddressFamily::INET, SocketType::STREAM, Some(ipproto::TCP)).expect("a socket");
+        let socket = tcp_socket();
         sockopt::set_socket_recv_buffer_size(socket.as_fd(), 4_096).expect("a small window");
         connect(&socket, &server.data).expect("the port takes connections");
         let mut stream = TcpStream::from(socket);
@@ -157,7 +163,7 @@ fn clients_that_never_read_are_disconnected() {
     }
     // The member needs a second to detect that a client does not read.
     let started = Instant::now();
-    eventually_within(6 * TIMEOUT, "a response to a new client", || server.request("GET", "a", b"").ok());
+    wait::blocking(6 * TIMEOUT, || server.request("GET", "a", b"").ok()).expect("a response to a new client");
     let first = started.elapsed();
     let slowest = server.assert_serves_new_client();
     time_limit::check("first response to a new client", first, TIMEOUT);
@@ -195,7 +201,7 @@ fn low_descriptor_limit_is_reported() {
 #[test]
 fn blocked_stderr_delays_neither_requests_nor_shutdown() {
     let logs = tempfile::tempdir().expect("a directory");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kvnode"));
+    let mut command = command(KVNODE);
     command.args(DEV_ARGS).args(["--log-level", "debug"]).current_dir(logs.path());
     let mut member = Member::start_with_log(logs.path(), "unread", &mut command, Stdio::piped());
     let (data, demo) = member.demo();

@@ -59,7 +59,7 @@ fn stop(fleet: &mut Fleet, members: &[usize], mode: StopMode) -> Result<()> {
         }
         processes.push((index, process));
     }
-    for (index, process) in processes {
+    for (index, mut process) in processes {
         match mode {
             StopMode::Terminate | StopMode::Kill => drop(process.wait()?),
             StopMode::PowerCut => {

@@ -1,6 +1,6 @@
-# Every target that needs a cluster works on the kind cluster $(CLUSTER). CONTRIBUTING.md says how long each takes.
-#   CLUSTER=name    another cluster than kvfleet        WORKERS=3      three worker nodes (cluster-up)
-#   KUBECONFIG=f    the cluster that load, install and uninstall act on: f's current context
+# Targets that need a cluster use the kind cluster $(CLUSTER). CONTRIBUTING.md lists their durations.
+#   CLUSTER=name    use another kind cluster            WORKERS=3      three worker nodes (cluster-up)
+#   KUBECONFIG=f    load, install and uninstall use the current context of this file
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
@@ -10,34 +10,34 @@ MAKEFLAGS += --no-print-directory
 CLUSTER ?= kvfleet
 KIND_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/kvfleet-kind
 export CLUSTER KIND_CACHE
-# Tests and the demo use this file alone, whatever KUBECONFIG says: they never touch the user's current context.
+# Tests and the demo use only this file and ignore KUBECONFIG, so they never touch the user's current context.
 OWN_KUBECONFIG := $(KIND_CACHE)/$(CLUSTER).kubeconfig
 HELM := PATH="$(KIND_CACHE)/helm:$$PATH"
-# All debug builds go through dev/cargo, which selects the whole workspace. So the name of a test program must be unique in the workspace.
+# All debug builds go through dev/cargo, which selects the whole workspace. So the name of a test binary must be unique in the workspace.
 TEST := dev/cargo test
 programs_in = $(basename $(notdir $(wildcard $(1)/tests/*.rs) $(patsubst %/main.rs,%,$(wildcard $(1)/tests/*/main.rs))))
 select = $(addprefix --test ,$(1))
 INTEGRATION_PROGRAMS := $(call programs_in,operator)
-# Every test program that needs no API server, cluster or root. A new one is included without a change here.
+# Every test binary that needs no API server, cluster or root. New ones are included automatically.
 UNIT_PROGRAMS := $(filter-out $(INTEGRATION_PROGRAMS) $(call programs_in,e2e) faults upgrade conformance,$(call programs_in,*))
 
 .PHONY: help
-help: ## this list
+help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-21s %s\n", $$1, $$2}' Makefile
 
 .PHONY: demo demo-local test test-all
-demo: ## kind cluster, images, chart, examples/quickstart.yaml, a put and a get
+demo: ## create a kind cluster, install kvfleet and examples/quickstart.yaml, then write and read a key
 	@dev/preflight rust cluster disk=3
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/demo
-demo-local: ## three members without Kubernetes or root: write a key, kill the leader, read the key
+demo-local: ## run three members without Kubernetes or root: write a key, kill the leader, read the key
 	@dev/preflight rust curl disk=3
 	dev/cargo build --bin kvnode
 	@dev/demo-local
-test: ## script, unit, process and client tests; needs no root, Go or cluster
+test: ## run the script, unit, process and client tests; needs no root, Go or cluster
 	@dev/preflight rust python nginx disk=10
 	@dev/steps test-scripts build-tests unit+test-clients
-test-all: ## make test, then fuzzing, simulation, faults, upgrade, the API server tests, images, installation and all tests on kind
+test-all: ## run make test and the compatibility, fuzz, simulation, fault, upgrade, integration, image, installation and e2e tests
 	@dev/preflight rust python nginx fuzz faults api cluster disk=25
 	@dev/steps cluster-downloads test test-compat-clients test-compat-members fuzz
 	@dev/beside 'dev/steps cluster-programs image-binaries test-simulation' -- dev/steps faults upgrade integration
@@ -48,11 +48,11 @@ build: ## compile everything (dev profile)
 	dev/cargo build --all-targets
 build-tests:
 	$(TEST) --no-run --lib --bins $(call select,$(UNIT_PROGRAMS) conformance) 2>&1 | sed --unbuffered '/^ *Executable /d'
-run: ## one node on this machine, with a demo tenant; prints a curl line to paste
+run: ## run a single member with a demo tenant, and print a curl command to try
 	@dev/cargo run kvnode --dev
-member: ## one node that keeps its data in kvnode-dev (DATA=dir: elsewhere; FLAGS='--listen=…': settings, docs/node-flags.md)
+member: ## run a single member that keeps its data (DATA=kvnode-dev; FLAGS='--listen=…': see docs/node-flags.md)
 	@dev/cargo run kvnode --name=dev --data-dir=$(or $(DATA),kvnode-dev) $(FLAGS)
-images: ## release images localhost/kvfleet-operator:dev and localhost/kvfleet-node:dev, each under 25 MiB (BUILD=container: compile in a container)
+images: ## build localhost/kvfleet-operator:dev and localhost/kvfleet-node:dev, each under 25 MiB (BUILD=container: compile in a container)
 	@dev/images/build
 push: ## build both images, push them to REGISTRY=host/path (TAG=tag), and print the helm install command
 	@dev/images/push
@@ -62,33 +62,33 @@ cluster-downloads:
 	@dev/cluster/build downloads
 cluster-programs:
 	@dev/cluster/build programs
-cluster-up: ## a Ready kind cluster, on Docker or else on podman (PREBUILT=no: build Kubernetes and helm from source)
+cluster-up: ## create the kind cluster, on Docker or else on podman (PREBUILT=no: build Kubernetes and helm from source)
 	@dev/preflight cluster
 	@dev/cluster/up
-cluster-down: ## remove the kind cluster
+cluster-down: ## delete the kind cluster
 	@dev/cluster/down
-load: ## put both images on the kind cluster of $KUBECONFIG
+load: ## load both images into the kind cluster of $KUBECONFIG
 	@dev/cluster/load
-install: ## put the chart on the cluster of $KUBECONFIG, and wait until the operator is available
+install: ## install the chart on the cluster of $KUBECONFIG, and wait until the operator is available
 	@dev/cluster/install
-uninstall: ## take the chart off the cluster of $KUBECONFIG; CRDs and data stay
+uninstall: ## uninstall the chart from the cluster of $KUBECONFIG; CRDs and data are kept
 	@dev/cluster/uninstall
 
 .PHONY: unit t test-scripts fuzz integration smoke e2e
 # Many tests wait for timers, so they get more threads than there are cores. A process test starts up to three members.
 unit t: export RUST_TEST_THREADS ?= 8
-unit: ## the Rust tests that need only loopback
+unit: ## run the Rust tests that need only loopback
 	$(TEST) --quiet --lib --bins
 	$(TEST) --quiet $(call select,$(UNIT_PROGRAMS)) -- --test-threads=4
 	$(TEST) --quiet --doc | sed '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
-t: ## the library tests whose names contain T, for example make t T=log::
+t: ## run the library tests whose names contain T, for example make t T=log::
 	@dev/expect-tests 1 $(TEST) --quiet --lib -- $(T)
-test-scripts: ## the scripts in dev, with bad input and missing tools
+test-scripts: ## test the scripts in dev, with bad input and missing tools
 	clients/tests/run "$(CURDIR)/dev/tests"
-fuzz: ## fuzz each parser for SECONDS=5; SECONDS=600 PARSERS='patch cursor' fuzzes some for longer
+fuzz: ## fuzz each parser for SECONDS=5 (PARSERS='patch cursor': only those)
 	@dev/preflight rust fuzz
 	@fuzz/run $(or $(SECONDS),5) $(PARSERS)
-integration: ## the operator against a real Kubernetes API server, started for the run
+integration: ## test the operator against a temporary Kubernetes API server
 	@dev/preflight rust api
 	@dev/cluster/build helm kube-apiserver kube-controller-manager etcd
 	$(TEST) $(call select,$(INTEGRATION_PROGRAMS)) --no-run
@@ -97,102 +97,102 @@ integration: ## the operator against a real Kubernetes API server, started for t
 SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforced_and_editable failover::deleted_primary_loses_no_writes \
 	failover::killed_primary_loses_no_writes rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
 	uninstalling_the_operator_leaves_data_alone
-smoke: ## on kind: create, limits, failover, rollout, lost volume, uninstall
+smoke: ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, uninstall
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e --test uninstall -- --test-threads=3 --exact $(SMOKE_TESTS)
-e2e: ## all black-box tests on the kind cluster, with freshly built images
+e2e: ## run all end-to-end tests on kind, with freshly built images
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run $(TEST) $(call select,$(filter-out nodes cluster_upgrade,$(call programs_in,e2e))) -- --test-threads=4
 
-# The operator's program among played pods and members (docs/proof.md, "The operator"). KVFLEET_SEED repeats the choices of a run.
+# The operator with simulated pods and members (docs/proof.md, "The operator"). KVFLEET_SEED repeats the random choices of a run.
 FLEET := $(HELM) KVFLEET_BARS=1 KVFLEET_OPERATOR_BIN=$${KVFLEET_OPERATOR_BIN:-$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvfleet-operator} \
 	$(TEST) --test fleet -- --nocapture --test-threads=1
 .PHONY: fleet-programs test-operator test-scale
 fleet-programs:
 	@dev/cluster/build helm etcd kube-apiserver kube-controller-manager
 	[ -n "$${KVFLEET_OPERATOR_BIN:-}" ] || cargo build --locked --release -p kvfleet-operator
-test-operator: fleet-programs ## the operator killed at every write, RUNS=200 under a perturbed API server, OUTAGE=600 seconds without one, EDITS=300; ONLY=crashes: one part
+test-operator: fleet-programs ## test the operator under crashes at every write, API faults (RUNS=200), an outage (OUTAGE=600 s) and random edits (EDITS=300); ONLY=crashes: one test
 	KVFLEET_CRASH_ONE_IN=1 KVFLEET_RUNS=$(or $(RUNS),200) KVFLEET_OUTAGE_SECONDS=$(or $(OUTAGE),600) KVFLEET_EDITS=$(or $(EDITS),300) $(FLEET) --skip scale:: $(ONLY)
-test-scale: fleet-programs ## the operator's memory, processor time, writes and latency with CLUSTERS=500 TENANTS=10000 FOREIGN=5000, over REST=60 seconds
+test-scale: fleet-programs ## measure the operator's memory, CPU, writes and latency (CLUSTERS=500 TENANTS=10000 FOREIGN=5000; REST=60 s idle)
 	ulimit -n "$$(ulimit -Hn)"; KVFLEET_CLUSTERS=$(or $(CLUSTERS),500) KVFLEET_TENANTS=$(or $(TENANTS),10000) KVFLEET_FOREIGN=$(or $(FOREIGN),5000) KVFLEET_REST_SECONDS=$(or $(REST),60) $(FLEET) scale::
 
 .PHONY: test-clients
-test-clients: ## what uses kvfleet from outside: both clients, a generated one, REST, every example of docs/api.md, nginx, random requests
+test-clients: ## test the REST API, both clients, a generated client, the examples in docs/api, nginx as a proxy, and random requests
 	@dev/nginx > /dev/null
 	dev/cargo build --bin kvnode
 	$(TEST) --quiet --test conformance
 	clients/tests/run . "$(CURDIR)/compat/tests"
 
 .PHONY: test-compat-clients test-compat-members
-test-compat-clients: ## the Rust program and the Python client of each release in compat/releases, against this kvnode
+test-compat-clients: ## test the Rust and Python clients of each release in compat/releases against this kvnode
 	dev/cargo build --bin kvnode
 	clients/tests/run "$(CURDIR)/clients/compat" -k 'not earlier_member'
-test-compat-members: ## this Rust client against the kvnode of each release, which it builds (KVNODE_RELEASES=dir: use dir/kvnode-VERSION)
+test-compat-members: ## build the kvnode of each release and test this Rust client against it (KVNODE_RELEASES=dir: use dir/kvnode-VERSION)
 	clients/tests/run "$(CURDIR)/clients/compat" -k earlier_member
 
 .PHONY: test-image
-test-image: ## the node's image without Kubernetes: as docs/install.md starts it
+test-image: ## test the node image without Kubernetes, started as in docs/install.md
 	@. dev/cluster/env; choose_engine; ENGINE=$$engine KVNODE_IMAGE=localhost/kvfleet-node:dev clients/tests/run test_image.py
 
 .PHONY: test-push test-install
-test-push: ## make push against a registry on loopback; the pulled images run
+test-push: ## test make push against a registry on loopback, and run the pulled images
 	@dev/images/test
-test-install: ## cargo package --workspace; kvnode installed from those packages and from a Git URL serves a put and a get
+test-install: ## package the workspace, install kvnode from the packages and from a Git URL, and test a put and a get
 	@dev/preflight rust curl fuzz disk=6
 	@dev/test-install
 
 .PHONY: test-arm64
-test-arm64: ## kvnode compiled for arm64; it serves under emulation (root)
+test-arm64: ## cross-compile kvnode for arm64 and test it under emulation (needs root)
 	@dev/images/arm64
 
-# Three processes in network namespaces, under faults. Root is needed; the seeds are printed (KVFLEET_SEED repeats one).
+# Three processes in network namespaces, under faults. Needs root. Each run prints its seed, and KVFLEET_SEED repeats it.
 FAULTS := $(TEST) --test faults --
 .PHONY: faults test-faults
-faults: ## the proof with real processes, a few rounds of each fault
+faults: ## run the fault tests with real processes, a few rounds each (needs root)
 	@dev/preflight rust faults
 	dev/cargo build --bin kvnode
 	$(FAULTS) --test-threads=3
-test-faults: ## the whole proof with real processes: 100 histories, 100 frozen leaders, 50 failovers of each kind, 200 power cuts, 200 damaged files, 10,000 MiB over one key, tenants of 1 and 4 GiB deleted
+test-faults: ## run the full fault tests: 100 histories, 100 frozen leaders, 50 failovers of each kind, 200 power cuts, 200 damaged files, 10,000 overwrites, large deletions
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_BARS=1 KVFLEET_HISTORIES=100 KVFLEET_PARTITION_SECONDS=30 KVFLEET_FREEZES=100 KVFLEET_GAPS=50 KVFLEET_CUTS=200 KVFLEET_CORRUPTIONS=200 KVFLEET_OVERWRITES=10000 KVFLEET_AWAY_SECONDS=60 KVFLEET_DELETIONS=1 KVFLEET_PAUSE_SECONDS=20 KVFLEET_VOLUMES=1 $(FAULTS) --nocapture --test-threads=1
 
 # Two versions in one group: the last release of compat/releases and this one. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
 .PHONY: upgrade test-upgrade test-upgrade-cluster
-upgrade: ## the previous release and this version in one group, one round; the migration of data of 0.1.0
+upgrade: ## test one upgrade round from the previous release, and the migration of 0.1.0 data (needs root)
 	@dev/preflight rust faults
 	dev/cargo build --bin kvnode
 	$(UPGRADE)
-test-upgrade-cluster: ## chart, operator and members from each release to this version, on kind; RELEASES=0.1.0: from that one alone
+test-upgrade-cluster: ## upgrade chart, operator and members from each release on kind (RELEASES=0.1.0: only that release)
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load probe
 	@for release in $(or $(RELEASES),$$(awk '/^[0-9]/ {print $$1}' compat/releases)); do \
 	  dev/images/build release "$$release"; \
 	  KUBECONFIG="$(OWN_KUBECONFIG)" dev/cluster/load localhost/kvfleet-{operator,node}:"$$release"; \
 	  KVFLEET_BARS=1 KVFLEET_RELEASE=$$release dev/cluster/run $(TEST) --test cluster_upgrade -- --nocapture; \
 	done
-test-upgrade: test-upgrade-cluster ## that, and 20 rounds of 2 min of `upgrade`; ROUNDS=n SECONDS=n: others
+test-upgrade: test-upgrade-cluster ## run test-upgrade-cluster and the full upgrade tests (ROUNDS=20 of SECONDS=120 each)
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_BARS=1 KVFLEET_UPGRADES=$(or $(ROUNDS),20) KVFLEET_MIXED_SECONDS=$(or $(SECONDS),120) $(UPGRADE)
 
-# tokio's scheduling can be seeded under this cfg alone, so the simulation has a build of its own.
+# Tokio's scheduler can be seeded only with this cfg, so the simulation has a separate build.
 SIMULATION := RUSTFLAGS='--cfg tokio_unstable' CARGO_TARGET_DIR="$${CARGO_TARGET_DIR:-target}/simulation"
 .PHONY: test-simulation
-test-simulation: ## clusters on a simulated machine: SEEDS=2000 tries that many (60), SEED=7 replays one
+test-simulation: ## run the deterministic cluster simulation (SEEDS=60; SEED=7: replay one seed)
 	$(SIMULATION) CARGO_PROFILE_DEV_OPT_LEVEL=1 dev/expect-tests 1 cargo test --locked -p kvfleet-node --lib raft::tests::simulation:: -- --nocapture
 
 .PHONY: test-nodes bench-volume-loss
 test-nodes: export KUBECONFIG = $(KIND_CACHE)/$(CLUSTER)-nodes.kubeconfig
-test-nodes: ## spread, a drain and a lost node under load, on a kind cluster of four nodes that is made for the run
+test-nodes: ## test pod spreading, a drain and a lost node under load, on a temporary kind cluster of four nodes
 	$(TEST) --quiet --test nodes --no-run
 	@export CLUSTER=$(CLUSTER)-nodes; trap dev/cluster/down EXIT; \
 	  WORKERS=3 $(MAKE) CLUSTER=$$CLUSTER cluster-up images load install probe && \
 	  dev/cluster/run $(TEST) --test nodes -- --nocapture
-bench-volume-loss: ## the time from the loss of a pod and its volume to full redundancy, on the kind cluster
+bench-volume-loss: ## measure the time from the loss of a pod and its volume to full redundancy, on kind
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@KVFLEET_BARS=1 dev/cluster/run $(TEST) --test e2e storage::deleted_claims -- --nocapture
 
 .PHONY: image-binaries probe
-# The compilation of `images` and `probe` without the container engine, whose mount namespaces would disturb the fault tests.
+# Compiles the binaries of `images` and `probe` without the container engine, whose mount namespaces would disturb the fault tests.
 image-binaries:
 	cargo build --release --locked -p kvfleet-operator -p kvfleet-node -p kvfleet-e2e --bin kvfleet-operator --bin kvnode --bin kvprobe
 probe:
@@ -200,14 +200,14 @@ probe:
 	@dev/cluster/load localhost/kvfleet-probe:dev
 
 .PHONY: test-mutations
-test-mutations: ## breaks the code in each way of proof/mutations and expects the named test to fail (MUTANTS='name …' for some)
+test-mutations: ## apply each mutant in proof/mutations and expect its test to fail (MUTANTS='name …': only those)
 	@dev/cluster/build helm
 	@$(HELM) dev/cargo run mutations $(MUTANTS)
 
-# Whatever else runs on the machine is in the figures. The cargo benches go first: they need the disk to themselves.
+# Any other load on the machine affects the results. The cargo benches run first, because they need an idle disk.
 BUILT = $(or $(CARGO_TARGET_DIR),target)
 .PHONY: bench bench-beside bench-migration bench-failover bench-rollouts
-bench: ## kvfleet and etcd under one load, the log against raw fdatasync, point reads: tables, and target/bench.json
+bench: ## compare kvfleet with etcd, and measure the log and point reads; prints tables and writes target/bench.json
 	@dev/cluster/build etcd
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	cargo build --locked --release -p kvfleet-bench --bin kvbench
@@ -215,19 +215,19 @@ bench: ## kvfleet and etcd under one load, the log against raw fdatasync, point 
 	cargo bench --locked -p kvfleet-node --bench log -- $(abspath $(BUILT)) --json $(abspath target/bench-log.json)
 	cargo bench --locked -p kvfleet-node --bench reads -- $(abspath $(BUILT)) --json $(abspath target/bench-reads.json)
 	$(BUILT)/release/kvbench all --log target/bench-log.json --point-reads target/bench-reads.json --output target/bench.json
-bench-beside: ## puts and gets of this program and of BEFORE=commit, in short turns: what a change costs
+bench-beside: ## compare the puts and gets of this checkout with those of BEFORE=commit
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	cargo build --locked --release -p kvfleet-bench --bin kvbench
 	@before=$$(dev/before $(or $(BEFORE),HEAD~1) release); for load in puts gets any; do echo "== $$load"; $(BUILT)/release/kvbench beside $$load $$before $(BUILT)/release/kvnode; done
-bench-migration: ## time and peak memory of migrating a million records of release 0.1.0; RECORDS=n: others
+bench-migration: ## measure the time and peak memory of migrating data of release 0.1.0 (RECORDS=1000000)
 	[ -n "$${KVNODE_BIN:-}" ] || cargo build --locked --release -p kvfleet-node --bin kvnode
 	@old=$${KVFLEET_KVNODE_0_1_0:-$$(dev/before "$$(awk '$$1 == "0.1.0" {print $$2}' compat/releases)" release)} && \
 	  dev/cargo run kvbench migration --records $(or $(RECORDS),1000000) --directory $(BUILT) "$$old" "$${KVNODE_BIN:-$(BUILT)/release/kvnode}"
-bench-rollouts: ## the time to Ready, and 20 rolling restarts under load
+bench-rollouts: ## measure the time to Ready, and RUNS=20 rolling restarts under load
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run rollouts --runs $(or $(RUNS),20)
 
-bench-failover: ## the gap in writes when the primary's pod is deleted, and when its process is killed
+bench-failover: ## measure the gap in writes when the primary's pod is deleted, and when its process is killed
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run failover
 
@@ -235,7 +235,7 @@ bench-failover: ## the gap in writes when the primary's pod is deleted, and when
 ONE_AT_A_TIME := -- --nocapture --test-threads=1
 .PHONY: bench-limits bench-limits-cluster
 bench-limits bench-limits-cluster: export KVFLEET_BARS = 1
-bench-limits: ## the wall-clock limits of the unit, process, client, fault, upgrade and API server scenarios (root)
+bench-limits: ## enforce the wall-clock limits of the unit, process, client, fault, upgrade and integration tests (needs root)
 	@dev/preflight rust faults api
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	$(TEST) --lib --test process $(ONE_AT_A_TIME)
@@ -243,27 +243,27 @@ bench-limits: ## the wall-clock limits of the unit, process, client, fault, upgr
 	KVNODE_BIN=$(abspath $(BUILT))/release/kvnode $(TEST) --test faults --test upgrade $(ONE_AT_A_TIME)
 	@dev/cluster/build helm
 	@dev/cluster/api-server run $(TEST) --test cluster --test truth $(ONE_AT_A_TIME)
-bench-limits-cluster: ## the wall-clock limits of the scenarios on kind
+bench-limits-cluster: ## enforce the wall-clock limits of the e2e tests on kind
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run $(TEST) --test e2e --test operator_handover $(ONE_AT_A_TIME)
 
 .PHONY: bench-tenants
-bench-tenants: ## 1,000 Tenants, edits beside a lost quorum, 50 deleted namespaces; BARS=edits for one
+bench-tenants: ## measure 1,000 new Tenants, edits while another cluster has no quorum, and 50 namespace deletions (BARS=edits: one part)
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run tenants $(or $(BARS),thousand edits namespaces uninstalled)
 
 .PHONY: bench-endurance
-bench-endurance: ## the operator's writes beside a load, and a stopped API server, 10 min each; BARS=outage for one
+bench-endurance: ## measure the operator's writes under load, and an API server outage, for 10 min each (BARS=outage: one part)
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run endurance $(or $(BARS),writes outage)
 
 .PHONY: features
-features: ## how many rows of docs/features.md work, and what the others lack
+features: ## count the working rows of proof/features.md, and list the others
 	@dev/cargo run features
 
 LINT := PATH="$(KIND_CACHE)/lint/bin:$$PATH"
 .PHONY: verify fix lint-openapi
-verify: ## format, lints, import rules, docs, generated files, packages, chart, alerts; changes no file
+verify: ## check formatting, lints, imports, docs, generated files, packages, the chart and its alerts; changes no file
 	@dev/preflight rust verify disk=5
 	@dev/lint/install
 	@dev/cluster/build helm
@@ -272,7 +272,7 @@ verify: ## format, lints, import rules, docs, generated files, packages, chart, 
 	$(LINT) python3 dev/lint/scripts_test.py --quiet
 	python3 dev/imports_test.py --quiet
 	python3 dev/messages_test.py --quiet
-	dev/imports --most node=1,2,0 --most operator=0,0,0
+	dev/imports $(foreach source,$(wildcard */src) clients/rust/src,--most $(source:/src=)=0,0,0)
 	dev/messages --check
 	! gofmt -l dev/cluster/tools/coredns | grep .
 	go run github.com/yuin/gopher-lua/cmd/glua@v1.1.1 examples/argocd/health_test.lua
@@ -289,7 +289,7 @@ verify: ## format, lints, import rules, docs, generated files, packages, chart, 
 	RUSTDOCFLAGS='-D warnings' dev/cargo doc --no-deps
 	dev/cargo run mutations --check
 	dev/cargo run crdgen --check
-fix: ## format, apply lint fixes, write generated files
+fix: ## format the code, apply lint fixes and write the generated files
 	dev/cargo run crdgen --write
 	dev/release/chart-defaults --write
 	dev/cargo clippy --all-targets --fix --allow-dirty --allow-staged

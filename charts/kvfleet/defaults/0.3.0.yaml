@@ -1,22 +1,22 @@
-# Operator pods. One is active; another takes over within seconds when that one or its node is lost.
+# Number of operator pods. One is active, and a standby takes over within seconds if it fails.
 replicas: 2
 
-# Replaces the chart's name in the names of objects.
+# Overrides the chart name in object names.
 nameOverride: ""
-# Replaces the whole name of objects, which is otherwise made of the release's and the chart's.
+# Overrides the full name of objects, which defaults to the release name plus the chart name.
 fullnameOverride: ""
-# The namespace of the operator, if it is not the release's.
+# The operator's namespace. Defaults to the release namespace.
 namespaceOverride: ""
 # Added to every object of the chart.
 commonLabels: {}
 commonAnnotations: {}
 
 global:
-  # The registry of both images. It takes precedence over theirs.
+  # The registry of both images. Overrides image.registry and node.image.registry.
   imageRegistry: ""
 
-# The operator's image. A registry replaces the one that the repository begins with. An empty tag is the chart's appVersion. A digest
-# (sha256:…) decides what runs, whatever the tag says.
+# The operator's image. `registry` replaces the registry in `repository`. `tag` defaults to the chart's appVersion. `digest` (sha256:…)
+# takes precedence over the tag.
 image:
   registry: ""
   repository: localhost/kvfleet-operator
@@ -24,11 +24,11 @@ image:
   digest: ""
   pullPolicy: IfNotPresent
 
-# Secrets of the operator's namespace with the credentials of a registry: [{name: …}].
+# Pull secrets in the operator's namespace: [{name: …}].
 imagePullSecrets: []
 
 node:
-  # The image and pull policy of the members of every KvCluster that names none. Clusters that run keep their image.
+  # The default image and pull policy of members. Running clusters keep their image.
   image:
     registry: ""
     repository: localhost/kvfleet-node
@@ -38,62 +38,62 @@ node:
   # Pull secrets of all members: [{name: …}]. They are not copied: they must exist in the namespace of each KvCluster.
   imagePullSecrets: []
 
-# What both images are built for, such as [amd64]: their pods run on no other nodes. Empty means any.
+# The architectures of both images, such as [amd64]. Pods run only on matching nodes. Empty means any.
 architectures: []
 
 crds:
   # Whether the chart installs and upgrades the CustomResourceDefinitions.
   install: true
-  # Whether they stay when the chart is uninstalled. Their deletion deletes every KvCluster and Tenant.
+  # Whether the CRDs are kept on uninstall. Deleting them deletes every KvCluster and Tenant.
   keep: true
-  # Whether an operator pod refuses to start on definitions that are older than itself.
+  # Whether an operator pod refuses to start with CRDs that are older than itself.
   check: true
 
-# The namespaces that the operator looks after, which must exist. With a list it has a Role in each, and no cluster-wide right. Empty
-# means all; then it binds its rights on Secrets itself, only in namespaces that hold a KvCluster or a Tenant.
+# The namespaces to watch, which must exist. With a list, the operator has a Role in each and no cluster-wide permissions. Empty means all:
+# it then grants itself access to Secrets only in namespaces with a KvCluster or a Tenant.
 watchNamespaces: []
 
-# Whether this release makes what exists once in a Kubernetes cluster: the definitions, the policies of deletionProtection, the roles for
-# users. Set it to false for each further release; all of them need watchNamespaces that do not overlap.
+# Whether this release creates the cluster-wide singletons: the CRDs, the deletionProtection policies and the user roles. Set it to false
+# for each additional release. All releases then need watchNamespaces that do not overlap.
 createGlobalResources: true
 
 serviceAccount:
-  # Whether the chart makes the operator's account.
+  # Whether the chart creates the operator's ServiceAccount.
   create: true
-  # Empty means the name of the other objects.
+  # Defaults to the name of the other objects.
   name: ""
   annotations: {}
 
 rbac:
-  # Whether the chart makes roles and bindings. Without them it runs no hook when it is uninstalled.
+  # Whether the chart creates roles and bindings. If false, the uninstall hook does not run.
   create: true
   # Whether the roles view, edit and admin include KvClusters and Tenants: true, false, or auto, which is true without watchNamespaces.
   aggregateClusterRoles: auto
 
 admissionPolicies:
-  # Without them nothing bounds the operator's rights to its own objects, and deletionProtection protects nothing.
+  # If false, the operator is not restricted to its own objects, and deletionProtection has no effect.
   enabled: true
 
 leaderElection:
-  # How long after the active operator's last sign of life another takes over, from 2s to 300s.
+  # Time after the last Lease renewal until a standby takes over, from 2s to 300s.
   leaseDuration: 12s
 
-# How many objects of a kind are reconciled at once.
+# Maximum concurrent reconciles per kind.
 maxConcurrentReconciles: 64
 
 # error, warn, info, debug or trace.
 logLevel: info
-# json, one object a line, or text for people.
+# json (one object per line) or text.
 logFormat: json
 
 health:
   port: 8081
 metrics:
   port: 8080
-  # Whether there are series for each Tenant: its usage and limits.
+  # Whether to export usage and limit metrics for each Tenant.
   tenants: true
 
-# These three need the Prometheus Operator. Choose one of the monitors; `labels` are those that your Prometheus selects by.
+# These three require the Prometheus Operator. Enable only one of the monitors. Set `labels` to match your Prometheus selectors.
 podMonitor:
   enabled: false
   labels: {}
@@ -106,7 +106,7 @@ prometheusRule:
   enabled: false
   labels: {}
 
-# A ConfigMap with a dashboard, for Grafana's sidecar. An empty namespace is the operator's.
+# A dashboard ConfigMap for Grafana's sidecar. `namespace` defaults to the operator's.
 dashboards:
   enabled: false
   namespace: ""
@@ -114,14 +114,14 @@ dashboards:
     grafana_dashboard: "1"
   annotations: {}
 
-# A NetworkPolicy around the operator: metrics in; the API server, DNS and the members' admin port out.
+# A NetworkPolicy for the operator. It allows ingress to the metrics port, and egress to the API server, DNS and the members' admin port.
 networkPolicy:
   enabled: false
-  # Who may read metrics, as `from` in a NetworkPolicy. Empty means the operator's namespace.
+  # Peers that may scrape metrics, as `from` in a NetworkPolicy. Empty means the operator's namespace.
   metricsFrom: []
   apiServerPorts: [443, 6443]
 
-# Made when there is more than one replica.
+# Created only with more than one replica.
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
@@ -133,7 +133,7 @@ resources:
   limits:
     memory: 256Mi
 
-# No ids are named: the image's user is 65532, and OpenShift may assign another.
+# Sets no IDs: the image's user is 65532, and OpenShift may assign another.
 podSecurityContext:
   runAsNonRoot: true
   seccompProfile:
@@ -144,7 +144,7 @@ containerSecurityContext:
   capabilities:
     drop: [ALL]
 
-# A process is restarted only after a minute without an answer.
+# Restarts the process only after a minute without a response.
 livenessProbe:
   periodSeconds: 10
   timeoutSeconds: 5
@@ -154,7 +154,7 @@ readinessProbe:
   timeoutSeconds: 2
   failureThreshold: 3
 
-# As in a Deployment and its pods.
+# Standard Deployment and pod fields.
 deploymentAnnotations: {}
 strategy: {}
 revisionHistoryLimit: 3
@@ -163,12 +163,12 @@ podLabels: {}
 nodeSelector:
   kubernetes.io/os: linux
 tolerations: []
-# Replicas prefer different nodes and zones, unless these two say otherwise.
+# By default, replicas prefer different nodes and zones. These two values override that.
 affinity: {}
 topologySpreadConstraints: []
 priorityClassName: ""
 terminationGracePeriodSeconds: 30
-# On the node's network the operator is no pod to NetworkPolicies: open port 9443 of the members to its nodes.
+# With hostNetwork, pod selectors do not match the operator: open port 9443 of the members to its nodes.
 hostNetwork: false
 dnsPolicy: ""
 dnsConfig: {}
@@ -178,8 +178,8 @@ extraArgs: []
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
-# More manifests, as objects or as text. They may use templates.
+# Additional manifests, as objects or strings. They may use templates.
 extraObjects: []
 
-# The version that these defaults belong to. Do not set it: after `helm upgrade --reuse-values` it tells the chart which values are new.
+# The version of these defaults. Do not set it: with `helm upgrade --reuse-values`, the chart uses it to identify new values.
 defaultsVersion: 0.3.0

@@ -1,5 +1,5 @@
-# Prometheus rules on the operator's metrics. The chart puts the name of the release's Lease in place of `kvfleet` in the first.
-# No alert fires for a state that a user has asked for: hibernation, a pause, a fenced member, or a full cache.
+# Prometheus rules for the operator's metrics. In the first rule, the chart replaces the name `kvfleet` with that of the release's Lease.
+# No alert fires for an intended state: hibernation, a pause, a fenced member or a full cache.
 groups:
 - name: kvfleet
   rules:

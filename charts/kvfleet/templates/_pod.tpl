@@ -7,7 +7,7 @@
 {{- end }}
 
 {{- define "kvfleet.pod" -}}
-# A Service named kvfleet-metrics would otherwise set variables that begin like the operator's own.
+# A Service named kvfleet-metrics would otherwise inject variables with the operator's KVFLEET_ prefix.
 enableServiceLinks: false
 automountServiceAccountToken: true
 securityContext:

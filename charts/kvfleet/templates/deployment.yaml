@@ -47,7 +47,7 @@ spec:
             {{- include "kvfleet.selector" . | nindent 12 }}
       {{- end }}
       {{- if .Values.crds.check }}
-      # On older definitions the API server would drop what this operator records in status. The pods before this one go on meanwhile.
+      # With older CRDs, the API server would prune status fields that this operator writes. The old pods keep running meanwhile.
       initContainers:
       - name: check-definitions
         args: [check-definitions]

@@ -5,7 +5,7 @@ metadata:
   {{- include "kvfleet.named" (dict "root" .) | nindent 2 }}
 spec:
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
-  # An operator holds no data: one that is not ready must not hold up a drain.
+  # The operator is stateless, so an unready pod must not block a drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

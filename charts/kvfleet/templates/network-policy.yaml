@@ -16,7 +16,7 @@ spec:
     ports:
     - port: {{ .Values.metrics.port }}
   egress:
-  # The API server and DNS, which no selector finds in every Kubernetes cluster.
+  # The API server and DNS, for which there is no portable selector.
   - ports:
     {{- range .Values.networkPolicy.apiServerPorts }}
     - port: {{ . }}

@@ -136,9 +136,13 @@ mod tests {
             assert!(budget.data >= 100 && budget.other >= 20 && budget.store >= 64, "{budget:?}");
         }
         let large = FdBudget::for_limit(MAX_LIMIT);
-        assert_eq!((large.store, large.data, large.other), (900, 8_192, 256), "docs/operations.md");
+        assert_eq!(
+            (large.store, large.data, large.other),
+            (900, 8_192, 256),
+            "docs/operations/ports.md"
+        );
         let small = FdBudget::for_limit(1_024);
-        assert_eq!((small.store, small.data, small.other), (128, 336, 48), "docs/operations.md");
+        assert_eq!((small.store, small.data, small.other), (128, 336, 48), "docs/operations/ports.md");
     }
 
     #[test]

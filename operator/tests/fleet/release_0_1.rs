@@ -103,7 +103,11 @@ async fn members_of_0_1_are_adopted_and_managed() -> Result<()> {
     let spec = json!({ "rateLimit": { "requestsPerSecond": 5 }, "access": "Suspended" });
     run.edit(TENANT, "acme", &json!({ "spec": spec })).await?;
     wait_for_reason(&run, "acme", "InvalidSpec").await?;
-    ensure!(run.get(TENANT, "acme")?["status"].to_string().contains("does not support rateLimit"));
+    ensure!(
+        run.get(TENANT, "acme")?["status"]
+            .to_string()
+            .contains("does not support rateLimit")
+    );
     wait_for_stored(&run, "acme", "/config/limits/access", json!("Suspended")).await
 }
 

@@ -18,7 +18,7 @@ The operator may annotate, expand and delete only the members' volume claims. A 
       request.operation != 'CREATE' && has(oldObject.metadata.labels) && 'kvfleet.dev/cluster-id' in oldObject.metadata.labels
       && oldObject.metadata.name.matches('^data-.+-s[0-9]+-[0-9]+$')
     message: the operator of kvfleet may make no volume claim, and change and delete none but a member's
-  # The API server lets nothing else of a claim's spec change.
+  # The rest of a claim's spec is immutable.
   - expression: >-
       request.operation != 'UPDATE' || (object.spec.?volumeName == oldObject.spec.?volumeName
       && object.spec.?storageClassName == oldObject.spec.?storageClassName
@@ -40,7 +40,7 @@ The operator may annotate, expand and delete only the members' volume claims. A 
     kind: KvCluster
   matchConstraints:
     {{- with .Values.watchNamespaces }}
-    # Elsewhere the operator of another release is the one that is exempt.
+    # In other namespaces, the operator of another release is exempt.
     namespaceSelector:
       matchExpressions:
       - {key: kubernetes.io/metadata.name, operator: In, values: {{ toJson . }}}

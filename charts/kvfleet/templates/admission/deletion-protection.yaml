@@ -17,7 +17,7 @@ its claims.
       'KvCluster ' + oldObject.metadata.name + ' is protected: set spec.deletionProtection to false before you delete it'
 
 {{ include "kvfleet.policy" (dict "root" $ "name" "namespace-deletion" "notFound" "Allow") }}
-  # A fault of this policy must not keep anyone from deleting namespaces that have nothing to do with kvfleet.
+  # A failure of this policy must not block the deletion of unrelated namespaces.
   failurePolicy: Ignore
   paramKind:
     apiVersion: kvfleet.dev/v1alpha1

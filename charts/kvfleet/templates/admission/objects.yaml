@@ -13,7 +13,7 @@ members need, so that a stolen token gives control of no other workload or objec
     expression: >-
       object.metadata.?ownerReferences.orValue([]).filter(owner, owner.kind == 'KvCluster' && owner.apiVersion.startsWith('kvfleet.dev/'))
   validations:
-  # Either is enough, so that the operator can put back the other when it was removed by hand.
+  # Either the label or the owner suffices, so that the operator can restore the other after a manual edit.
   - expression: >-
       request.operation == 'CREATE' || oldObject.metadata.?labels[?'app.kubernetes.io/managed-by'].orValue('') == 'kvfleet-operator'
       || oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.apiVersion.startsWith('kvfleet.dev/') && owner.?controller.orValue(false))
@@ -22,10 +22,10 @@ members need, so that a stolen token gives control of no other workload or objec
     message: "the operator of kvfleet may write no object without the label app.kubernetes.io/managed-by: kvfleet-operator"
   - expression: variables.written in ['', 'secrets'] || size(variables.clusters) > 0
     message: the operator of kvfleet may write no object that does not go with a KvCluster
-  # Kubernetes fills Secrets of other types with the token of an account, or lets nodes join by them.
+  # Secrets of other types can receive a service account token or let nodes join.
   - expression: variables.written != 'secrets' || dyn(object).type == 'Opaque'
     message: the operator of kvfleet may write no Secret of another type than Opaque
-  # Other programs obey ConfigMaps of well-known names, such as aws-auth.
+  # Other components read ConfigMaps with well-known names, such as aws-auth.
   - expression: variables.written != 'configmaps' || object.metadata.name.matches('-[0-9a-f]{16}$')
     message: the operator of kvfleet may write no ConfigMap that is not named by its content
   - expression: >-
@@ -34,7 +34,7 @@ members need, so that a stolen token gives control of no other workload or objec
       variables.written == 'networkpolicies' ? dyn(object).spec.?podSelector.?matchLabels : dyn(object).spec.?selector.?matchLabels
       )[?'app.kubernetes.io/name'].orValue('') == 'kvnode'
     message: the operator of kvfleet may write no object that selects other pods than members
-  # With externalIPs a Service takes the traffic to any address.
+  # With externalIPs, a Service can intercept traffic to any address.
   - expression: >-
       variables.written != 'services' || (dyn(object).spec.type != 'ExternalName' && (!has(dyn(object).spec.externalIPs)
       || (request.operation == 'UPDATE' && dyn(object).spec.?externalIPs == dyn(oldObject).spec.?externalIPs)))

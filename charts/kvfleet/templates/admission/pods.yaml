@@ -39,7 +39,7 @@
       !variables.pod.?hostNetwork.orValue(false) && !variables.pod.?hostPID.orValue(false) && !variables.pod.?hostIPC.orValue(false)
       && variables.pod.containers.all(container, container.?ports.orValue([]).all(port, !has(port.hostPort)))
     message: the operator of kvfleet may start no pod with a part of its node
-  # A projected volume holds a token too.
+  # A projected volume could contain a token.
   - expression: >-
       !variables.pod.?automountServiceAccountToken.orValue(true)
       && variables.pod.?volumes.orValue([]).all(volume, has(volume.configMap) || has(volume.secret) || has(volume.emptyDir))

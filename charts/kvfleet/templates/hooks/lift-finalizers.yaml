@@ -8,8 +8,8 @@
 {{- $name := printf "%s-lift-finalizers" (include "kvfleet.name" .) }}
 {{- $hook := dict "helm.sh/hook" "post-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- $before := merge (dict "helm.sh/hook-weight" "-10") $hook }}
-# When the operator is gone, no one would let go of a Tenant whose data was to be destroyed with it. So the last act of the release is to
-# lift these finalizers, with an account that can do nothing else. The data stays on its volumes.
+# Without the operator, a Tenant with `deletionPolicy: Delete` could never be deleted. This hook removes those finalizers after an
+# uninstall, using an account that can do nothing else. The data stays on the volumes.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

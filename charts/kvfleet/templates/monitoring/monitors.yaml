@@ -25,7 +25,7 @@ metadata:
   {{- include "kvfleet.named" (dict "root" . "suffix" "-metrics") | nindent 2 }}
 spec:
   clusterIP: None
-  # The metrics of an operator that is not ready say why.
+  # Scrape an unready operator too: its metrics show the cause.
   publishNotReadyAddresses: true
   selector:
     {{- include "kvfleet.selector" . | nindent 4 }}

@@ -1,6 +1,6 @@
 {{- /* The Lease for leader election. */}}
 {{- define "kvfleet.leaseRules" -}}
-# The name of an object that does not exist yet cannot be part of a rule.
+# resourceNames cannot restrict create.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create]

@@ -6,54 +6,54 @@ to the operator's own objects.
 - apiGroups: [kvfleet.dev]
   resources: [kvclusters]
   verbs: [get, list, watch]
-# A Tenant whose data is to go with it gets a finalizer, which is metadata of the object itself.
+# Patch adds the finalizer to a Tenant with `deletionPolicy: Delete`.
 - apiGroups: [kvfleet.dev]
   resources: [tenants]
   verbs: [get, list, watch, patch]
 - apiGroups: [kvfleet.dev]
   resources: [kvclusters/status, tenants/status]
   verbs: [patch]
-# For owner references that block deletion, which the API server grants to those who may update finalizers.
+# Required to set blockOwnerDeletion in owner references.
 - apiGroups: [kvfleet.dev]
   resources: [kvclusters/finalizers, tenants/finalizers]
   verbs: [update]
 - apiGroups: [""]
   resources: [services]
   verbs: [get, list, watch, create, patch]
-# Files of earlier specs are deleted when no pod uses them, and so is the members' account when the spec names another.
+# Unused ConfigMaps are deleted, and so is the members' ServiceAccount when the spec names another.
 - apiGroups: [""]
   resources: [configmaps, serviceaccounts]
   verbs: [get, list, watch, create, patch, delete]
-# One is deleted without its pods and made again when volumes grow: its claim template cannot be changed.
+# When volumes grow, the StatefulSet is recreated without deleting its pods, because its claim template is immutable.
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch]
-# These two are deleted when the spec switches them off.
+# These two are deleted when the spec disables them.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [monitoring.coreos.com]
   resources: [podmonitors]
   verbs: [get, list, create, patch, delete]
-# The primary's label, the mark of an edited template, a second owner; and a pod that never ran is deleted, so that it is made again from a spec that was put right.
+# Patch sets the primary label, the restart marker and a second owner. Delete recreates a pod that never ran from a corrected spec.
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch, patch, delete]
-# A rolling restart, which respects the PodDisruptionBudget.
+# Rolling restarts use eviction, which respects the PodDisruptionBudget.
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
-# The mark of a formed shard, and the owner reference of `whenDeleted: Delete`; growth; claims that are lost or scaled away.
+# Patch marks a formed shard, sets the owner for `whenDeleted: Delete`, and expands claims. Delete removes lost and scaled-down claims.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# Why a pod is not made, scheduled or started: the warnings about its StatefulSet, itself and its claim.
+# Warning events explain why a pod is not created, scheduled or started.
 - apiGroups: [""]
   resources: [events]
   verbs: [list]
@@ -61,14 +61,14 @@ to the operator's own objects.
 
 {{- /* Cluster-scoped reads. With watchNamespaces, the operator works without these permissions. */}}
 {{- define "kvfleet.clusterRules" -}}
-# Whether a primary's node is cordoned, and whether a volume is local to a node that is gone.
+# To detect cordoned nodes, and local volumes of deleted nodes.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [get]
-# Their labels, for `tenancy.allowedNamespaces.selector`.
+# Namespace labels, for `tenancy.allowedNamespaces.selector`.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list, watch]

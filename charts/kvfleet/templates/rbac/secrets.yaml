@@ -14,7 +14,7 @@
   resources: [rolebindings]
   resourceNames: [kvfleet-clusters]
   verbs: [get, patch]
-# Listed by this name alone: an operator that was away looks for those that it should have given back.
+# List, by this name only, finds the bindings that became obsolete while the operator was down.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [rolebindings]
   resourceNames: [kvfleet-tenants]

@@ -1,6 +1,6 @@
 {{- $wanted := toString .Values.rbac.aggregateClusterRoles }}
 {{- if and .Values.rbac.create .Values.createGlobalResources (or (eq $wanted "true") (and (eq $wanted "auto") (not .Values.watchNamespaces))) }}
-# Kubernetes' own roles take these rules in: view is part of edit, and edit of admin.
+# Aggregated into the built-in roles: edit includes view, and admin includes edit.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -11,7 +11,7 @@ rules:
   resources: [kvclusters, kvclusters/status, kvclusters/scale, tenants, tenants/status]
   verbs: [get, list, watch]
 ---
-# Not status: the operator decides by what it has recorded there.
+# Excludes status, because the operator relies on what it records there.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

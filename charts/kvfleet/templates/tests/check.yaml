@@ -1,4 +1,4 @@
-# `helm test`: the definitions fit the operator, its account may read both kinds wherever it works, and one replica is active.
+# `helm test` checks that the CRDs match the operator, that it can read both kinds in all watched namespaces, and that one replica is active.
 apiVersion: v1
 kind: Pod
 metadata:

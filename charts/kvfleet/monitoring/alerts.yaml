@@ -15,7 +15,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: The operator is late for {{ $value }} objects of kind {{ $labels.kind }}.
+      summary: Reconciliation is overdue for {{ $value }} objects of kind {{ $labels.kind }}.
       description: Their status may be stale. The operator's log names them.
   - alert: KvfleetClusterUnavailable
     expr: max by (namespace, name) (kvfleet_cluster_condition{type="Available", status="False", reason!~"Hibernated|Waking|NotFormed"}) == 1
@@ -29,7 +29,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: The operator cannot ask the members of KvCluster {{ $labels.namespace }}/{{ $labels.name }}.
+      summary: The operator cannot reach the members of KvCluster {{ $labels.namespace }}/{{ $labels.name }}.
       description: They may still be serving. The Available condition gives the cause.
   - alert: KvfleetClusterDegraded
     expr: max by (namespace, name) (kvfleet_cluster_condition{type="Degraded", status="True", reason!="MemberFenced"}) == 1

@@ -424,7 +424,7 @@ fn schemas() -> Value {
 mod tests {
     use super::*;
 
-    /// covers row 20
+    /// This test covers row 20 of `proof/features.md`.
     #[test]
     fn references_resolve_and_every_body_has_an_example() {
         let document = document("1");

@@ -11,11 +11,11 @@ use serde_json::Value;
 
 /// The fallback variant for an unknown value of each enum, chosen so that a caller that acts on it does the least harm.
 const FALLBACKS: [(&str, &str); 8] = [
-    // Never assume that a restriction or a guarantee is in effect, so that the operator sends it again.
+    // Fall back to the weakest setting, so that the operator reapplies the desired one.
     ("Access", "ReadWrite"),
     ("Eviction", "LeastRecentlyUsed"),
     ("TenantState", "Released"),
-    // The operator waits for such a member or change, and does not replace or cancel it.
+    // The operator waits for a member or change in an unknown state, and does not replace or cancel it.
     ("MemberState", "Draining"),
     ("ChangeKind", "Promote"),
     ("ChangeStage", "Committing"),

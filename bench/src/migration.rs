@@ -1,4 +1,4 @@
-//! `make bench-migration`: time and peak memory of the start-up migration from release 0.1.0, on one member that was killed.
+//! `make bench-migration`: time and peak memory of the startup migration from release 0.1.0, on one member that was killed.
 
 use std::{
     fs,
@@ -37,7 +37,7 @@ pub struct MigrationOptions {
     directory: PathBuf,
 }
 
-/// Fills a 0.1.0 member, kills it, measures the start-up of the new binary and prints the result.
+/// Fills a 0.1.0 member, kills it, measures the startup of the new binary and prints the result.
 ///
 /// # Errors
 /// Fails if a record is missing afterwards, or if the time or memory target is missed.

@@ -1,4 +1,4 @@
-//! `kvbench neighbours`: measures interference between tenants, plus two workloads that are not part of the suite.
+//! `kvbench neighbours`: measures interference between tenants, and also a hot key, export and import.
 //!
 //! The measured tenant `acme` sends a light load, because under full load the 99th percentile would only reflect its own queueing. etcd is
 //! not measured, because it has no tenants.

@@ -2,7 +2,7 @@
 //!
 //! The compared systems all run the whole time, and one is loaded at a time, after the previous one has become idle. Drift in the machine's
 //! speed therefore affects all of them equally, and each has the same small overhead from the others' heartbeats.
-//! (covers rows 75, 91, 93, 121)
+//! (covers rows 75, 91, 93, 121 of `proof/features.md`)
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 

@@ -22,7 +22,7 @@ impl Drop for RestoreOperator {
     }
 }
 
-/// covers row 145
+/// This test covers row 145 of `proof/features.md`.
 #[test]
 fn the_fleet_serves_and_fails_over_without_its_operator() -> Result<()> {
     let namespace = Namespace::new("alone")?;

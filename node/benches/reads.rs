@@ -1,7 +1,7 @@
 //! Measures random point reads through the published view, as a GET does, for small and large states. Usage: `cargo bench --bench reads [--
 //! DIRECTORY] [--json FILE] [--keys 10000,10000000]`.
 //!
-//! The cost should barely depend on the number of keys (covers row 112). Values are 64 bytes, so that ten million keys fit in the page
+//! The cost should barely depend on the number of keys (covers row 112 of `proof/features.md`). Values are 64 bytes, so that ten million keys fit in the page
 //! cache and the benchmark measures the index, not the disk.
 
 use std::fs;

@@ -99,7 +99,7 @@ fn error_message(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// covers rows 40, 94
+/// This test covers rows 40, 94 of `proof/features.md`.
 #[test]
 fn every_setting_is_read_from_flag_variable_and_file() {
     for (field, good, _) in SETTINGS {
@@ -115,7 +115,7 @@ fn every_setting_is_read_from_flag_variable_and_file() {
     }
 }
 
-/// covers row 40
+/// This test covers row 40 of `proof/features.md`.
 #[test]
 fn invalid_value_error_names_the_field() {
     for (field, _, bad) in SETTINGS {
@@ -205,7 +205,7 @@ fn unreadable_config_file_is_named_in_error() {
     assert!(message.contains("/nonexistent/node.yaml"), "{message}");
 }
 
-/// covers row 77
+/// This test covers row 77 of `proof/features.md`.
 #[test]
 fn flag_reference_is_up_to_date() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/node-flags.md");

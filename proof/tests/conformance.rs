@@ -29,7 +29,7 @@ use serde_json::{Map, Value as Json, json};
 /// Timeout for the member to form its group, and for a request including its retries.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// covers row 37
+/// This test covers row 37 of `proof/features.md`.
 #[test]
 fn the_rust_client_passes_every_scenario() {
     run_scenarios(Route::Direct);

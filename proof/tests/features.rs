@@ -30,7 +30,7 @@ fn every_working_feature_is_covered_by_a_test() {
     );
 }
 
-/// covers rows 27, 124
+/// This test covers rows 27, 124 of `proof/features.md`.
 #[test]
 fn every_feature_has_a_valid_state_and_existing_pages() {
     for (number, FeatureRow { state, pages, .. }) in parse_rows(&page()).unwrap() {

@@ -89,7 +89,7 @@ pub(super) const KIND: Parameter = Parameter {
 
 pub(super) const METADATA: Parameter = text(
     "KV-Metadata",
-    "Metadata as a JSON object of strings. It passes proxies that drop KV-Meta-* headers with _ or . in their names.",
+    "Metadata as a JSON object of strings. Use this if a proxy drops KV-Meta-* headers with _ or . in their names.",
 );
 
 pub(super) const PREFER: Parameter = Parameter {

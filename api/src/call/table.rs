@@ -208,7 +208,7 @@ pub const CALLS: &[Call] = &[
             flag("keys_only", "Omit values and metadata."),
             text(
                 "delimiter",
-                "Group keys that contain this after the prefix into prefixes, up to and including its first occurrence.",
+                "Group keys by their common prefix, up to and including the first delimiter after prefix.",
             ),
             flag(
                 "count",
@@ -314,7 +314,7 @@ pub const CALLS: &[Call] = &[
         answers: &[
             Response {
                 status: 200,
-                about: "The updated list without its elements: its length, and the popped elements.",
+                about: "The list's new length, and the popped elements.",
                 body: ResponseBody::Json("ChangedList"),
             },
             Response {
@@ -431,7 +431,7 @@ pub const CALLS: &[Call] = &[
             },
             Response {
                 status: 202,
-                about: "More than 1000 records were deleted. Their space is freed and their events are sent later; poll progress.",
+                about: "More than 1000 records were deleted. Their space is freed and their events are sent later; poll the URL in progress.",
                 body: ResponseBody::Json("RangeDeleted"),
             },
             Response {

@@ -120,7 +120,7 @@ async fn token_cache_is_bounded_and_keeps_tokens_in_use() {
     );
 }
 
-/// covers row 48
+/// This test covers row 48 of `proof/features.md`.
 #[tokio::test]
 async fn only_valid_tokens_are_accepted() {
     let fixture = Fixture::new();
@@ -186,7 +186,7 @@ async fn only_valid_tokens_are_accepted() {
     assert!(matches!(fixture.auth.authenticate(&twice), Err(AuthError::Invalid(_))));
 }
 
-/// covers row 48
+/// This test covers row 48 of `proof/features.md`.
 #[tokio::test]
 async fn expired_token_is_rejected() {
     let fixture = Fixture::new();

@@ -1,4 +1,4 @@
-//! Reads and verifies a log at start-up. Recovery never writes (`repair` does), so a damaged log stays unchanged.
+//! Reads and verifies a log at startup. Recovery never writes (`repair` does), so a damaged log stays unchanged.
 //!
 //! At the first offset that holds no record of the next group, these rules apply:
 //! - If a later segment exists, its header names the last group of this one. Ending before that group is damage.

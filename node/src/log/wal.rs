@@ -284,7 +284,7 @@ impl Drop for Inner {
     }
 }
 
-/// Creates an empty log. The first segment is small, so that start-up does not wait for a large one to be zeroed.
+/// Creates an empty log. The first segment is small, so that startup does not wait for a large one to be zeroed.
 fn create(disk: &dyn Disk, options: &WalOptions) -> io::Result<RecoveredLog> {
     let salt = Salt::new(disk.new_salt()?);
     let spare = spares::prepare(disk, 0, options.first_segment_bytes)?;

@@ -5,7 +5,7 @@
 //! - `tenants`: the data port and all work for tenant requests. It may be saturated, but heartbeats never wait in its queue.
 //! - `member`: the process lifecycle and the health, metrics and admin ports, which stay responsive when `tenants` is saturated.
 //!
-//! The runtimes communicate through channels. The OS scheduler favors threads that have slept, as the Raft thread mostly has. See
+//! The runtimes communicate through channels. The Raft thread is mostly idle, so the OS schedules it promptly. See
 //! docs/adr/0023 for measurements.
 
 use std::{
@@ -17,8 +17,8 @@ use std::{
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// The openraft core is a single task that all other Raft work waits for. A second thread would mostly pass it work, at one system call
-/// each. It would help only if compression or TLS saturated the first, and compression is offloaded.
+/// The openraft core is a single task that all other Raft work waits for. A second thread would add a cross-thread wakeup per
+/// message. It would help only if compression or TLS saturated the first, and compression is offloaded.
 ///
 /// Safety also depends on a single thread. openraft 0.10.0-alpha.37 checks for a leader change and then reads the commit index, with no
 /// await in between. On a second thread its core could run between the two, and a follower could commit the wrong entry (docs/adr/0045).

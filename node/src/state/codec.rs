@@ -9,7 +9,7 @@ pub mod entry;
 pub(crate) mod fields;
 pub(crate) mod numbered;
 
-/// The format byte of messages with numbered fields. Format 1 is migrated at start-up, and 3 marks a multi-write entry.
+/// The format byte of messages with numbered fields. Format 1 is migrated at startup, and 3 marks a multi-write entry.
 pub const FORMAT: u8 = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -27,7 +27,7 @@ pub enum StoreError {
     /// The digest of the rows differs from the stored digest.
     #[error("the rows have digest {found}, but the stored digest is {expected}: the data on disk is corrupt; replace this member")]
     DigestMismatch { found: String, expected: String },
-    /// The rows have an older format and were not migrated at start-up.
+    /// The rows have an older format and were not migrated at startup.
     #[error("the state store has format {found} and was not migrated: keep the directory, and start the kvnode that wrote it")]
     OlderFormat { found: u64 },
     /// A newer release wrote the rows.

@@ -2,7 +2,7 @@
 
 use crate::member::{Member, kvnode};
 
-/// covers row 39
+/// This test covers row 39 of `proof/features.md`.
 #[test]
 fn dump_shows_writes_and_reports_damage_location() {
     let logs = tempfile::tempdir().expect("a directory");

@@ -32,7 +32,7 @@ pub fn restart_damaged(cluster: &mut Cluster, victim: usize) {
     cluster.start_member(victim);
 }
 
-/// covers rows 41, 111
+/// This test covers rows 41, 111 of `proof/features.md`.
 #[test]
 fn member_with_damaged_log_is_quarantined_and_never_votes() {
     let mut cluster = Cluster::start();

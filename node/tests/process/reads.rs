@@ -39,7 +39,7 @@ fn revision(response: &Response) -> u64 {
     response.header("kv-revision").expect("a revision").parse().expect("a number")
 }
 
-/// covers rows 68, 69, 106
+/// This test covers rows 68, 69, 106 of `proof/features.md`.
 #[test]
 fn write_is_readable_on_every_member() {
     let cluster = Cluster::start();
@@ -77,7 +77,7 @@ fn write_is_readable_on_every_member() {
     }
 }
 
-/// covers rows 69, 85, 106
+/// This test covers rows 69, 85, 106 of `proof/features.md`.
 #[test]
 fn isolated_member_serves_stale_reads_and_reports_staleness() {
     let mut cluster = Cluster::start();
@@ -221,13 +221,13 @@ fn check_leader_loss(signal: &str) {
     }
 }
 
-/// covers row 68
+/// This test covers row 68 of `proof/features.md`.
 #[test]
 fn in_flight_requests_complete_when_leader_is_killed() {
     check_leader_loss("KILL");
 }
 
-/// covers row 68
+/// This test covers row 68 of `proof/features.md`.
 #[test]
 fn in_flight_requests_complete_when_leader_is_paused() {
     check_leader_loss("STOP");

@@ -40,7 +40,7 @@ fn plain() -> PutOptions {
     }
 }
 
-/// covers row 37
+/// This test covers row 37 of `proof/features.md`.
 #[test]
 fn client_supports_every_data_operation() {
     let spec = FleetSpec {

@@ -30,7 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 enum DamageOutcome {
     /// The victim quarantined itself and was replaced automatically.
     Replaced,
-    /// The victim exited at start-up, and needs a manual repair.
+    /// The victim exited at startup, and needs a manual repair.
     Exited,
     /// The victim participated and had all data.
     Harmless,
@@ -38,7 +38,7 @@ enum DamageOutcome {
     DetectedLater,
 }
 
-/// covers row 111
+/// This test covers row 111 of `proof/features.md`.
 #[test]
 fn damaged_member_is_excluded_or_has_all_data() {
     let rounds = rng::env_count("KVFLEET_CORRUPTIONS", 5);

@@ -14,7 +14,7 @@ use kvfleet_proof::{
 /// Minimum number of completed operations per history.
 const MIN_OPERATIONS: u64 = 20_000;
 
-/// covers rows 92, 102
+/// This test covers rows 92, 102 of `proof/features.md`.
 #[test]
 fn every_history_under_mixed_faults_is_linearizable() {
     let count = rng::env_count("KVFLEET_HISTORIES", 2);

@@ -30,7 +30,7 @@ const QUEUE: &str = "queue";
 /// The elements that one client pushed, in order, and whether each was acknowledged.
 type Pushed = Vec<(String, bool)>;
 
-/// covers rows 32, 33, 92
+/// This test covers rows 32, 33, 92 of `proof/features.md`.
 #[test]
 fn pushed_elements_are_popped_once_and_in_order() {
     let seed = rng::seed();

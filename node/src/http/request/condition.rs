@@ -227,7 +227,7 @@ mod tests {
         pairs.collect()
     }
 
-    /// covers row 120
+    /// This test covers row 120 of `proof/features.md`.
     #[test]
     fn write_headers_reduce_to_one_condition() {
         for (pairs, expected) in [

@@ -87,7 +87,7 @@ pub(in crate::http) fn read(ctx: &RequestContext, code: &str) -> Result<Response
 mod tests {
     use super::*;
 
-    /// covers row 43
+    /// This test covers row 43 of `proof/features.md`.
     #[test]
     fn every_code_has_a_matching_page() {
         for code in Code::ALL {

@@ -214,7 +214,7 @@ mod tests {
         Record { header, value }
     }
 
-    /// covers row 29
+    /// This test covers row 29 of `proof/features.md`.
     #[test]
     fn envelope_has_all_fields() {
         let json = encode("k\"", &record(Kind::String, "ü\n".as_bytes()), 1_795_262_400_000);

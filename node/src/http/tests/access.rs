@@ -5,7 +5,7 @@ use kvfleet_api::tenant::Access;
 use super::*;
 use crate::state::Command;
 
-/// covers rows 14, 48, 104
+/// This test covers rows 14, 48, 104 of `proof/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn token_is_valid_only_for_its_own_tenant() {
     let client = Client::new().await;
@@ -35,7 +35,7 @@ async fn token_is_valid_only_for_its_own_tenant() {
     assert!(forged.header("www-authenticate").unwrap().contains("invalid_token"));
 }
 
-/// covers rows 14, 48
+/// This test covers rows 14, 48 of `proof/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn claims_must_match_the_current_tenant() {
     type Change = fn(&mut Claims);

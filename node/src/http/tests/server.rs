@@ -83,7 +83,7 @@ pub(super) async fn read_response(stream: &mut TcpStream) -> String {
     String::from_utf8(all).unwrap()
 }
 
-/// A client that sends far more than the limit before it reads still receives the error. covers row 8
+/// A client that sends far more than the limit before it reads still receives the error (covers row 8 of `proof/features.md`).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn oversized_body_is_refused_while_it_streams() {
     let server = TestServer::start().await;
@@ -144,7 +144,7 @@ async fn server_shuts_down_gracefully() {
 
     // This request stays in progress until its body is sent.
     let mut slow = served.start_request("PUT", "b", "content-length: 1\r\n").await;
-    // The server must accept it before it closes. A response on a later connection shows that it has.
+    // A response on a later connection proves that the server accepted `slow` before the shutdown.
     read_to_close(&mut served.start_request("GET", "b", "").await).await;
     let TestServer { client, server, address } = served;
     let mut closing = tokio::spawn(server.close());

@@ -31,7 +31,7 @@ async fn wait_applied(cluster: &TestCluster, idx: usize, index: Option<u64>) {
         .await;
 }
 
-/// covers rows 62, 67
+/// This test covers rows 62, 67 of `proof/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn follower_behind_purged_log_gets_snapshot_while_writes_continue() {
     let (mut cluster, leader, [offline, _]) = TestCluster::with_leader().await;
@@ -86,7 +86,7 @@ async fn purge_and_restart_lose_no_data() {
     cluster.put(0, "and", "on").await;
 }
 
-/// covers row 102
+/// This test covers row 102 of `proof/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn all_members_have_identical_state() {
     let cluster = TestCluster::formed(3).await;
@@ -115,7 +115,7 @@ async fn all_members_have_identical_state() {
     assert_eq!(digests[0], digests[2]);
 }
 
-/// covers row 67
+/// This test covers row 67 of `proof/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn new_member_gets_a_snapshot() {
     let (mut cluster, leader, _) = TestCluster::with_leader().await;
@@ -152,7 +152,7 @@ async fn damage(cluster: &mut TestCluster, idx: usize, keyspace: Keyspace, key: 
     cluster.start_ready(idx).await;
 }
 
-/// covers rows 64, 111
+/// This test covers rows 64, 111 of `proof/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn scrub_detects_corrupt_row_and_stops_member() {
     let (mut cluster, _, [damaged, _]) = TestCluster::with_leader().await;
@@ -171,7 +171,7 @@ async fn scrub_detects_corrupt_row_and_stops_member() {
     }
 }
 
-/// covers rows 64, 111
+/// This test covers rows 64, 111 of `proof/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn member_with_minority_digest_stops() {
     let (mut cluster, _, [damaged, _]) = TestCluster::with_leader().await;

@@ -16,13 +16,13 @@ fn hash(spec: &str) -> String {
     build(&validated(spec)).spec_hash
 }
 
-/// covers row 71
+/// This test covers row 71 of `proof/features.md`.
 #[test]
 fn minimal_spec_builds_expected_objects() {
     insta::assert_yaml_snapshot!(build(&validated(SMALL)));
 }
 
-/// covers row 118
+/// This test covers row 118 of `proof/features.md`.
 #[test]
 fn full_spec_builds_expected_objects() {
     let spec = "
@@ -118,7 +118,7 @@ fn image_that_never_became_ready_is_not_kept() {
     assert_eq!(image_for(SMALL, Some(old), "example.org/kvnode:nope", false), old);
 }
 
-/// covers rows 38, 58
+/// This test covers rows 38, 58 of `proof/features.md`.
 #[test]
 fn memory_engine_has_no_claim_and_adds_to_the_memory_request() {
     let built = |resources: &str| {

@@ -1,4 +1,4 @@
-//! Compares `maintenance.fencedMembers` with the members' reports.
+//! Compares `maintenance.fencedMembers` with the members' status. A fenced member serves no clients, but stays in its Raft group.
 
 use kvfleet_api::admin::MemberState;
 
@@ -38,5 +38,5 @@ pub fn message(observed: &Observed) -> Option<String> {
         })
     });
     let messages: Vec<String> = messages.collect();
-    (!messages.is_empty()).then(|| format!("{}: edit spec.maintenance.fencedMembers to end this", messages.join("; ")))
+    (!messages.is_empty()).then(|| format!("{}: edit spec.maintenance.fencedMembers to unfence", messages.join("; ")))
 }

@@ -89,7 +89,7 @@ mod tests {
     use super::*;
     use crate::cluster::fixtures::config;
 
-    /// covers row 129
+    /// This test covers row 129 of `proof/features.md`.
     #[test]
     fn steps_are_listed_until_converged_or_blocked() {
         let mut sim = Simulator::running(3);

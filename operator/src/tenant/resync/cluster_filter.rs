@@ -34,7 +34,7 @@ struct ShardSummary {
     /// The member that formed the group. A different id means a new group with a new log.
     bootstrap_id: Option<String>,
     available: Option<String>,
-    /// Detects two transitions that cancel out. A Tenant that was reconciled between them is waiting for the second.
+    /// Detects that `Available` changed and changed back between two events, so that Tenants that saw the first change are requeued.
     available_since: Option<Time>,
 }
 

@@ -28,6 +28,7 @@ use super::{
     epoch::{self, EpochFence},
     failure,
     router::MAX_BODY_BYTES,
+    shard,
 };
 use crate::{
     data_dir::FORMAT,
@@ -69,6 +70,7 @@ pub fn router(member: QuarantineContext) -> Router {
         .fallback(reject)
         .method_not_allowed_fallback(reject)
         .layer(middleware::from_fn_with_state(EpochFence::open(&member.data_dir), epoch::check))
+        .layer(middleware::map_request_with_state(member.shard, shard::check))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .layer(middleware::from_fn_with_state(cluster, access::check))
         .layer(middleware::map_response(problem::ensure_problem_body))

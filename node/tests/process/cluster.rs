@@ -157,8 +157,11 @@ impl Cluster {
 
     /// Sends one request to a member's admin port with the operator's certificate.
     pub fn try_admin(&self, index: usize, method: &str, path: &str, body: Option<&Value>) -> std::io::Result<Response> {
-        let tls = tls(&self.home().join("certs"), "operator", &self.group.id);
-        admin_request(self.port(index, 3), &tls, method, path, body)
+        admin_request(self.port(index, 3), &self.operator_tls(), method, path, body)
+    }
+
+    pub fn operator_tls(&self) -> std::sync::Arc<rustls::ClientConfig> {
+        tls(&self.home().join("certs"), "operator", &self.group.id)
     }
 
     /// Repeats an admin request without a body until the member responds.

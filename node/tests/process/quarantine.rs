@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::{
     cluster::Cluster,
-    http::{get, request},
+    http::{admin_request_with, get, request},
     member::{eventually, kvnode},
 };
 
@@ -64,6 +64,10 @@ fn member_with_damaged_log_is_quarantined_and_never_votes() {
     assert_eq!(cluster.admin(victim, "GET", "/admin/stats").json()["state"], "Quarantined");
     let write = cluster.admin(victim, "PUT", "/admin/tenants/acme");
     write.assert_refused(503, "quarantined");
+    // A pod of another shard may have had this address before.
+    let (address, tls, other_shard) = (cluster.port(victim, 3), cluster.operator_tls(), [("kv-shard", "1")]);
+    let release = admin_request_with(address, &tls, "POST", "/admin/release", &other_shard, None).expect("a response");
+    assert!(release.text().contains("this member belongs to shard 0"), "{release:?}");
 
     // The other two have all data, but lose their quorum when one stops, because the quarantined member does not vote.
     cluster.assert_written(other);

@@ -81,7 +81,7 @@ impl Shards {
         let mut rolling = None;
         for (observed, state) in shards.into_iter().zip(&mut self.states) {
             state.written.clone_from(&self.written);
-            let result = reconcile_shard(context, observed, state, count, &mut rolling).await;
+            let result = Box::pin(reconcile_shard(context, observed, state, count, &mut rolling)).await;
             self.written = state.written.take();
             let is_available = is_true(&result.status.conditions, ConditionType::AVAILABLE, cluster.metadata.generation);
             state.is_added = !is_available && (state.is_added || is_added(&result.observed));

@@ -1,6 +1,6 @@
 //! The change feed: stores the history of record changes on this member and serves it to subscribers.
 //!
-//! The apply thread passes each batch to [`HistoryWriter`], the state machine's [`Keeper`](crate::state::Keeper). A [`Subscriber`] reads a
+//! The apply thread passes each batch to [`HistoryWriter`], the state machine's [`ChangeSink`](crate::state::ChangeSink). A [`Subscriber`] reads a
 //! tenant's changes after a revision: from memory while it keeps up, and from segment files when it lags. History is not replicated; each
 //! member stores what it applies.
 //!

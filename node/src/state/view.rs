@@ -95,7 +95,7 @@ impl View {
     /// Blocks for a long time.
     ///
     /// # Errors
-    /// [`StoreError::Digest`] on a mismatch, and [`StoreError::Read`] if a row cannot be read.
+    /// [`StoreError::DigestMismatch`] on a mismatch, and [`StoreError::Read`] if a row cannot be read.
     pub fn scrub(&self) -> Result<(), StoreError> {
         let found = Digest::from_rows(self.reader.as_ref())?;
         self.verify_digest(found)

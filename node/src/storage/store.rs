@@ -86,7 +86,7 @@ pub trait Store: Send + 'static {
     /// Writes a batch atomically. It survives a process crash, but not a power loss (see [`Store::persist`]).
     ///
     /// # Errors
-    /// After [`StoreError::RowWrite`], the store accepts no more batches and must be reopened.
+    /// After [`StoreError::Write`], the store accepts no more batches and must be reopened.
     fn write(&mut self, batch: Vec<RowWrite>) -> Result<(), StoreError>;
 
     /// Returns a snapshot of the current rows. Only the writing thread may call this, between batches.

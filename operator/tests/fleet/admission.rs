@@ -17,7 +17,7 @@ async fn assert_undisturbed(run: &TestRun<'_>) -> Result<()> {
     ensure!(pod.text("/spec/containers/0/image").starts_with(MIRROR), "the webhook did not run");
     ensure!(run.state.borrow().starts == 3, "a member was restarted");
     let image = run.state.borrow().cluster().text("/status/shards/0/image").to_owned();
-    ensure!(image == "status reports the image {image}", "status names {image}");
+    ensure!(image == "example.org/kvnode:1.0.0", "status reports the image {image}");
     for reason in ["UpgradeAvailable", "EditReverted"] {
         let events = run.events(reason).await?;
         ensure!(events.is_empty(), "{events:#?}");

@@ -211,9 +211,9 @@ mod tests {
         };
         assert!(!with("", "h"));
         assert!(with("", "other"));
-        assert!(!with("the pod was created later", "h"), "it was made after it");
+        assert!(!with("restartedAt: '2026-01-01T00:00:00Z'", "h"), "the pod was created later");
         assert!(with("restartedAt: '2026-01-03T00:00:00Z'", "h"));
-        assert!(!with("the time is in the future", "h"), "that is to come");
+        assert!(!with("restartedAt: '2999-01-01T00:00:00Z'", "h"), "the time is in the future");
     }
 
     /// Guards against regenerating a Secret that members use.

@@ -57,7 +57,7 @@ impl ControllerFamilies {
         runtime.register("reconcile_errors", "Reconciliations that failed", all.errors.clone());
         runtime.register("reconcile_time_seconds", "Duration of a reconciliation", all.time.clone());
         runtime.register("active_workers", "Reconciliations in progress", all.workers.clone());
-        runtime.register("Limit of active workers", "How many may be under way", all.max_workers.clone());
+        runtime.register("max_concurrent_reconciles", "Limit of active workers", all.max_workers.clone());
         let queue = registry.sub_registry_with_prefix("workqueue");
         queue.register("depth", "Objects waiting for a worker", all.depth.clone());
         queue.register("adds", "Objects that were queued", all.adds.clone());

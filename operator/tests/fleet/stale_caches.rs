@@ -116,7 +116,7 @@ async fn stale_pod_does_not_get_its_replacement_evicted() -> Result<()> {
     run.edit_cluster(json!({ "image": { "tag": "1.0.1" } })).await?;
     fleet.operator.start();
     run.wait_for("the operator has attempted the eviction", &|_| {
-        fleet.operator.log_of(&run.namespace).contains("evicted")
+        fleet.operator.log_of(&run.namespace).contains("evict")
     })
     .await?;
     let live = fleet

@@ -15,7 +15,7 @@ const EDIT_LIMIT: Duration = Duration::from_secs(30);
 /// This test covers row 138 of `proof/features.md`.
 #[test]
 fn consent_is_given_and_withdrawn_by_a_label() -> Result<()> {
-    let (storage, apps, other) = (Namespace::new("storage")?, Namespace::new("apps")?, Namespace::new("stranger")?);
+    let (storage, apps, other) = (Namespace::new("storage")?, Namespace::new("apps")?, Namespace::new("foreign")?);
     let label = |namespace: &Namespace, label: &str| namespace.kubectl(&["label", "namespace", &namespace.name, label]);
     let allowed = "  tenancy: {allowedNamespaces: {from: Selector, selector: {matchLabels: {kv: allowed}}}}";
     storage.apply(&manifest::cluster_with("prod", 1, allowed))?;

@@ -12,7 +12,7 @@ use kvfleet_e2e::{
 /// This test covers rows 14, 48, 104 of `proof/features.md`.
 #[test]
 fn only_the_tenants_own_token_grants_access() -> Result<()> {
-    let (namespace, other) = (Namespace::new("tokens")?, Namespace::new("strangers")?);
+    let (namespace, other) = (Namespace::new("tokens")?, Namespace::new("foreign")?);
     other.apply(&manifest::store("tokens", 1, ""))?;
     let (probe, acme) = probe::deploy(&namespace, "tokens", 1, "")?;
     namespace.apply(&manifest::tenant("other", "tokens", ""))?;

@@ -108,7 +108,7 @@ fn connection_flood_kills_no_member_and_loses_no_write() {
     };
     harness::on_fleet_exclusive(spec, async |fleet| {
         let recorder = Recorder::default();
-        let prefix = format!("strangers-{seed}");
+        let prefix = format!("flood-{seed}");
         let workload = Workload {
             timeout: Duration::from_secs(5),
             ..Workload::mixed(&prefix)

@@ -33,7 +33,7 @@ async fn external_transport(directory: &Path, cluster: ClusterId, shard: u32) ->
     let settings = TransportSettings {
         cluster,
         shard,
-        ..transport_settings(0xbad, "stranger", LevelSupport::ALL)
+        ..transport_settings(0xbad, "foreign", LevelSupport::ALL)
     };
     let tls = TlsDirectory::open(directory, cluster).unwrap();
     Transport::start(settings, "127.0.0.1:0", tls).await.unwrap()
@@ -222,7 +222,7 @@ async fn member_of_another_shard_is_never_admitted() {
         outsider.set_service(Some(Arc::new(BlankService)));
         let address = MemberAddress {
             id: outsider.id(),
-            name: "stranger".to_owned(),
+            name: "foreign".to_owned(),
             peer: outsider.local_address().unwrap().to_string(),
             voter: false,
         };

@@ -129,7 +129,7 @@ mod tests {
         let mut leader = report(0, Role::Primary);
         leader.members[1].heard_ms = Some(30);
         leader.members[2].heard_ms = Some(MAX_SILENCE_MS + 1);
-        leader.members[2].name = "stranger-s0-2".to_owned();
+        leader.members[2].name = "foreign-s0-2".to_owned();
         leader.members[2].caught_up = false;
         shard.members[0].report = Some(leader);
         let group = GroupView::of(&shard).unwrap();

@@ -174,10 +174,10 @@ fn group_is_adopted_by_a_kvcluster_with_fewer_replicas() {
 #[test]
 fn blocked_scale_up_is_reported_with_and_without_a_leader() {
     let mut blocked = input_with(Formation::Formed, [Some((1, MEMBER)), Some((2, MEMBER)), Some((3, MEMBER))]);
-    blocked.scale_up_blocker = Some("a stranger's volume".to_owned());
+    blocked.scale_up_blocker = Some("a foreign volume".to_owned());
     let halted = Step::Change(MemberChange {
         cause: ChangeCause::Scaling,
-        action: Action::Halt("a stranger's volume".to_owned()),
+        action: Action::Halt("a foreign volume".to_owned()),
     });
     assert_eq!(plan(&blocked), halted);
     blocked.group = Some(GroupView {

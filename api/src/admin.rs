@@ -14,8 +14,9 @@
 //! | `POST /admin/leadership/transfer[?to=ID,ID]` | | 204 |
 //! | `PUT /admin/fenced` | `Fenced` | 204 |
 //! | `POST /admin/release` | | `Released` |
-//! | `GET /admin/tenants` | | `[TenantStatus]` |
-//! | `GET`, `PUT`, `DELETE /admin/tenants/{name}` | `TenantConfig` for PUT | `TenantStatus` for GET and PUT |
+//! | `GET /admin/tenants` | | `[TenantReport]` |
+//! | `GET`, `PUT`, `DELETE /admin/tenants/{name}` | `TenantConfig` and `access` for PUT | `TenantReport` for GET and PUT |
+//! | `GET /admin/access` | | `AccessReport` |
 //! | `GET`, `PUT /admin/settings` | [`Settings`] for PUT | [`SettingsStatus`] |
 //! | `GET /admin/stats`, `GET /admin/metrics` | | statistics, Prometheus metrics |
 

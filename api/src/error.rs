@@ -125,6 +125,48 @@ codes! {
     InsufficientStorage = "insufficient-storage", 507, "The disk is full", true;
 }
 
+/// An error code that has no variant in [`Code`]. Compare `text` with [`Problem::code_text`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExtendedCode {
+    /// The text of the code.
+    pub text: &'static str,
+    /// A short title that is the same for every occurrence.
+    pub title: &'static str,
+    /// The code with the same status and `retryable`, under which metrics and logs count this one.
+    pub base: Code,
+}
+
+impl ExtendedCode {
+    /// The tenant, the user or the password is wrong. The three cases are indistinguishable.
+    pub const LOGIN_FAILED: Self = Self::new("login-failed", "The login has failed", Code::TokenInvalid);
+    /// The tenant has reached its limit of tokens or users.
+    pub const TOO_MANY_CREDENTIALS: Self = Self::new(
+        "too-many-credentials",
+        "The tenant has too many credentials",
+        Code::KeyCountExceeded,
+    );
+    /// The request used plain HTTP, but the cluster requires TLS.
+    pub const TLS_REQUIRED: Self = Self::new("tls-required", "TLS is required", Code::TenantForbidden);
+    /// The tenant has no user with this name.
+    pub const USER_NOT_FOUND: Self = Self::new("user-not-found", "The user does not exist", Code::KeyNotFound);
+    /// The tenant already has a user with this name.
+    pub const USER_EXISTS: Self = Self::new("user-exists", "The user exists already", Code::KeyExists);
+
+    /// All extended codes, in catalog order.
+    pub const ALL: &'static [Self] = &[
+        Self::LOGIN_FAILED,
+        Self::TOO_MANY_CREDENTIALS,
+        Self::TLS_REQUIRED,
+        Self::USER_NOT_FOUND,
+        Self::USER_EXISTS,
+    ];
+
+    const fn new(text: &'static str, title: &'static str, base: Code) -> Self {
+        ExtendedCode { text, title, base }
+    }
+}
+
 /// Whether a write that failed or timed out took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -36,6 +36,24 @@ pub const EXPORT: &str = "/api/v1/tenants/{tenant}/export";
 pub const IMPORT: &str = "/api/v1/tenants/{tenant}/import";
 /// A tenant's usage and limits.
 pub const USAGE: &str = "/api/v1/tenants/{tenant}/usage";
+/// A tenant's tokens.
+pub const TOKENS: &str = "/api/v1/tenants/{tenant}/tokens";
+/// One token. DELETE revokes it.
+pub const TOKEN: &str = "/api/v1/tenants/{tenant}/tokens/{id}";
+/// A tenant's users.
+pub const USERS: &str = "/api/v1/tenants/{tenant}/users";
+/// One user.
+pub const USER: &str = "/api/v1/tenants/{tenant}/users/{name}";
+/// A tenant's audit trail.
+pub const AUDIT: &str = "/api/v1/tenants/{tenant}/audit";
+/// Creates a user in the tenant of the request's token.
+pub const REGISTER: &str = "/api/v1/auth/register";
+/// Starts a session.
+pub const LOGIN: &str = "/api/v1/auth/login";
+/// Renews the tokens of a session.
+pub const REFRESH: &str = "/api/v1/auth/refresh";
+/// Ends a session.
+pub const LOGOUT: &str = "/api/v1/auth/logout";
 
 /// Paths of the admin port.
 pub mod admin {
@@ -63,6 +81,8 @@ pub mod admin {
     pub const TENANT: &str = "/admin/tenants/{name}";
     /// The shard-wide settings.
     pub const SETTINGS: &str = "/admin/settings";
+    /// The access files that the member uses.
+    pub const ACCESS: &str = "/admin/access";
     /// Human-readable statistics.
     pub const STATS: &str = "/admin/stats";
     /// Prometheus metrics.

@@ -4,13 +4,16 @@
 
 use serde::{
     Deserialize, Deserializer,
-    de::{DeserializeOwned, Error, IntoDeserializer, Visitor, value::MapDeserializer},
+    de::{
+        DeserializeOwned, Error, IntoDeserializer, Visitor,
+        value::{MapDeserializer, SeqDeserializer},
+    },
     forward_to_deserialize_any,
 };
 use serde_json::Value;
 
 /// The fallback variant for an unknown value of each enum, chosen so that a caller that acts on it does the least harm.
-const FALLBACKS: [(&str, &str); 8] = [
+const FALLBACKS: [(&str, &str); 10] = [
     // Fall back to the weakest setting, so that the operator reapplies the desired one.
     ("Access", "ReadWrite"),
     ("Eviction", "LeastRecentlyUsed"),
@@ -21,9 +24,12 @@ const FALLBACKS: [(&str, &str); 8] = [
     ("ChangeStage", "Committing"),
     ("Role", "Follower"),
     ("Outcome", "unknown"),
+    // Neither claims more than the member reported.
+    ("TlsMode", "Off"),
+    ("Scope", "read"),
 ];
 
-/// For `#[serde(deserialize_with)]`. It applies at every depth, except inside arrays.
+/// For `#[serde(deserialize_with)]`. It applies at every depth.
 pub(crate) fn deserialize<'de, D: Deserializer<'de>, T: DeserializeOwned>(deserializer: D) -> Result<T, D::Error> {
     T::deserialize(Tolerant(Value::deserialize(deserializer)?)).map_err(D::Error::custom)
 }
@@ -41,6 +47,13 @@ impl<'de> Deserializer<'de> for Tolerant {
         match self.0 {
             Value::Null => visitor.visit_none(),
             _ => visitor.visit_some(self),
+        }
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
+        match self.0 {
+            Value::Array(items) => visitor.visit_seq(SeqDeserializer::new(items.into_iter().map(Tolerant))),
+            other => other.deserialize_any(visitor),
         }
     }
 
@@ -65,7 +78,7 @@ impl<'de> Deserializer<'de> for Tolerant {
     }
 
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct newtype_struct seq tuple
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct newtype_struct tuple
         tuple_struct map identifier ignored_any
     }
 }

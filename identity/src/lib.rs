@@ -4,6 +4,7 @@
 //! - [`TlsMaterial`] builds rustls configurations. They accept a certificate only if it chains to the cluster's CA *and* its URI name is
 //!   `kvfleet://<cluster id>/<role>` with an allowed role.
 //! - [`Signer`] signs tokens, and [`KeySet`] verifies them.
+//! - [`ExternalKeys`] verifies ServiceAccount and OIDC tokens.
 //!
 //! Host names are never verified, because pods move and an address proves nothing. Files, Secrets, renewal and authorization by claims are
 //! up to the node and the operator.
@@ -11,6 +12,7 @@
 mod authority;
 mod certificate;
 mod cluster_id;
+mod external;
 mod handshake;
 mod issuer;
 mod name;
@@ -21,6 +23,7 @@ mod verifier;
 pub use authority::{Authority, IssueError, Pair};
 pub use certificate::{Certificate, fingerprint};
 pub use cluster_id::{ClusterId, ClusterIdError};
+pub use external::{ExternalKeys, ExternalKeysError, ExternalToken, ExternalTokenError};
 pub use handshake::HandshakeError;
 pub use name::{Identity, IdentityError, Role};
 pub use tls::{MaterialError, TlsMaterial};

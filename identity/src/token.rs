@@ -90,12 +90,31 @@ impl Signer {
         }
     }
 
+    /// Returns the key id, as the header of each token names it.
+    #[must_use]
+    pub fn key_id(&self) -> &str {
+        &self.jwk.kid
+    }
+
+    /// Returns a key set with only this key.
+    #[must_use]
+    pub fn key_set(&self) -> KeySet {
+        let key = UnparsedPublicKey::new(&ED25519, self.pair.public_key().as_ref().to_vec());
+        KeySet(vec![(self.jwk.kid.clone(), key)])
+    }
+
     /// Returns a signed token with these claims.
     #[must_use]
     pub fn sign(&self, claims: &impl Serialize) -> String {
+        self.sign_as("JWT", claims)
+    }
+
+    /// Like [`Signer::sign`], with this `typ` in the header.
+    #[must_use]
+    pub fn sign_as(&self, typ: &str, claims: &impl Serialize) -> String {
         let header = Header {
             alg: "EdDSA".to_owned(),
-            typ: "JWT".to_owned(),
+            typ: typ.to_owned(),
             kid: self.jwk.kid.clone(),
         };
         let header = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&header).expect("strings always serialize"));
@@ -181,6 +200,11 @@ impl KeySet {
 
     fn get(&self, kid: &str) -> Option<&UnparsedPublicKey<Vec<u8>>> {
         self.0.iter().find(|(name, _)| name == kid).map(|(_, key)| key)
+    }
+
+    /// Returns the key ids.
+    pub fn key_ids(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(kid, _)| kid.as_str())
     }
 
     /// Returns the number of keys, which is never 0.

@@ -17,6 +17,7 @@ use hyper::{
 };
 use kvfleet_api::{
     Code, Problem,
+    access::{AccessReport, LEVEL_ACCESS, TenantAccess, TenantReport},
     admin::{
         EPOCH_HEADER, Fenced, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, SHARD_HEADER, Settings,
         SettingsStatus,
@@ -257,13 +258,10 @@ impl AdminClient {
 
     /// Returns a tenant, or `None` if there is no tenant with this name.
     pub async fn tenant(&self, address: SocketAddr, name: &str) -> Result<Option<TenantStatus>, Error> {
-        match self.call(address, Method::GET, &path::of(path::admin::TENANT, name), NO_BODY).await {
-            Err(Error::Refused(problem)) if problem.status == StatusCode::NOT_FOUND.as_u16() => Ok(None),
-            other => other.map(Some),
-        }
+        self.get_optional(address, &path::of(path::admin::TENANT, name)).await
     }
 
-    /// Creates a tenant or replaces its configuration, on a member of any release.
+    /// Creates a tenant or replaces its configuration, on a member of any release. Its grants, if it has any, are removed.
     ///
     /// A 0.2.0 group below feature level 3 enforces no rate limit and cannot store the default one. If its level is held, or does not rise
     /// within 5 s, it gets [`RateLimit::DEFAULT_0_2`], as the returned status shows. Put the tenant again after the level has risen.
@@ -271,6 +269,10 @@ impl AdminClient {
     /// # Errors
     /// [`Code::TenantNameTaken`], or [`Code::Conflict`] if a generation is lower than the stored one.
     pub async fn put_tenant(&self, address: SocketAddr, name: &str, config: &TenantConfig) -> Result<TenantStatus, Error> {
+        Ok(self.put_tenant_config(address, name, config).await?.status)
+    }
+
+    async fn put_tenant_config(&self, address: SocketAddr, name: &str, config: &TenantConfig) -> Result<TenantReport, Error> {
         let tenant = path::of(path::admin::TENANT, name);
         let problem = match self.call(address, Method::PUT, &tenant, Some(config)).await {
             Err(Error::Refused(problem)) => problem,
@@ -288,7 +290,7 @@ impl AdminClient {
         }
     }
 
-    async fn put_tenant_at_low_level(&self, address: SocketAddr, path: &str, mut config: TenantConfig) -> Result<TenantStatus, Error> {
+    async fn put_tenant_at_low_level(&self, address: SocketAddr, path: &str, mut config: TenantConfig) -> Result<TenantReport, Error> {
         if !self.settings(address).await?.settings.hold_level {
             for _ in 0..LEVEL_POLLS {
                 tokio::time::sleep(LEVEL_POLL_INTERVAL).await;
@@ -300,6 +302,62 @@ impl AdminClient {
         }
         config.limits.rate_limit = RateLimit::DEFAULT_0_2;
         self.call(address, Method::PUT, path, Some(&config)).await
+    }
+
+    /// Like [`AdminClient::tenants`], with the declared credentials of each tenant.
+    pub async fn tenant_reports(&self, address: SocketAddr) -> Result<Vec<TenantReport>, Error> {
+        self.call(address, Method::GET, path::admin::TENANTS, NO_BODY).await
+    }
+
+    /// Like [`AdminClient::tenant`], with the tenant's declared credentials.
+    pub async fn tenant_report(&self, address: SocketAddr, name: &str) -> Result<Option<TenantReport>, Error> {
+        self.get_optional(address, &path::of(path::admin::TENANT, name)).await
+    }
+
+    /// Like [`AdminClient::put_tenant`], and also replaces the tenant's declared credentials.
+    ///
+    /// # Errors
+    /// Also [`Code::NotYetSupported`] if `access` is not the default and the shard is below its feature level.
+    pub async fn put_tenant_with_access(
+        &self,
+        address: SocketAddr,
+        name: &str,
+        config: &TenantConfig,
+        access: &TenantAccess,
+    ) -> Result<TenantReport, Error> {
+        #[derive(Serialize)]
+        struct Body<'a> {
+            #[serde(flatten)]
+            config: &'a TenantConfig,
+            access: &'a TenantAccess,
+        }
+        if access.is_default() {
+            return self.put_tenant_config(address, name, config).await;
+        }
+        let (tenant, body) = (path::of(path::admin::TENANT, name), Body { config, access });
+        match self.call(address, Method::PUT, &tenant, Some(&body)).await {
+            Err(Error::Refused(problem)) if problem.code == Code::InvalidBody && problem.detail.contains("unknown field") => {
+                let detail = format!("grants need feature level {LEVEL_ACCESS}, which this member does not support; upgrade its image");
+                Err(Error::Refused(Box::new(Problem::new(
+                    Code::NotYetSupported,
+                    detail,
+                    problem.trace_id,
+                ))))
+            }
+            result => result,
+        }
+    }
+
+    /// Returns the access files that the member uses, or `None` if its release has no such files.
+    pub async fn access(&self, address: SocketAddr) -> Result<Option<AccessReport>, Error> {
+        self.get_optional(address, path::admin::ACCESS).await
+    }
+
+    async fn get_optional<T: DeserializeOwned>(&self, address: SocketAddr, path: &str) -> Result<Option<T>, Error> {
+        match self.call(address, Method::GET, path, NO_BODY).await {
+            Err(Error::Refused(problem)) if problem.status == StatusCode::NOT_FOUND.as_u16() => Ok(None),
+            other => other.map(Some),
+        }
     }
 
     /// Releases a tenant or deletes its data. Succeeds if the tenant does not exist.

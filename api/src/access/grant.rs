@@ -1,0 +1,223 @@
+//! Grants: the credentials that are declared with a tenant's configuration.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::rules::{InvalidField, Permissions, Rule, bounds, check_name};
+use crate::{tenant::TenantStatus, token::Claims, tolerant};
+
+/// Maximum length of a namespace, a ServiceAccount's name, a claim's name or a claim's value, in bytes.
+const HOLDER_FIELD_BYTES: usize = 256;
+
+/// The callers that a grant applies to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum Holder {
+    /// The bearer of a token with [`GrantClaims`].
+    Token,
+    /// A pod that presents a projected token of this ServiceAccount.
+    ServiceAccount {
+        /// The namespace of the ServiceAccount.
+        namespace: String,
+        /// The name of the ServiceAccount.
+        name: String,
+    },
+    /// The bearer of an OIDC token whose claim equals `value`, or is an array that contains it.
+    Oidc {
+        /// The name of one of the cluster's issuers.
+        issuer: String,
+        /// The name of a top-level claim.
+        claim: String,
+        /// The required value.
+        value: String,
+    },
+}
+
+/// Gives permissions to a holder.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Grant {
+    /// Unique within the tenant.
+    pub name: String,
+    /// The callers that the grant applies to.
+    pub holder: Holder,
+    /// See [`Permissions::admin`](field@Permissions::admin).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub admin: bool,
+    /// See [`Permissions::rules`](field@Permissions::rules).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<Rule>,
+    /// The time at which the grant stops applying, in Unix seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<u64>,
+}
+
+impl Grant {
+    /// Creates a grant that does not expire.
+    pub fn new(name: impl Into<String>, holder: Holder, permissions: Permissions) -> Self {
+        Grant {
+            name: name.into(),
+            holder,
+            admin: permissions.admin,
+            rules: permissions.rules,
+            expires_at: None,
+        }
+    }
+
+    /// Returns the grant's permissions.
+    pub fn permissions(&self) -> Permissions {
+        Permissions::new(self.admin, self.rules.clone())
+    }
+
+    fn validate(&self) -> Result<(), InvalidField> {
+        check_name("/name", &self.name)?;
+        let fields = match &self.holder {
+            Holder::Token => Vec::new(),
+            Holder::ServiceAccount { namespace, name } => vec![("/serviceAccount", namespace), ("/serviceAccount", name)],
+            Holder::Oidc { issuer, claim, value } => vec![("/oidc/issuer", issuer), ("/oidc/claim", claim), ("/oidc/value", value)],
+        };
+        match fields.iter().find(|(_, text)| !(1..=HOLDER_FIELD_BYTES).contains(&text.len())) {
+            Some((pointer, _)) => Err(InvalidField::new(*pointer, "must have 1 to 256 bytes")),
+            None => self.permissions().validate(),
+        }
+    }
+}
+
+/// The declared credentials of a tenant: the field `access` in the body of `PUT /admin/tenants/{name}`, next to the fields of
+/// [`TenantConfig`](crate::tenant::TenantConfig). An absent field means the default. Any other value needs
+/// [`LEVEL_ACCESS`](super::LEVEL_ACCESS).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct TenantAccess {
+    /// Whether the tenant's own token is accepted. Setting this to false revokes that token permanently.
+    pub own_token: bool,
+    /// The grants.
+    pub grants: Vec<Grant>,
+}
+
+impl Default for TenantAccess {
+    /// Returns the tenant's own token and no grants.
+    fn default() -> Self {
+        TenantAccess::new(Vec::new())
+    }
+}
+
+impl TenantAccess {
+    /// Returns the tenant's own token and these grants.
+    pub fn new(grants: Vec<Grant>) -> Self {
+        TenantAccess { own_token: true, grants }
+    }
+
+    /// Whether this is the default, which every release supports.
+    pub fn is_default(&self) -> bool {
+        self.own_token && self.grants.is_empty()
+    }
+
+    /// Checks the grants against their bounds.
+    ///
+    /// # Errors
+    /// The first invalid field.
+    pub fn validate(&self) -> Result<(), InvalidField> {
+        if self.grants.len() > bounds::GRANTS {
+            return Err(InvalidField::new("/grants", "a tenant may have at most 32 grants"));
+        }
+        for (index, grant) in self.grants.iter().enumerate() {
+            let pointer = format!("/grants/{index}");
+            grant.validate().map_err(|error| error.within(&pointer))?;
+            if self.grants.iter().take(index).any(|earlier| earlier.name == grant.name) {
+                return Err(InvalidField::new("/name", "an earlier grant has this name; rename one of them").within(&pointer));
+            }
+        }
+        if serde_json::to_vec(&self.grants).is_ok_and(|json| json.len() > bounds::GRANTS_BYTES) {
+            return Err(InvalidField::new(
+                "/grants",
+                "all grants together exceed 32 KiB; use fewer or shorter rules",
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// A [`TenantStatus`] with the tenant's declared credentials. The additional fields are omitted while they have their defaults.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct TenantReport {
+    /// The configuration, state and usage.
+    #[serde(flatten)]
+    pub status: TenantStatus,
+    /// The declared credentials in effect.
+    #[serde(
+        default,
+        skip_serializing_if = "TenantAccess::is_default",
+        deserialize_with = "tolerant::deserialize"
+    )]
+    pub access: TenantAccess,
+    /// The revision that added each grant, by the grant's name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub grant_revisions: BTreeMap<String, u64>,
+    /// The earliest `iat` of the tenant's own token, in Unix seconds. Set once that token has been revoked with `ownToken: false`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_token_since: Option<u64>,
+}
+
+impl From<TenantStatus> for TenantReport {
+    fn from(status: TenantStatus) -> Self {
+        TenantReport {
+            status,
+            access: TenantAccess::default(),
+            grant_revisions: BTreeMap::new(),
+            own_token_since: None,
+        }
+    }
+}
+
+impl TenantReport {
+    /// Returns the claims of the tenant's own token, or `None` if it has none. `cluster` is the cluster id.
+    pub fn own_claims(&self, cluster: &str, shard: u32) -> Option<Claims> {
+        let claims = self.claims(cluster, shard, "read write");
+        let iat = claims.iat.max(self.own_token_since.unwrap_or(0));
+        self.access.own_token.then_some(Claims { iat, ..claims })
+    }
+
+    /// Returns the claims of a grant's token, or `None` unless the tenant has such a grant for [`Holder::Token`].
+    pub fn grant_claims(&self, cluster: &str, shard: u32, name: &str) -> Option<GrantClaims> {
+        let mut grants = self.access.grants.iter();
+        let grant = grants.find(|grant| grant.name == name && grant.holder == Holder::Token)?;
+        Some(GrantClaims {
+            claims: self.claims(cluster, shard, ""),
+            grant: grant.name.clone(),
+            rev: *self.grant_revisions.get(name)?,
+        })
+    }
+
+    fn claims(&self, cluster: &str, shard: u32, scope: &str) -> Claims {
+        Claims {
+            iss: cluster.to_owned(),
+            sub: self.status.name.clone(),
+            tid: self.status.id,
+            scope: scope.to_owned(),
+            r#gen: self.status.config.credential_generation,
+            iat: self.status.credential_issued_at,
+            exp: None,
+            shard,
+        }
+    }
+}
+
+/// The claims of a grant's token, signed with the cluster's signing key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GrantClaims {
+    /// The claims of a tenant's token. `scope` is empty, so a release without grants allows nothing.
+    #[serde(flatten)]
+    pub claims: Claims,
+    /// The name of the grant.
+    pub grant: String,
+    /// The revision that added the grant. A later grant with the same name has a different one.
+    pub rev: u64,
+}

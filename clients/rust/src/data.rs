@@ -1,13 +1,15 @@
 //! REST client for a tenant's records, with a method for every endpoint of the data port.
 //!
-//! Create a [`Client`] from the `endpoint` and `token` of a credentials Secret. Methods return typed responses, or the server's problem
-//! document if it rejects the request.
+//! Create a [`Client`] with [`Client::from_secret`], or with [`Client::builder`] for another CA or source of tokens. Methods return typed
+//! responses, or the server's problem document if it rejects the request.
 //!
 //! Every member accepts every request and finds the leader itself, so a client needs only one address. Requests are retried only with
 //! [`Client::with_retries`], and only if a retry cannot apply anything twice. Otherwise [`Error::is_retryable`] reports whether a retry may
 //! help, and [`Error::outcome`] whether a write took effect.
 
+mod accounts;
 mod batch;
+mod builder;
 mod changes;
 mod client;
 mod counters;
@@ -20,14 +22,18 @@ mod options;
 mod ranges;
 mod records;
 mod scan;
+mod session;
 mod tenant_info;
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests;
 mod token;
 mod transfer;
+mod trust;
 
+pub use accounts::PageOptions;
 pub use batch::Transaction;
+pub use builder::{BuildError, ClientBuilder};
 pub use changes::{Change, Changes, ChangesOptions};
 pub use client::Client;
 pub use counters::{AddOptions, CounterValue};
@@ -37,6 +43,8 @@ pub use error::Error;
 #[allow(deprecated)]
 pub use kvfleet_api::batch::{BatchAnswer, Done, TransactionAnswer};
 pub use kvfleet_api::{
+    access::{Permissions, Rule, Scope},
+    account::{AuditEntry, Caller, CreatedToken, Listing, NewToken, NewUser, Secret, TokenInfo, UserInfo, UserUpdate},
     batch::{BatchResponse, OperationResult, TransactionResponse},
     record::{Ack, Consistency},
     token::Whoami,

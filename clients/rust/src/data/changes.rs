@@ -10,8 +10,8 @@ use reqwest::Method;
 use serde::Deserialize;
 
 use super::{
-    client::{Client, check_status},
-    error::Error,
+    client::Client,
+    error::{Error, check_status},
     options::GetOptions,
     scan::{Record, ScanOptions},
 };
@@ -104,8 +104,8 @@ impl Changes {
         self.revision
     }
 
-    /// Waits for the next change, without a time limit. Retries after a broken connection and while the server is unavailable. Cancel safe:
-    /// dropping the future loses no change.
+    /// Waits for the next change, without a time limit. Retries after a broken connection and while the server is unavailable, and
+    /// resumes with a renewed token after a 401. Cancel safe: dropping the future loses no change.
     ///
     /// # Errors
     /// [`Error::Refused`] if a retry cannot help, such as `revision-compacted` if the history no longer has the changes.
@@ -116,9 +116,11 @@ impl Changes {
                 self.revision = resume;
                 return Ok(change);
             }
+            let token = self.client.token.current();
             match self.fetch().await {
                 Ok(()) => backoff = MIN_BACKOFF,
-                Err(error) if error.is_transient() => {
+                // A renewed token may expire during its long poll too. Give up only if there was no renewal.
+                Err(error) if error.is_transient() || (error.is_token_rejected() && self.client.token.current() != token) => {
                     tokio::time::sleep(backoff).await;
                     backoff = (backoff * 2).min(MAX_BACKOFF);
                 }

@@ -1,22 +1,20 @@
 //! The client type: endpoint, token, and the retry loop that all requests share.
 
-use std::{
-    borrow::Cow,
-    fs, io,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{borrow::Cow, path::PathBuf, sync::Arc, time::Duration};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use kvfleet_api::{Code, Problem, error::Outcome, header, path};
+use kvfleet_api::{Code, account::SessionTokens, error::Outcome, header, path};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use ring::rand::{SecureRandom, SystemRandom};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
-use super::{error::Error, token::Token};
-use crate::tls;
+use super::{
+    error::{Error, check_status},
+    session::Session,
+    token::{TokenFile, TokenSource},
+    trust::Trust,
+};
 
 /// Percent-encodes everything except RFC 3986's unreserved characters and `/`, which the server treats as part of the key.
 const KEY_ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
@@ -34,7 +32,7 @@ const NETWORK_MARGIN: Duration = Duration::from_secs(1);
 pub struct Client {
     http: reqwest::Client,
     endpoint: Arc<str>,
-    token: Arc<Token>,
+    pub(super) token: Arc<TokenSource>,
     /// Total time for retries. `None` disables them.
     retry_timeout: Option<Duration>,
     /// The caller's key, sent with every write that takes one.
@@ -53,19 +51,13 @@ pub(super) enum Effect {
 }
 
 impl Client {
-    /// Creates a client for the tenant at `endpoint` (`…/api/v1/tenants/<name>`).
+    /// Creates a client for the tenant at `endpoint` (`…/api/v1/tenants/<name>`). An `https` endpoint is verified against the system's
+    /// roots; use [`Client::builder`] for another CA.
     ///
     /// # Errors
     /// [`Error::Endpoint`] if `endpoint` is not a tenant URL. [`Error::Tls`] or [`Error::Transport`] if the HTTP client cannot be built.
     pub fn new(endpoint: &str, token: &str) -> Result<Self, Error> {
-        let http = reqwest::Client::builder()
-            .connect_timeout(Duration::from_secs(2))
-            .timeout(Duration::from_secs(65))
-            .tcp_nodelay(true)
-            // The data port uses plain HTTP. Without this line, building the client would still fail on a system without CA certificates,
-            // such as a scratch image, and in a program that has not installed a cryptography provider.
-            .tls_backend_preconfigured(tls::without_trust()?)
-            .build()?;
+        let http = default_http().tls_backend_preconfigured(Trust::new(None).into_config()?).build()?;
         Self::with_http(endpoint, token, http)
     }
 
@@ -82,36 +74,27 @@ impl Client {
         Ok(Client {
             http,
             endpoint: endpoint.into(),
-            token: Arc::new(Token::new(token, None)),
+            token: Arc::new(TokenSource::fixed(token)),
             retry_timeout: None,
             idempotency_key: None,
         })
     }
 
-    /// Creates a client from the credentials Secret that is mounted at `directory`. It follows rotations of the token, see
-    /// [`Client::with_token_file`].
-    ///
-    /// # Errors
-    /// Fails if the file `endpoint` or `token` cannot be read, or if [`Client::new`] fails.
-    pub fn from_secret(directory: impl AsRef<Path>) -> io::Result<Self> {
-        // Not canonicalized, because the kubelet replaces a symbolic link in the path.
-        let directory = std::path::absolute(directory)?;
-        let read = |name: &str| {
-            let file = directory.join(name);
-            let bytes =
-                fs::read(&file).map_err(|error| io::Error::new(error.kind(), format!("cannot read {}: {error}", file.display())))?;
-            kvfleet_units::encoding::decode(&bytes)
-                .map_err(|problem| io::Error::new(io::ErrorKind::InvalidData, format!("{} {problem}", file.display())))
-        };
-        let client = Self::new(read("endpoint")?.trim(), &read("token")?).map_err(io::Error::other)?;
-        Ok(client.with_token_file(directory.join("token")))
-    }
-
     /// Makes the client reload its token from `file` after a 401. If the token has changed, the request is retried once with it.
     #[must_use]
-    pub fn with_token_file(mut self, file: impl Into<PathBuf>) -> Self {
-        self.token = Arc::new(Token::new(&self.token.current(), Some(file.into())));
+    pub fn with_token_file(self, file: impl Into<PathBuf>) -> Self {
+        let file = TokenFile::new(&self.token.current(), file.into());
+        self.with_source(TokenSource::File(file))
+    }
+
+    pub(super) fn with_source(mut self, source: TokenSource) -> Self {
+        self.token = Arc::new(source);
         self
+    }
+
+    pub(super) fn with_session(self, tokens: SessionTokens) -> Self {
+        let session = Session::new(self.http.clone(), self.root_url(path::REFRESH), tokens);
+        self.with_source(TokenSource::Session(session))
     }
 
     /// Retries each request for up to `retry_timeout` where that is safe, honoring `Retry-After`. A request then takes at most one second
@@ -165,25 +148,59 @@ impl Client {
 
     /// Builds a request for an absolute path outside the tenant.
     pub(super) fn root_request(&self, method: Method, path: &str) -> RequestBuilder {
+        self.http.request(method, self.root_url(path))
+    }
+
+    fn root_url(&self, path: &str) -> String {
         let server = self
             .endpoint
             .split_once(path::TENANTS)
             .map_or(&*self.endpoint, |(server, _)| server);
-        self.http.request(method, format!("{server}{path}"))
+        format!("{server}{path}")
     }
 
-    /// Sends a request with the token, and once more after a 401 if the token file has changed.
-    pub(super) async fn execute(&self, request: RequestBuilder) -> reqwest::Result<Response> {
-        let token = self.token.current();
-        let copy = self.token.has_file().then(|| request.try_clone()).flatten();
-        let response = request.bearer_auth(&token).send().await?;
-        if response.status() == StatusCode::UNAUTHORIZED
-            && let Some(copy) = copy
-            && let Some(rotated) = self.token.reload(&token).await
-        {
-            return copy.bearer_auth(rotated).send().await;
+    /// Returns the tenant's name in the endpoint, which may be `@me`.
+    pub(super) fn tenant(&self) -> &str {
+        self.endpoint.split_once(path::TENANTS).map_or("", |(_, tenant)| tenant)
+    }
+
+    /// Sends a request with the token, and once more after a 401 if the token can be renewed. The request's timeout covers all of it.
+    pub(super) async fn execute(&self, request: RequestBuilder) -> Result<Response, Error> {
+        let request = request.build()?;
+        let deadline = request.timeout().map(|timeout| Instant::now() + *timeout);
+        let send = |request, token: &str| {
+            let mut request = RequestBuilder::from_parts(self.http.clone(), request);
+            if let Some(deadline) = deadline {
+                request = request.timeout(deadline.saturating_duration_since(Instant::now()));
+            }
+            if token.is_empty() { request } else { request.bearer_auth(token) }.send()
+        };
+        let token = before(deadline, self.token.for_request()).await?;
+        let is_renewable = !matches!(*self.token, TokenSource::Fixed(_));
+        let copy = is_renewable.then(|| request.try_clone()).flatten();
+        let response = send(request, &token).await?;
+        let Some(copy) = copy.filter(|_| response.status() == StatusCode::UNAUTHORIZED) else {
+            return Ok(response);
+        };
+        match check_status(response).await {
+            Err(error) if error.is_token_rejected() => match before(deadline, self.token.renew(&token)).await? {
+                Some(renewed) => Ok(send(copy, &renewed).await?),
+                None => Err(error),
+            },
+            result => result,
         }
-        Ok(response)
+    }
+
+    /// Sends a request whose path names no tenant. ServiceAccount and OIDC tokens name none either, so they need the parameter `tenant`.
+    pub(super) async fn send_naming_tenant(&self, effect: Effect, request: RequestBuilder) -> Result<Response, Error> {
+        // Members of earlier releases reject the parameter, so it is sent only on demand.
+        let copy = request.try_clone().filter(|_| self.tenant() != "@me");
+        match (self.send(effect, request).await, copy) {
+            (Err(Error::Refused(problem)), Some(copy)) if problem.code == Code::TenantForbidden => {
+                self.send(effect, copy.query(&[("tenant", self.tenant())])).await
+            }
+            (result, _) => result,
+        }
     }
 
     /// Sends a request, and retries it as far as `effect` and the retry timeout allow.
@@ -222,7 +239,7 @@ impl Client {
                         Err(error) => error,
                     }
                 }
-                Err(error) => error.into(),
+                Err(error) => error,
             };
             if send_timeout && is_timeout_rejected(&error) {
                 // The cluster's maximum timeout is below the remaining time, so the server will respond in time anyway.
@@ -249,6 +266,22 @@ impl Client {
     }
 }
 
+/// Returns the default HTTP settings, without TLS.
+pub(super) fn default_http() -> reqwest::ClientBuilder {
+    reqwest::Client::builder()
+        .connect_timeout(Duration::from_secs(2))
+        .timeout(Duration::from_secs(65))
+        .tcp_nodelay(true)
+}
+
+/// Bounds the wait for a token.
+async fn before<T>(deadline: Option<Instant>, token: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    match deadline {
+        Some(deadline) => timeout_at(deadline, token).await.unwrap_or(Err(Error::BrokenOff)),
+        None => token.await,
+    }
+}
+
 /// Generates a unique idempotency key.
 fn random_key() -> String {
     let mut bytes = [0; 16];
@@ -266,26 +299,6 @@ fn is_timeout_rejected(error: &Error) -> bool {
 
 pub(super) fn header_str<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
     response.headers().get(name)?.to_str().ok()
-}
-
-/// Returns a successful response unchanged, and converts any other into an error.
-pub(super) async fn check_status(response: Response) -> Result<Response, Error> {
-    if response.status().is_success() {
-        return Ok(response);
-    }
-    let status = response.status().as_u16();
-    let body = response.bytes().await?;
-    Err(match serde_json::from_slice::<Problem>(&body) {
-        Ok(problem) => Error::Refused(Box::new(problem)),
-        Err(_) if status == 413 => Error::Unexpected {
-            status,
-            body: "a proxy refused the size of the body; raise its limit (nginx: client_max_body_size), or send less at once".to_owned(),
-        },
-        Err(_) => Error::Unexpected {
-            status,
-            body: String::from_utf8_lossy(&body).chars().take(200).collect(),
-        },
-    })
 }
 
 #[cfg(test)]

@@ -1,6 +1,10 @@
 //! The error type of the data client, and what each error implies for retries and for the outcome of a write.
 
-use kvfleet_api::{Problem, error::Outcome};
+use kvfleet_api::{
+    Problem,
+    error::{ExtendedCode, Outcome},
+};
+use reqwest::Response;
 
 use crate::tls::TlsError;
 
@@ -65,6 +69,16 @@ impl Error {
         matches!(self, Error::Refused(problem) if !problem.retryable && !matches!(problem.status, 401 | 403))
     }
 
+    /// Whether the server rejected the request's token, as opposed to a password in its body.
+    pub(super) fn is_token_rejected(&self) -> bool {
+        match self {
+            Error::Refused(problem) => problem.status == 401 && problem.code_text() != ExtendedCode::LOGIN_FAILED.text,
+            // The response to a HEAD request has no problem document.
+            Error::Unexpected { status, .. } => *status == 401,
+            _ => false,
+        }
+    }
+
     /// Whether a read that failed with this error may succeed soon.
     pub(super) fn is_transient(&self) -> bool {
         match self {
@@ -75,6 +89,26 @@ impl Error {
             Error::BrokenOff => true,
         }
     }
+}
+
+/// Returns a successful response unchanged, and converts any other into an error.
+pub(super) async fn check_status(response: Response) -> Result<Response, Error> {
+    if response.status().is_success() {
+        return Ok(response);
+    }
+    let status = response.status().as_u16();
+    let body = response.bytes().await?;
+    Err(match serde_json::from_slice::<Problem>(&body) {
+        Ok(problem) => Error::Refused(Box::new(problem)),
+        Err(_) if status == 413 => Error::Unexpected {
+            status,
+            body: "a proxy refused the size of the body; raise its limit (nginx: client_max_body_size), or send less at once".to_owned(),
+        },
+        Err(_) => Error::Unexpected {
+            status,
+            body: String::from_utf8_lossy(&body).chars().take(200).collect(),
+        },
+    })
 }
 
 fn never_sent(error: &reqwest::Error) -> bool {

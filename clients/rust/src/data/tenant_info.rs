@@ -1,6 +1,6 @@
 //! Queries for a tenant's usage and for the identity of its token.
 
-use kvfleet_api::{path, token::Whoami, usage::Usage};
+use kvfleet_api::{account::Caller, path, token::Whoami, usage::Usage};
 use reqwest::{Method, header::ACCEPT};
 
 use super::{
@@ -21,7 +21,12 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] with `token-invalid` or `token-expired`.
     pub async fn whoami(&self) -> Result<Whoami, Error> {
+        Ok(self.caller().await?.whoami)
+    }
+
+    /// Returns the subject and the permissions of the token, in addition to [`Client::whoami`]. Members of earlier releases report neither.
+    pub async fn caller(&self) -> Result<Caller, Error> {
         let request = self.root_request(Method::GET, path::WHOAMI);
-        Ok(self.send(Effect::Read, request).await?.json().await?)
+        Ok(self.send_naming_tenant(Effect::Read, request).await?.json().await?)
     }
 }

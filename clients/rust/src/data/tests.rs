@@ -2,6 +2,8 @@
 
 mod records;
 mod scripted;
+mod session;
+mod tls;
 mod token;
 mod transfer;
 

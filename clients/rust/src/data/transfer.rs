@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
 use super::{
-    client::{Client, Effect, MAX_BACKOFF, MIN_BACKOFF, check_status},
-    error::Error,
+    client::{Client, Effect, MAX_BACKOFF, MIN_BACKOFF},
+    error::{Error, check_status},
     headers::response_revision,
     operation::Operation,
     options::GetOptions,
@@ -130,8 +130,8 @@ impl Export {
             self.response = None;
             self.buffer.clear();
             self.searched = 0;
-            // The token may have expired during the response. A new request reads the token file again.
-            if matches!(&error, Error::Refused(problem) if problem.status == 401) && std::mem::take(&mut may_reconnect) {
+            // The token may have expired during the response. A new request renews it.
+            if error.is_token_rejected() && std::mem::take(&mut may_reconnect) {
                 continue;
             }
             if !error.is_transient() || backoff >= deadline.saturating_duration_since(Instant::now()) {

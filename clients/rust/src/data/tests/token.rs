@@ -1,6 +1,9 @@
 //! Tests of token rotation in a mounted Secret.
 
-use std::{fs, path::PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use kvfleet_api::{Code, Problem};
 use serde_json::json;
@@ -11,7 +14,7 @@ use super::{
 };
 use crate::data::{ChangesOptions, Client, Error, ExportOptions};
 
-fn unauthorized() -> String {
+pub fn unauthorized() -> String {
     let problem = Problem::new(Code::TokenInvalid, "revoked", "t");
     response(401, &[], &serde_json::to_string(&problem).unwrap())
 }
@@ -24,7 +27,12 @@ fn secret(name: &str, server: &Server) -> PathBuf {
     directory
 }
 
-fn tokens(server: &Server) -> Vec<String> {
+/// Returns a client that reads its token again only after a 401, so that its requests do not depend on timing.
+fn unpolled_client(directory: &Path) -> Client {
+    Client::from_secret(directory).unwrap().with_token_file(directory.join("token"))
+}
+
+pub fn tokens(server: &Server) -> Vec<String> {
     let token = |head: &str| Some(head.split_once("authorization: bearer ")?.1.lines().next()?.to_owned());
     server.requests().iter().filter_map(|request| token(&request.head)).collect()
 }
@@ -39,7 +47,7 @@ async fn every_request_type_reloads_token_file_after_401() {
     ];
     let server = Server::start(successes.into_iter().flat_map(|success| [unauthorized(), success])).await;
     let directory = secret("rotated", &server);
-    let client = Client::from_secret(&directory).unwrap();
+    let client = unpolled_client(&directory);
     let rotate = |token| fs::write(directory.join("token"), token).unwrap();
 
     rotate("second");
@@ -59,7 +67,7 @@ async fn token_file_may_have_bom_or_be_utf16() {
     let server = Server::start([unauthorized(), response(204, &["kv-existed: true"], "")]).await;
     let directory = secret("encoded", &server);
     fs::write(directory.join("token"), "\u{FEFF}first\r\n").unwrap();
-    let client = Client::from_secret(&directory).unwrap();
+    let client = unpolled_client(&directory);
     let utf16: Vec<u8> = "\u{FEFF}second\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     fs::write(directory.join("token"), utf16).unwrap();
 
@@ -72,10 +80,23 @@ async fn token_file_may_have_bom_or_be_utf16() {
 async fn unchanged_or_missing_token_file_causes_no_retry() {
     let server = Server::start([unauthorized(), unauthorized()]).await;
     let directory = secret("unchanged", &server);
-    let client = Client::from_secret(&directory).unwrap();
+    let client = unpolled_client(&directory);
     assert!(matches!(client.get("a").await, Err(Error::Refused(_))));
     fs::remove_dir_all(&directory).unwrap();
     assert!(matches!(client.get("a").await, Err(Error::Refused(_))));
     assert_eq!(tokens(&server), ["first", "first"]);
     assert!(Client::from_secret(&directory).unwrap_err().to_string().contains("endpoint"));
+}
+
+#[tokio::test]
+async fn rotated_token_is_used_before_the_old_one_is_rejected() {
+    let server = Server::start([response(204, &["kv-existed: true"], "")]).await;
+    let directory = secret("polled", &server);
+    let client = Client::from_secret(&directory).unwrap();
+    fs::write(directory.join("token"), "second").unwrap();
+    // The poll interval must pass.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    assert!(client.delete("a").await.unwrap());
+    assert_eq!(tokens(&server), ["second"]);
+    fs::remove_dir_all(directory).unwrap();
 }

@@ -1,0 +1,146 @@
+//! The tokens of a user's session, and their refresh.
+//!
+//! A refresh token works once, and the server ends the session if it is reused after 30 s. A refresh therefore runs in a task of its own,
+//! which a cancelled request cannot interrupt, and is repeated promptly if its response is lost.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use kvfleet_api::{
+    access::bounds,
+    account::{Secret, SessionTokens},
+    error::Outcome,
+};
+use tokio::{
+    sync::{OwnedMutexGuard, oneshot},
+    time::{Instant, sleep},
+};
+
+use super::error::{Error, check_status};
+
+/// The server's default request timeout plus a margin for the round trip.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(6);
+/// Delay after a failed refresh, unless a request is waiting for a token.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+pub(super) struct Session {
+    http: reqwest::Client,
+    refresh_url: String,
+    tokens: Mutex<Tokens>,
+    /// Held during a refresh request.
+    refreshing: Arc<tokio::sync::Mutex<()>>,
+}
+
+struct Tokens {
+    access: Arc<str>,
+    refresh: Secret,
+    refresh_at: Instant,
+    expires_at: Instant,
+    /// The time of the first refresh with this refresh token whose outcome is unknown.
+    uncertain_since: Option<Instant>,
+}
+
+impl From<SessionTokens> for Tokens {
+    fn from(tokens: SessionTokens) -> Self {
+        let (now, lifetime) = (Instant::now(), Duration::from_secs(tokens.expires_in.min(bounds::SESSION_TTL)));
+        Tokens {
+            access: tokens.access_token.expose().into(),
+            refresh: tokens.refresh_token,
+            refresh_at: now + lifetime * 2 / 3,
+            expires_at: now + lifetime,
+            uncertain_since: None,
+        }
+    }
+}
+
+impl Session {
+    pub(super) fn new(http: reqwest::Client, refresh_url: String, tokens: SessionTokens) -> Arc<Self> {
+        Arc::new(Session {
+            http,
+            refresh_url,
+            tokens: Mutex::new(tokens.into()),
+            refreshing: Arc::default(),
+        })
+    }
+
+    pub(super) fn access_token(&self) -> Arc<str> {
+        Arc::clone(&self.tokens().access)
+    }
+
+    /// Refreshes in the background during the last third of the access token's lifetime. Waits only if the token has expired.
+    pub(super) async fn refresh_if_due(self: &Arc<Self>) -> Result<(), Error> {
+        let expired = {
+            let (tokens, now) = (self.tokens(), Instant::now());
+            let is_expired = tokens.expires_at <= now;
+            if !is_expired
+                && tokens.refresh_at <= now
+                && let Ok(permit) = Arc::clone(&self.refreshing).try_lock_owned()
+            {
+                tokio::spawn(Arc::clone(self).run_refresh(permit, None));
+            }
+            is_expired.then(|| Arc::clone(&tokens.access))
+        };
+        match expired {
+            Some(stale) => self.refresh(&stale).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Replaces the access token `stale`, unless another caller has already replaced it.
+    pub(super) async fn refresh(self: &Arc<Self>, stale: &str) -> Result<(), Error> {
+        let permit = Arc::clone(&self.refreshing).lock_owned().await;
+        if *self.access_token() != *stale {
+            return Ok(());
+        }
+        let (sender, result) = oneshot::channel();
+        tokio::spawn(Arc::clone(self).run_refresh(permit, Some(sender)));
+        result.await.unwrap_or(Err(Error::BrokenOff))
+    }
+
+    fn tokens(&self) -> MutexGuard<'_, Tokens> {
+        self.tokens.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Refreshes once and reports the result. If the outcome is unknown, keeps trying for as long as the server accepts a repetition.
+    async fn run_refresh(self: Arc<Self>, permit: OwnedMutexGuard<()>, caller: Option<oneshot::Sender<Result<(), Error>>>) {
+        let (stale, start) = (self.access_token(), Instant::now());
+        let mut result = self.exchange().await;
+        let is_uncertain = result.as_ref().is_err_and(|error| error.outcome() == Outcome::Unknown);
+        // Only the first such task repeats the refresh.
+        let must_repeat = is_uncertain && *self.tokens().uncertain_since.get_or_insert(start) == start;
+        drop(permit);
+        if let Err(Error::Refused(problem)) = &mut result {
+            // The caller reads the outcome as that of its own request, which was not executed.
+            problem.outcome = problem.outcome.map(|_| Outcome::NotApplied);
+        }
+        if let Some(caller) = caller {
+            let _ = caller.send(result);
+        }
+        while must_repeat && start.elapsed() + RETRY_DELAY < Duration::from_secs(bounds::REFRESH_RETRY) {
+            sleep(RETRY_DELAY).await;
+            let _permit = self.refreshing.lock().await;
+            if self.access_token() != stale || !self.exchange().await.is_err_and(|error| error.is_retryable()) {
+                return;
+            }
+        }
+    }
+
+    /// Makes one refresh request. The caller holds `refreshing`.
+    async fn exchange(&self) -> Result<(), Error> {
+        let request = self.http.post(&self.refresh_url).bearer_auth(self.tokens().refresh.expose());
+        let response = async {
+            let response = check_status(request.timeout(REFRESH_TIMEOUT).send().await?).await?;
+            Ok(response.json::<SessionTokens>().await?)
+        };
+        match response.await {
+            Ok(tokens) => *self.tokens() = tokens.into(),
+            Err(error) => {
+                self.tokens().refresh_at = Instant::now() + RETRY_DELAY;
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+}

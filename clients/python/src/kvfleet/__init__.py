@@ -5,6 +5,7 @@ In: the ``endpoint`` and ``token`` of a credentials Secret. Out: typed answers, 
 Any member takes every call and finds the leader itself, so a client knows one address.
 """
 
+from .account_types import AuditEntry, Caller, CreatedToken, Listing, Rule, TokenInfo, UserInfo
 from .changes import Changes
 from .client import Client
 from .errors import Error, Refused, Unexpected, Unreachable
@@ -33,13 +34,16 @@ from .types import (
 )
 
 __all__ = [
+    "AuditEntry",
     "BatchAnswer",
+    "Caller",
     "Change",
     "ChangedList",
     "Changes",
     "Check",
     "Client",
     "Counted",
+    "CreatedToken",
     "Done",
     "Error",
     "Export",
@@ -47,6 +51,7 @@ __all__ = [
     "Imported",
     "Item",
     "Kept",
+    "Listing",
     "Operation",
     "Page",
     "Patched",
@@ -54,11 +59,14 @@ __all__ = [
     "RangeLeft",
     "Record",
     "Refused",
+    "Rule",
     "Several",
+    "TokenInfo",
     "TransactionAnswer",
     "Unexpected",
     "Unreachable",
     "Usage",
+    "UserInfo",
     "Whoami",
     "Written",
 ]

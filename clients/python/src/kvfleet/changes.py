@@ -32,12 +32,14 @@ class Changes(Iterator[Change]):
         since: int | None,
         prefix: str | None,
         initial: bool,
+        token: Callable[[], str] = str,
     ) -> None:
         if initial and since is not None:
             raise ValueError("`initial` begins with the records as they are: leave `since` out")
         self.revision = since
         self._ask = ask
         self._scan = scan
+        self._token = token
         self._prefix = prefix
         #: What has come and was not handed out yet, each with the revision that is reached then.
         self._waiting: deque[tuple[Change, int | None]] = deque()
@@ -54,11 +56,14 @@ class Changes(Iterator[Change]):
         """Waits for the next change. Raises an `Error` only when it does not help to ask again."""
         pause = _FIRST_PAUSE
         while not self._waiting:
+            token = self._token()
             try:
                 self._fetch()
                 pause = _FIRST_PAUSE
             except Error as error:
-                if not error.ends_a_read_for_now():
+                # A renewed token may expire during its long poll too. Give up only if there was no renewal.
+                was_renewed = error.status == 401 and self._token() != token
+                if not error.ends_a_read_for_now() and not was_renewed:
                     raise
                 time.sleep(max(pause, error.retry_after or 0))
                 pause = min(pause * 2, _LONGEST_PAUSE)

@@ -15,14 +15,16 @@ from urllib.parse import quote
 import httpx
 
 from . import arguments, envelopes
+from .accounts import Accounts
 from .changes import Changes
-from .credentials import TokenFile, read_text
+from .credentials import TokenFile, clean_token, read_text
 from .errors import Refused, Unexpected
 from .headers import METADATA, metadata, record_revision, required, stated_revision, without_metadata_header
 from .importing import import_all
 from .operations import Check, Duration, Operation, Timestamp, milliseconds, unix_milliseconds
 from .transfer import Export
 from .transport import send, stream
+from .trust import trusting
 from .types import (
     BatchAnswer,
     Change,
@@ -56,7 +58,7 @@ _KEEP: Any = object()
 _T = TypeVar("_T")
 
 
-class Client:
+class Client(Accounts):
     """A client for one tenant. Threads may share it. Close it, or use it in a ``with``.
 
     Every method raises `Refused` with the server's problem, `Unreachable` when the connection fails, and `Unexpected` for an answer that
@@ -75,10 +77,22 @@ class Client:
     - ``min_revision``: not before this revision, that of a write of one's own, say.
     """
 
-    def __init__(self, endpoint: str, token: str, *, ca: str | os.PathLike[str] | None = None, http: httpx.Client | None = None) -> None:
+    def __init__(
+        self,
+        endpoint: str,
+        token: str = "",
+        *,
+        token_file: str | os.PathLike[str] | None = None,
+        ca: str | os.PathLike[str] | None = None,
+        http: httpx.Client | None = None,
+    ) -> None:
         """A client for the tenant at `endpoint` (``…/api/v1/tenants/<name>``).
 
-        `ca` is a file with the certificates to trust. `http` is an HTTP client of your own: for its proxies, limits and time limits.
+        `token_file` replaces `token`. It is read again after a 401, and before a request if the last read is more than a second ago.
+        Without either, the client can only `login`.
+
+        `ca` has the only certificates to trust: PEM text, or a file that is read for each new connection. Without it, the system's roots
+        apply. `http` is an HTTP client of your own: for its proxies, limits and time limits. It also decides which certificates to trust.
         Raises ValueError when `endpoint` is no URL of a tenant.
         """
         endpoint = endpoint.strip().rstrip("/")
@@ -87,36 +101,42 @@ class Client:
             raise ValueError(f"endpoint `{endpoint}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme")
         self._server = server
         self._endpoint = endpoint
-        self._token = token.strip()
-        self._auth: TokenFile | None = None
+        self._tenant = tenant
+        self._auth = None if token_file is None else TokenFile(Path(token_file))
+        self._token = clean_token(token) if self._auth is None else self._auth.token
         self._within: float | None = None
         self._key: str | None = None
         if http is None:
             # Reading the system's certificates takes a tenth of a second, which plain HTTP has no use for.
             is_plain = server.startswith("http://")
-            trusted = (
-                ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-                if is_plain
-                else ssl.create_default_context(cafile=None if ca is None else os.fspath(ca))
-            )
+            trusted = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if is_plain else trusting(ca)
             http = httpx.Client(timeout=httpx.Timeout(65, connect=2), verify=trusted)
         self._http = http
 
     @classmethod
-    def from_secret(cls, directory: str | os.PathLike[str]) -> Client:
+    def from_secret(cls, directory: str | os.PathLike[str], *, token_file: str | os.PathLike[str] | None = None) -> Client:
         """A client from the credentials Secret, mounted at `directory`: its files ``endpoint``, ``token`` and, if there is one, ``ca.crt``.
 
-        After a 401 it reads ``token`` again, and repeats the request if the token was rotated.
+        It prefers ``tlsEndpoint`` to ``endpoint``, and follows rotations of ``token`` and ``ca.crt``. `token_file` replaces ``token``.
         """
         endpoint, token, ca = (Path(directory) / name for name in _ENTRIES)
-        client = cls(read_text(endpoint), read_text(token), ca=ca if ca.exists() else None)
-        client._auth = TokenFile(token)
-        return client
+        tls_endpoint = Path(directory) / "tlsEndpoint"
+        url = read_text(tls_endpoint if tls_endpoint.exists() else endpoint)
+        return cls(url, token_file=token_file or token, ca=ca if ca.exists() else None)
 
     @classmethod
     def from_env(cls, prefix: str = "KVFLEET_") -> Client:
-        """A client from ``KVFLEET_ENDPOINT``, ``KVFLEET_TOKEN`` and, if it is set, ``KVFLEET_CA`` (a file). Raises KeyError without them."""
-        return cls(os.environ[f"{prefix}ENDPOINT"], os.environ[f"{prefix}TOKEN"], ca=os.environ.get(f"{prefix}CA"))
+        """A client from ``KVFLEET_ENDPOINT``, ``KVFLEET_TOKEN`` and, if it is set, ``KVFLEET_CA``. Raises KeyError without them.
+
+        It prefers ``KVFLEET_TLS_ENDPOINT`` to ``KVFLEET_ENDPOINT``. ``KVFLEET_TOKEN_FILE`` applies if there is no ``KVFLEET_TOKEN``. The
+        CA is a file or PEM text.
+        """
+        names = ("TLS_ENDPOINT", "TOKEN", "TOKEN_FILE", "CA")
+        tls_endpoint, token, token_file, ca = (os.environ.get(prefix + name, "").strip() or None for name in names)
+        endpoint = tls_endpoint or os.environ[f"{prefix}ENDPOINT"]
+        if token_file and not token:
+            return cls(endpoint, token_file=token_file, ca=ca)
+        return cls(endpoint, os.environ[f"{prefix}TOKEN"], ca=ca)
 
     def repeating(self, within: float) -> Client:
         """The same client (they share connections), which repeats a call for so many seconds where that is safe.
@@ -465,7 +485,7 @@ class Client:
         """
         once = copy.copy(self)
         once._within = None
-        return Changes(once._changes, once.scan, since=since, prefix=prefix, initial=initial)
+        return Changes(once._changes, once.scan, since=since, prefix=prefix, initial=initial, token=self._current_token)
 
     def _changes(self, query: dict[str, str]) -> tuple[list[Change], int]:
         return _read(self._send("GET", f"{self._endpoint}/changes", query=query, timeout=_WAIT), envelopes.changes)
@@ -527,8 +547,8 @@ class Client:
 
     def whoami(self) -> Whoami:
         """Which cluster answers, and what the token is good for there. Refused: ``token-invalid``, ``token-expired``."""
-        sent: dict[str, Any] = _read(self._send("GET", f"{self._server}/api/v1/whoami"), json.loads)
-        return Whoami(cluster=sent["cluster"], tenant=sent["tenant"], scope=sent["scope"], expires_at=sent.get("expires_at"))
+        caller = self.caller()
+        return Whoami(cluster=caller.cluster, tenant=caller.tenant, scope=caller.scope, expires_at=caller.expires_at)
 
     # The way there
 
@@ -570,7 +590,7 @@ class Client:
         content: str | bytes | None = None,
         timeout: httpx.Timeout | None = None,
     ) -> httpx.Request:
-        sent = [(b"authorization", f"Bearer {self._token}".encode())]
+        sent = [(b"authorization", f"Bearer {self._token}".encode())] if self._token else []
         # Text of metadata travels as UTF-8.
         sent += [(name.encode(), text.encode()) for name, text in (headers or {}).items()]
         for name, given in (query or {}).items():

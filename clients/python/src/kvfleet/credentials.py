@@ -1,12 +1,20 @@
-"""The token of a mounted Secret, which the kubelet replaces when it is rotated."""
+"""Sources of tokens that can be renewed, and the one that reads a file."""
 
 from __future__ import annotations
 
+import contextlib
 import json
+import time
+from abc import ABC, abstractmethod
 from collections.abc import Generator
 from pathlib import Path
 
 import httpx
+
+from .errors import refusal
+
+#: Minimum seconds between two reads of a token file, unless the server rejects the token.
+_POLL_INTERVAL = 1.0
 
 
 def read_text(path: Path) -> str:
@@ -15,25 +23,61 @@ def read_text(path: Path) -> str:
     return data.decode(json.detect_encoding(data))
 
 
-class TokenFile(httpx.Auth):
-    """Sends the token in a file. After a 401 it reads the file again, and repeats the request once if the token has changed."""
+def clean_token(text: str) -> str:
+    """Strips white space. Rejects text that is invalid in a header, because httpx would quote it in its error."""
+    token = text.strip()
+    if any(character < " " for character in token):
+        raise ValueError("the token contains a line break or another control character: give it as one line")
+    return token
+
+
+class TokenSource(httpx.Auth, ABC):
+    """Sends a token. After a 401 it renews the token, and repeats the request once if the token has changed."""
+
+    #: The latest known token.
+    token: str
+
+    @abstractmethod
+    def renew(self, stale: str) -> None:
+        """Replaces the token `stale`, if the source has a newer one."""
+
+    @abstractmethod
+    def renew_if_due(self) -> None:
+        """Renews the token before a request, so that the server does not have to reject it."""
+
+    def auth_flow(self, request: httpx.Request) -> Generator[httpx.Request, httpx.Response, None]:
+        self.renew_if_due()
+        sent = self.token
+        if sent:
+            request.headers["authorization"] = f"Bearer {sent}"
+        response = yield request
+        if response.status_code != 401:
+            return
+        response.read()
+        # This code is about a password in the body, not about the token.
+        if refusal(response).code == "login-failed":
+            return
+        self.renew(sent)
+        if self.token != sent:
+            request.headers["authorization"] = f"Bearer {self.token}"
+            yield request
+
+
+class TokenFile(TokenSource):
+    """The token in a file that is replaced when the token rotates: a mounted Secret, or a projected ServiceAccount token."""
 
     def __init__(self, path: Path) -> None:
         # The program may change its working directory. The path is not resolved, because the kubelet replaces a symbolic link in it.
         self._path = path.absolute()
-        self._token = read_text(self._path).strip()
+        self.token = clean_token(read_text(self._path))
+        self._next_poll = time.monotonic() + _POLL_INTERVAL
 
-    def auth_flow(self, request: httpx.Request) -> Generator[httpx.Request, httpx.Response, None]:
-        sent = self._token
-        request.headers["authorization"] = f"Bearer {sent}"
-        response = yield request
-        if response.status_code != 401:
-            return
-        try:
-            current = read_text(self._path).strip()
-        except (OSError, UnicodeError):
-            return
-        if current and current != sent:
-            self._token = current
-            request.headers["authorization"] = f"Bearer {current}"
-            yield request
+    def renew(self, stale: str) -> None:
+        self._next_poll = time.monotonic() + _POLL_INTERVAL
+        # The last token applies while the file is missing, empty or invalid.
+        with contextlib.suppress(OSError, ValueError):
+            self.token = clean_token(read_text(self._path)) or self.token
+
+    def renew_if_due(self) -> None:
+        if time.monotonic() >= self._next_poll:
+            self.renew(self.token)

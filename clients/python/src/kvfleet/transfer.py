@@ -57,7 +57,7 @@ class Export(Iterator[Record]):
             except Error as error:
                 self._lines = None
                 if error.status == 401 and may_reconnect:
-                    # The token expired during the response. A new request reads the token file again.
+                    # The token expired during the response. A new request renews it.
                     may_reconnect = False
                     continue
                 pause = max(pause, error.retry_after or 0)

@@ -1,0 +1,57 @@
+"""Verification of the server's certificate against a CA that may rotate, or against the system's roots."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import ssl
+from pathlib import Path
+from typing import Any
+
+from .credentials import read_text
+
+
+def trusting(ca: str | os.PathLike[str] | None) -> ssl.SSLContext:
+    """Returns a context that trusts only `ca`, which is PEM text or a file. None means the system's roots."""
+    if ca is None:
+        return ssl.create_default_context()
+    if isinstance(ca, str) and "-----BEGIN" in ca:
+        return _from_pem(ca, "the CA")
+    return _CaFile(Path(ca))
+
+
+def _from_pem(text: str, name: str) -> ssl.SSLContext:
+    # A bundle may be indented, and may have comments that are not ASCII.
+    pem = "\n".join(line.strip() for line in text.encode("ascii", "ignore").decode().splitlines())
+    # For empty text, `create_default_context` would load the system's roots.
+    if "-----BEGIN" in pem:
+        with contextlib.suppress(ssl.SSLError):
+            return ssl.create_default_context(cadata=pem)
+    raise ssl.SSLError(ssl.SSL_ERROR_SSL, f"{name} is not a bundle of PEM certificates; use `ca.crt` of the tenant's Secret")
+
+
+class _CaFile(ssl.SSLContext):
+    """Reads a CA file for each new connection. A context cannot forget a certificate, so this one delegates to a new context."""
+
+    def __new__(cls, path: Path) -> _CaFile:  # noqa: PYI034 (Self needs Python 3.11)
+        return super().__new__(cls, ssl.PROTOCOL_TLS_CLIENT)
+
+    def __init__(self, path: Path) -> None:
+        # The path is not resolved, because the kubelet replaces a symbolic link in it.
+        self._path = path.absolute()
+        text = read_text(self._path)
+        self._last = (text, _from_pem(text, str(self._path)))
+
+    def _current(self) -> ssl.SSLContext:
+        # The last valid content applies while the file is missing or invalid.
+        with contextlib.suppress(OSError, UnicodeError):
+            text = read_text(self._path)
+            if text != self._last[0]:
+                self._last = (text, _from_pem(text, str(self._path)))
+        return self._last[1]
+
+    def wrap_socket(self, *arguments: Any, **options: Any) -> ssl.SSLSocket:
+        return self._current().wrap_socket(*arguments, **options)
+
+    def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
+        return self._current().wrap_bio(*arguments, **options)

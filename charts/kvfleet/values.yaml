@@ -78,6 +78,11 @@ leaderElection:
   # Time after the last Lease renewal until a standby takes over, from 2s to 300s.
   leaseDuration: 12s
 
+oidc:
+  # The hosts from which the operator may fetch the keys of a KvCluster's `auth.issuers`, as host (port 443) or host:port. List the host of
+  # each issuer's URL and of its jwks_uri.
+  allowedHosts: []
+
 # Maximum concurrent reconciles per kind.
 maxConcurrentReconciles: 64
 
@@ -114,7 +119,8 @@ dashboards:
     grafana_dashboard: "1"
   annotations: {}
 
-# A NetworkPolicy for the operator. It allows ingress to the metrics port, and egress to the API server, DNS and the members' admin port.
+# A NetworkPolicy for the operator. It allows ingress to the metrics port, and egress to the API server, DNS, the members' admin port
+# and the ports of oidc.allowedHosts.
 networkPolicy:
   enabled: false
   # Peers that may scrape metrics, as `from` in a NetworkPolicy. Empty means the operator's namespace.

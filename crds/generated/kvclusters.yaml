@@ -568,6 +568,79 @@ spec:
                         type: array
                     type: object
                 type: object
+              auth:
+                description: The OIDC issuers that Tenants' grants may refer to, and the overlap of signing keys. A change takes effect without a restart.
+                properties:
+                  issuers:
+                    description: 'Up to 8 OIDC issuers. Default: none. ServiceAccount tokens need no entry.'
+                    items:
+                      description: An OpenID Connect provider whose tokens members accept.
+                      properties:
+                        audience:
+                          description: The value that a token's `aud` claim must contain, usually the client id. Required.
+                          maxLength: 256
+                          type: string
+                          x-kubernetes-validations:
+                          - message: 'auth.issuers[].audience must be the tokens'' aud, without surrounding spaces: kvfleet'
+                            rule: self != '' && self == self.trim()
+                        caBundle:
+                          description: 'The CA certificates that verify the issuer''s server, as PEM. Default: the public CAs that are built into the operator.'
+                          maxLength: 32768
+                          minLength: 1
+                          type: string
+                        jwks:
+                          description: 'The issuer''s public keys, as the JSON text of a JWK set. Default: the operator fetches them every minute.'
+                          maxLength: 32768
+                          minLength: 1
+                          type: string
+                        name:
+                          description: The name that a grant gives in `oidc.issuer`. Required.
+                          maxLength: 63
+                          type: string
+                          x-kubernetes-validations:
+                          - message: auth.issuers[].name must consist of lower-case letters, digits and `-`, and begin and end with a letter or digit
+                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                          - message: 'auth.issuers[].name may not be kubernetes, which is the built-in issuer of ServiceAccount tokens: choose another name'
+                            rule: self != 'kubernetes'
+                        url:
+                          description: |-
+                            The issuer's https URL, exactly as in the `iss` claim of its tokens. Required.
+
+                            Unless `jwks` is set, the operator fetches the keys from there, and the host must be in the chart's `oidc.allowedHosts`.
+                          maxLength: 512
+                          type: string
+                          x-kubernetes-validations:
+                          - message: 'auth.issuers[].url must be an https URL without a user, query or spaces, equal to the tokens'' iss: https://id.example.org'
+                            rule: self.matches(r'^https://([-.\w]+|\[[:.0-9a-fA-F]+\])(:[1-9]\d{0,4})?(/[-.\w/~%:@+=]*)?$')
+                      required:
+                      - audience
+                      - name
+                      - url
+                      type: object
+                      x-kubernetes-validations:
+                      - fieldPath: .caBundle
+                        message: 'auth.issuers[].caBundle has no effect with jwks, because nothing is fetched: remove one of them'
+                        rule: '!has(self.caBundle) || !has(self.jwks)'
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                    x-kubernetes-validations:
+                    - message: 'auth.issuers must have different urls, because a token''s iss selects its issuer: remove the duplicate'
+                      rule: self.all(one, self.exists_one(other, other.url == one.url))
+                  keyOverlap:
+                    description: |-
+                      The time for which the old signing key stays valid after all Tenants' Secrets are signed with the new one, from 0s to 8760h. Default 24h.
+
+                      Use 0s after a leak: the rotation then also stops waiting for Tenants whose Secrets cannot be written.
+                    maxLength: 32
+                    minLength: 2
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'auth.keyOverlap must be a duration from 0s to 8760h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('0s')) && n <= int(duration('8760h')))
+                type: object
               containerSecurityContext:
                 description: 'The security context of the members'' container, as in a Pod. Default, also for omitted fields: a read-only root file system, no capabilities, no privilege escalation.'
                 properties:
@@ -929,6 +1002,13 @@ spec:
                   restartedAt:
                     description: |-
                       Members started before this time are restarted, one at a time and the primary last, like `kubectl rollout restart` for a Deployment.
+
+                      A future time has no effect until it is reached.
+                    format: date-time
+                    type: string
+                  signingKeyRotatedAt:
+                    description: |-
+                      Each later value replaces the token signing key once, without a restart. Every Tenant's Secrets get new tokens, and the old ones expire after `auth.keyOverlap`.
 
                       A future time has no effect until it is reached.
                     format: date-time
@@ -2270,6 +2350,41 @@ spec:
               observedGeneration: -1
             description: The observed state of the cluster. It holds no values that change with traffic.
             properties:
+              auth:
+                description: The issuers of ServiceAccount and OIDC tokens.
+                properties:
+                  issuers:
+                    description: The issuer `kubernetes`, followed by those of `auth.issuers`.
+                    items:
+                      description: The keys of one issuer.
+                      properties:
+                        audience:
+                          description: The required `aud` of a token.
+                          type: string
+                        error:
+                          description: The reason why the keys cannot be updated. The last good keys stay in use.
+                          type: string
+                        keys:
+                          description: The number of keys that are published to the members. At 0, the issuer's tokens are rejected.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        name:
+                          description: The issuer's name.
+                          type: string
+                        url:
+                          description: The required `iss` of a token. Absent while that of Kubernetes is unknown.
+                          type: string
+                      required:
+                      - audience
+                      - keys
+                      - name
+                      type: object
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                type: object
               clusterId:
                 description: The cluster's identity, a UUID generated once. Members of other clusters are rejected.
                 type: string
@@ -2656,7 +2771,7 @@ spec:
                 minimum: 0
                 type: integer
               trust:
-                description: The certificates of the peer and admin ports.
+                description: The certificates of the peer and admin ports, and the token signing key.
                 properties:
                   authorityExpiresAt:
                     description: The expiry of the certificate authority. It is replaced after two thirds of its lifetime.
@@ -2669,6 +2784,22 @@ spec:
                   rotation:
                     description: The step that a CA rotation is waiting for. Absent if none is running.
                     type: string
+                  signingKey:
+                    description: The key that signs the tokens in Tenants' Secrets.
+                    properties:
+                      id:
+                        description: The key id, as in the `kid` of a token's header.
+                        type: string
+                      previousValidUntil:
+                        description: The end of `auth.keyOverlap`, when the previous key is dropped. Set only during the overlap.
+                        format: date-time
+                        type: string
+                      rotation:
+                        description: The step that a rotation of the key is waiting for. Absent if none is running.
+                        type: string
+                    required:
+                    - id
+                    type: object
                 required:
                 - authorityExpiresAt
                 - certificatesExpireAt

@@ -5,6 +5,7 @@
     reason = "the lint mistakes the arguments of two printer columns for a duplicated attribute"
 )]
 
+mod auth;
 mod image;
 mod inherited;
 mod monitoring;
@@ -27,6 +28,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use auth::{Auth, AuthStatus, IssuerStatus, KUBERNETES_ISSUER, OidcIssuer};
 pub use image::{Image, PullPolicy, PullSecret};
 pub use inherited::InheritedMetadata;
 pub use monitoring::Monitoring;
@@ -39,7 +41,7 @@ pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, Service, Serv
 pub use status::{Formation, KvClusterStatus, MemberRole, MemberStatus, ShardStatus};
 pub use storage::{AutoGrow, Retention, Storage, StorageEngine, WhenDeleted, WhenScaled};
 pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy};
-pub use trust::TrustStatus;
+pub use trust::{SigningKeyStatus, TrustStatus};
 pub use tuning::{Expiry, Limits, LogFormat, LogLevel, Logging, Maintenance, Replication};
 
 use crate::rules::{self, Rules};
@@ -251,6 +253,10 @@ pub struct KvClusterSpec {
     /// The namespaces that may hold Tenants of this cluster, and tenant defaults and ceilings.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub tenancy: Tenancy,
+
+    /// The OIDC issuers that Tenants' grants may refer to, and the overlap of signing keys. A change takes effect without a restart.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub auth: Auth,
 
     /// Timing and batching of the replication between members.
     ///

@@ -63,6 +63,10 @@ impl Reason {
     pub const WAKING: Self = Self("Waking");
     /// Progressing: the certificate authority is being replaced.
     pub const ROTATING_TRUST: Self = Self("RotatingTrust");
+    /// Progressing: the token signing key is being replaced.
+    pub const ROTATING_SIGNING_KEY: Self = Self("RotatingSigningKey");
+    /// Degraded: the keys of a token issuer cannot be fetched or used. Members keep the last good ones.
+    pub const ISSUER_UNREACHABLE: Self = Self("IssuerUnreachable");
     /// Progressing: `spec.rebuild` is being executed.
     pub const REBUILDING: Self = Self("Rebuilding");
     /// Degraded: `spec.rebuild` was rejected. The message gives the reason.
@@ -197,6 +201,7 @@ const SUSPENDED: &[Reason] = &[
 /// stalled after the progress deadline.
 const STALLING_AFTER_DEADLINE: &[Reason] = &[
     Reason::CLOCK_SKEW,
+    Reason::ISSUER_UNREACHABLE,
     Reason::POD_BLOCKED,
     Reason::QUARANTINED,
     Reason::QUORUM_LOST,

@@ -3,6 +3,7 @@
 use std::{net::SocketAddr, ops::RangeInclusive, time::Duration};
 
 use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
+use hyper::http::uri::Authority;
 
 /// Allowed range of the Lease duration.
 pub const LEASE_SECONDS: RangeInclusive<u64> = 2..=300;
@@ -96,6 +97,9 @@ pub struct RunArguments {
     /// The maximum number of concurrent reconciles for each kind.
     #[arg(long, env = "KVFLEET_MAX_CONCURRENT_RECONCILES", default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..))]
     pub max_concurrent_reconciles: u16,
+    /// The hosts from which the keys of OIDC issuers may be fetched, as `host` (port 443) or `host:port`. Default: none.
+    #[arg(long, env = "KVFLEET_OIDC_ALLOWED_HOSTS", value_delimiter = ',')]
+    pub oidc_allowed_hosts: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -147,6 +151,8 @@ pub struct Config {
     pub lease_duration: Duration,
     /// The limit applies to each kind separately.
     pub max_concurrent_reconciles: u16,
+    /// Entries of the form `host:port`, in lower case.
+    pub oidc_allowed_hosts: Vec<String>,
 }
 
 /// A missing or invalid flag.
@@ -196,6 +202,7 @@ impl Config {
             tenant_metrics,
             lease_duration,
             max_concurrent_reconciles,
+            oidc_allowed_hosts,
         } = arguments;
         let node_image = required(node_image, "--node-image", "KVFLEET_NODE_IMAGE")?;
         let (node_image_repository, version) = split_image(&node_image);
@@ -232,6 +239,7 @@ impl Config {
             tenant_metrics,
             lease_duration,
             max_concurrent_reconciles,
+            oidc_allowed_hosts: allowed_hosts(&oidc_allowed_hosts)?,
         })
     }
 }
@@ -242,6 +250,25 @@ pub fn split_image(image: &str) -> (&str, &str) {
     let name = image.rsplit('/').next().unwrap_or(image);
     let version = name.find([':', '@']).map_or(0, |index| name.len() - index);
     image.split_at(image.len() - version)
+}
+
+/// Converts each entry to `host:port` in lower case, and skips empty ones.
+fn allowed_hosts(entries: &[String]) -> Result<Vec<String>, ConfigError> {
+    let normalize = |entry: &str| {
+        let authority = entry.parse::<Authority>().ok().filter(|_| !entry.contains(['@', '*']))?;
+        let port = if authority.host() == entry { 443 } else { authority.port_u16()? };
+        Some(format!("{}:{port}", authority.host().to_ascii_lowercase())).filter(|_| !authority.host().is_empty())
+    };
+    let entries = entries.iter().map(|entry| entry.trim()).filter(|entry| !entry.is_empty());
+    entries
+        .map(|entry| {
+            normalize(entry).ok_or_else(|| ConfigError::Invalid {
+                flag: "--oidc-allowed-hosts",
+                value: entry.to_owned(),
+                remedy: "give a host and optionally a port, without scheme, path or wildcard, such as id.example.org:8443",
+            })
+        })
+        .collect()
 }
 
 fn lease_duration(text: &str) -> Result<Duration, String> {
@@ -291,6 +318,23 @@ mod tests {
         ] {
             let error = parse(flags).unwrap_err().to_string();
             assert!(error.starts_with(text), "{error}");
+        }
+    }
+
+    #[test]
+    fn allowed_hosts_are_normalized_and_urls_are_rejected() {
+        let hosts = |list| parse(&["--node-image", "kvnode:1", "--oidc-allowed-hosts", list]).map(|config| config.oidc_allowed_hosts);
+        let expected = ["id.example.org:443", "dex.auth.svc:5556", "[::1]:443"];
+        assert_eq!(hosts("ID.example.org, dex.auth.svc:5556,[::1],").unwrap(), expected);
+        for entry in [
+            "https://id.example.org",
+            "id.example.org/realm",
+            "*.example.org",
+            "a@b",
+            "a:99999",
+            ":443",
+        ] {
+            assert!(hosts(entry).unwrap_err().to_string().starts_with("--oidc-allowed-hosts"), "{entry}");
         }
     }
 

@@ -120,6 +120,7 @@ async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, wat
     tasks.spawn(cluster::run(context.clone(), receivers.clusters));
     tasks.spawn(tenant::run(context.clone(), receivers.tenants, receivers.changes));
     tasks.spawn(context.clone().prune_loop());
+    tasks.spawn(context.clone().issuer_loop());
     tasks.spawn(async move { context.watchdog.run().await });
     tasks.join_next().await;
 }

@@ -19,6 +19,7 @@ pub mod context;
 pub mod controller;
 pub mod events;
 pub mod fair_queue;
+pub mod issuers;
 pub mod key;
 pub mod lease;
 pub mod locked;
@@ -30,6 +31,7 @@ pub mod retry;
 pub mod role_binding;
 pub mod secret_changes;
 pub mod secret_watch;
+pub mod signed_tenants;
 pub mod terminating;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -94,6 +94,7 @@ KVFLEET_HEALTH_LISTEN: "[::]:{{ .Values.health.port }}"
 KVFLEET_METRICS_LISTEN: "[::]:{{ .Values.metrics.port }}"
 KVFLEET_TENANT_METRICS: {{ .Values.metrics.tenants | quote }}
 KVFLEET_MAX_CONCURRENT_RECONCILES: {{ .Values.maxConcurrentReconciles | quote }}
+KVFLEET_OIDC_ALLOWED_HOSTS: {{ join "," .Values.oidc.allowedHosts | quote }}
 KVFLEET_LOG_LEVEL: {{ .Values.logLevel }}
 KVFLEET_LOG_FORMAT: {{ .Values.logFormat }}
 {{- end }}

@@ -32,4 +32,15 @@ spec:
           app.kubernetes.io/name: kvnode
     ports:
     - port: 9443
+  {{- $ports := list }}
+  {{- range .Values.oidc.allowedHosts }}
+  {{- $ports = append $ports (regexFind ":[0-9]+$" . | trimPrefix ":" | default "443") }}
+  {{- end }}
+  {{- with uniq $ports }}
+  # OIDC issuers. A NetworkPolicy cannot select host names, so the operator checks them.
+  - ports:
+    {{- range . }}
+    - port: {{ . }}
+    {{- end }}
+  {{- end }}
 {{- end }}

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rollout::{Rollout, WindowStatus};
-use super::{rebuild::RebuildStatus, trust::TrustStatus};
+use super::{auth::AuthStatus, rebuild::RebuildStatus, trust::TrustStatus};
 use crate::quantity::Quantity;
 
 /// The observed state of the cluster. It holds no values that change with traffic.
@@ -49,13 +49,18 @@ pub struct KvClusterStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
 
-    /// The certificates of the peer and admin ports.
+    /// The certificates of the peer and admin ports, and the token signing key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trust: Option<TrustStatus>,
 
     /// The size of the smallest volume of the first shard. `storage.size` can be set back to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_size: Option<Quantity>,
+
+    /// The issuers of ServiceAccount and OIDC tokens.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "AuthStatus")]
+    pub auth: Option<AuthStatus>,
 
     /// Whether `maintenance.window` is open, and when it opens next. Absent without that field.
     #[serde(skip_serializing_if = "Option::is_none")]

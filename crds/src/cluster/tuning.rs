@@ -195,6 +195,13 @@ pub struct Maintenance {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trust_rotated_at: Option<Time>,
 
+    /// Each later value replaces the token signing key once, without a restart. Every Tenant's Secrets get new tokens, and the old ones
+    /// expire after `auth.keyOverlap`.
+    ///
+    /// A future time has no effect until it is reached.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub signing_key_rotated_at: Option<Time>,
+
     /// While true, the feature level does not rise, so that you can downgrade to the previous release. Default false.
     ///
     /// Requests that need a higher level are rejected. A level that has risen never falls.

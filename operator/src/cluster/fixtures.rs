@@ -32,6 +32,7 @@ pub(crate) fn config() -> Config {
         tenant_metrics: true,
         lease_duration: std::time::Duration::from_secs(12),
         max_concurrent_reconciles: 64,
+        oidc_allowed_hosts: Vec::new(),
     }
 }
 

@@ -92,6 +92,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         endpoint: Some(names.endpoint(&observed.namespace())),
         trust: outcome.trust.clone().or_else(|| previous.trust.clone()),
         volume_size: Volumes::of(observed).smallest().map(Into::into),
+        auth: previous.auth.clone(),
         maintenance_window: window::status(&cluster.spec, observed.now),
         shards: vec![ShardStatus {
             index: observed.shard,

@@ -12,9 +12,12 @@ use super::{
     applied::AppliedCache,
     caches::Caches,
     events::{EventData, Recorder},
+    issuers::{IssuerCache, Source, Subscribers},
+    key::{Key, reference},
     lease::guard::LeaseGuard,
     metrics::Metrics,
     secret_changes::SecretChanges,
+    signed_tenants::SignedTenants,
     terminating::TerminatingNamespaces,
     triggers::Triggers,
     watchdog::Watchdog,
@@ -38,6 +41,8 @@ pub struct Context {
     pub watchdog: Watchdog,
     /// Tracks whether data read from Secrets is still current.
     pub secrets: Arc<SecretChanges>,
+    pub issuers: IssuerCache,
+    pub signed_tenants: SignedTenants,
     pub metrics: Metrics,
     pub terminating: TerminatingNamespaces,
     recorder: Recorder,
@@ -58,6 +63,8 @@ impl Context {
             recorder: Recorder::new(client.clone(), config.pod_name.clone()),
             admins: AdminClients::new(client.clone(), guard, secrets.clone()),
             secrets,
+            issuers: IssuerCache::default(),
+            signed_tenants: SignedTenants::default(),
             applied: AppliedCache::default(),
             terminating: TerminatingNamespaces::default(),
             client,
@@ -99,8 +106,29 @@ impl Context {
             tokio::time::sleep(PRUNE_INTERVAL).await;
             self.admins.retain(|cluster| self.caches.cluster(cluster).is_some());
             self.applied.retain_cached(&self.caches);
+            self.signed_tenants.retain(|cluster| self.caches.cluster(cluster).is_some());
             self.terminating.prune();
         }
+    }
+
+    /// Keeps the keys of token issuers current. Never returns.
+    pub async fn issuer_loop(self: Arc<Self>) {
+        self.issuers.run(&self.client, &self.config.oidc_allowed_hosts, &*self).await;
+    }
+}
+
+impl Subscribers for Context {
+    fn uses(&self, cluster: &Key, source: &Source) -> bool {
+        self.caches.cluster(cluster).is_some_and(|cluster| {
+            let mut listed = cluster.spec.auth.issuers.iter().filter_map(Source::of);
+            *source == Source::Kubernetes || listed.any(|listed| listed == *source)
+        })
+    }
+
+    /// The keys are part of the members' Secret, so its last check no longer holds.
+    fn notify(&self, cluster: &Key) {
+        self.secrets.record_change(cluster);
+        self.triggers.cluster(reference(cluster));
     }
 }
 

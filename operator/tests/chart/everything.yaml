@@ -12,6 +12,7 @@ node:
 architectures: [amd64, arm64]
 serviceAccount: {name: own-account, annotations: {role: none}}
 leaderElection: {leaseDuration: 20s}
+oidc: {allowedHosts: [id.example.org, "dex.auth.svc:5556"]}
 maxConcurrentReconciles: 7
 health: {port: 9081}
 metrics: {port: 9080, tenants: false}

@@ -79,6 +79,7 @@ impl TestEnv {
             tenant_metrics: true,
             lease_duration: Duration::from_secs(12),
             max_concurrent_reconciles: 64,
+            oidc_allowed_hosts: Vec::new(),
         }
     }
 

@@ -90,6 +90,7 @@ pub async fn track_rotation(context: &Context, observed: &Observed, input: &Trus
         authority_expires_at: time(input.authority.expires),
         certificates_expire_at: time(expiry),
         rotation: step.map(|step| format!("{step}: waiting for {}", lagging_pods(input))),
+        signing_key: None,
     });
     if step.is_some() {
         trigger_refresh(context, observed, input, state).await;

@@ -11,7 +11,8 @@ use crate::cluster::spec_hash::spec_hash;
 use crate::cluster::validate::Validated;
 
 /// The spec fields that a failed rollout does not revert. A new field is recorded unless it is listed here.
-const NON_POD_FIELDS: [&str; 13] = [
+const NON_POD_FIELDS: [&str; 14] = [
+    "auth",
     "deletionProtection",
     "expiry",
     "inheritedMetadata",

@@ -88,6 +88,7 @@ fn ca_rotation_sets_progressing() {
         authority_expires_at: Time(observed.now),
         certificates_expire_at: Time(observed.now),
         rotation: Some("step 1 of 3".to_owned()),
+        signing_key: None,
     });
     assert_eq!(reconcile(&mut observed), "QuorumAvailable RotatingTrust Healthy");
 }

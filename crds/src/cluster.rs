@@ -18,6 +18,7 @@ mod service;
 mod status;
 mod storage;
 mod tenancy;
+mod tls;
 mod trust;
 mod tuning;
 
@@ -41,6 +42,7 @@ pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, Service, Serv
 pub use status::{Formation, KvClusterStatus, MemberRole, MemberStatus, ShardStatus};
 pub use storage::{AutoGrow, Retention, Storage, StorageEngine, WhenDeleted, WhenScaled};
 pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy};
+pub use tls::{Tls, TlsMode, TlsStatus};
 pub use trust::{SigningKeyStatus, TrustStatus};
 pub use tuning::{Expiry, Limits, LogFormat, LogLevel, Logging, Maintenance, Replication};
 
@@ -235,6 +237,10 @@ pub struct KvClusterSpec {
     /// The client Service. It has the cluster's name.
     #[serde(default)]
     pub service: Service,
+
+    /// TLS on the data port. A change takes effect without a restart. Default: plain HTTP.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub tls: Tls,
 
     /// Network access to the members, if the network enforces NetworkPolicies.
     #[serde(default)]

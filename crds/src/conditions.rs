@@ -67,6 +67,12 @@ impl Reason {
     pub const ROTATING_SIGNING_KEY: Self = Self("RotatingSigningKey");
     /// Degraded: the keys of a token issuer cannot be fetched or used. Members keep the last good ones.
     pub const ISSUER_UNREACHABLE: Self = Self("IssuerUnreachable");
+    /// Progressing: the mode or the certificate of the data port is being changed.
+    pub const CHANGING_TLS: Self = Self("ChangingTls");
+    /// Degraded: the certificate for the data port is missing or invalid. Members keep the last good one.
+    pub const CERTIFICATE_UNUSABLE: Self = Self("CertificateUnusable");
+    /// Degraded: `tls.mode` needs a newer image than a member runs.
+    pub const TLS_UNSUPPORTED: Self = Self("TlsUnsupported");
     /// Progressing: `spec.rebuild` is being executed.
     pub const REBUILDING: Self = Self("Rebuilding");
     /// Degraded: `spec.rebuild` was rejected. The message gives the reason.
@@ -189,6 +195,7 @@ const STALLING: &[Reason] = &[
     Reason::SECRET_NOT_OWNED,
     Reason::STOP_REQUIRED,
     Reason::TENANT_NAME_TAKEN,
+    Reason::TLS_UNSUPPORTED,
 ];
 /// Reasons of Ready that the user requested. No work is in progress, and nothing has failed.
 const SUSPENDED: &[Reason] = &[
@@ -200,6 +207,7 @@ const SUSPENDED: &[Reason] = &[
 /// Reasons of Ready that may resolve by themselves, for example through an autoscaler, a registry or a node that recovers. They count as
 /// stalled after the progress deadline.
 const STALLING_AFTER_DEADLINE: &[Reason] = &[
+    Reason::CERTIFICATE_UNUSABLE,
     Reason::CLOCK_SKEW,
     Reason::ISSUER_UNREACHABLE,
     Reason::POD_BLOCKED,

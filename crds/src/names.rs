@@ -171,7 +171,12 @@ impl ClusterNames {
         format!("{}-ca", self.cluster)
     }
 
-    /// The Secret with the members' certificate and key.
+    /// The Secret with the authority that issues the certificate of the data port, unless the spec names a certificate.
+    pub fn data_authority_secret(&self) -> String {
+        format!("{}-data-ca", self.cluster)
+    }
+
+    /// The Secret with the members' certificates, keys and access settings.
     pub fn peer_tls_secret(&self) -> String {
         format!("{}-peer-tls", self.cluster)
     }

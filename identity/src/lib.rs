@@ -5,9 +5,10 @@
 //!   `kvfleet://<cluster id>/<role>` with an allowed role.
 //! - [`Signer`] signs tokens, and [`KeySet`] verifies them.
 //! - [`ExternalKeys`] verifies ServiceAccount and OIDC tokens.
+//! - [`ServerCertificate`] checks the certificate of the data port.
 //!
-//! Host names are never verified, because pods move and an address proves nothing. Files, Secrets, renewal and authorization by claims are
-//! up to the node and the operator.
+//! Members never verify each other's host names, because pods move and an address proves nothing. Files, Secrets, renewal and
+//! authorization by claims are up to the node and the operator.
 
 mod authority;
 mod certificate;
@@ -16,6 +17,7 @@ mod external;
 mod handshake;
 mod issuer;
 mod name;
+mod server;
 mod tls;
 mod token;
 mod verifier;
@@ -26,5 +28,6 @@ pub use cluster_id::{ClusterId, ClusterIdError};
 pub use external::{ExternalKeys, ExternalKeysError, ExternalToken, ExternalTokenError};
 pub use handshake::HandshakeError;
 pub use name::{Identity, IdentityError, Role};
+pub use server::{ServerCertificate, ServerCertificateError};
 pub use tls::{MaterialError, TlsMaterial};
 pub use token::{KeySet, KeySetError, Signer, SignerError};

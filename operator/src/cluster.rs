@@ -12,6 +12,7 @@ mod notation;
 mod objects;
 mod observe;
 mod outcome;
+mod pki;
 mod plan;
 mod poll_interval;
 pub mod preview;
@@ -32,6 +33,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::Formation};
 
@@ -88,7 +90,8 @@ impl Reconciler for ClusterReconciler {
         let (caches, cached) = (&self.context.caches, &mut memory.data);
         let interval = PollInterval::for_fleet(caches.cluster_count());
         if let Some(steady) = &cached.steady {
-            if !memory.has_changed && steady.is_unchanged(interval.resync, caches).await {
+            let is_due = cached.shards.states.iter().any(|state| state.access.is_due(Timestamp::now()));
+            if !memory.has_changed && !is_due && steady.is_unchanged(interval.resync, caches).await {
                 return Ok(Some(interval.poll));
             }
             cached.steady = None;

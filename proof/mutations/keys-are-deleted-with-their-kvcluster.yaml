@@ -1,5 +1,5 @@
 proves: the CA and the token signing key are kept as long as the volumes
-file: operator/src/cluster/apply/secrets.rs
+file: operator/src/cluster/pki/store.rs
 find: |2-
       if validated.when_deleted == WhenDeleted::Delete {
           return Vec::new();
@@ -10,4 +10,4 @@ replace: |2-
           return Vec::new();
       }
       let owner
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::apply::secrets::tests"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "cluster::pki::store::tests"]

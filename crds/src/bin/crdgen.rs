@@ -44,7 +44,7 @@ fn run() -> Result<(), Error> {
         ["--help" | "-h"] => println!("{USAGE}"),
         [] => {
             for definition in definition::all() {
-                print!("---\n{}", serde_yaml::to_string(&definition)?);
+                print!("---\n{}", definition::to_yaml(&definition)?);
             }
         }
         ["--write"] => write(Path::new("."))?,

@@ -46,7 +46,7 @@ fn endpoint_rules() -> Rules {
     )
 }
 
-fn secret_name_rules(field: &str) -> Rules {
+pub(super) fn secret_name_rules(field: &str) -> Rules {
     rules::rule(
         r"self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')",
         &format!("{field} must be the name of a Secret: lower-case letters, digits, `-` and `.`"),

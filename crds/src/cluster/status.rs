@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rollout::{Rollout, WindowStatus};
-use super::{auth::AuthStatus, rebuild::RebuildStatus, trust::TrustStatus};
+use super::{auth::AuthStatus, rebuild::RebuildStatus, tls::TlsStatus, trust::TrustStatus};
 use crate::quantity::Quantity;
 
 /// The observed state of the cluster. It holds no values that change with traffic.
@@ -48,6 +48,10 @@ pub struct KvClusterStatus {
     /// The address of the data port inside the Kubernetes cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
+
+    /// TLS on the data port. Absent while it is off.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsStatus>,
 
     /// The certificates of the peer and admin ports, and the token signing key.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -6,7 +6,6 @@
 mod metadata;
 pub mod objects;
 pub mod optional;
-pub mod secrets;
 mod steps;
 
 use std::time::{Duration, Instant};
@@ -14,12 +13,12 @@ use std::time::{Duration, Instant};
 use kube::runtime::events::EventType;
 use kvfleet_crds::cluster::Formation;
 
-use self::secrets::Origin;
 use super::{
     execute::{claims::release_retained, settings},
     objects::Objects,
     observe::{Observed, pods::has_members},
     outcome::Outcome,
+    pki::{self, Origin},
     plan::{input::PlanInput, next_steps},
     reconcile_state::ReconcileState,
     runnable, stop_all,
@@ -95,6 +94,7 @@ async fn apply_built(
         outcome.error = outcome.error.or(patched.err());
     }
     outcome.trust.clone_from(&state.trust.status);
+    outcome.tls = state.access.outcome();
     outcome.validated = Some(validated);
     outcome
 }
@@ -126,17 +126,18 @@ async fn ensure_secrets(
         // The Secrets are shared by all shards, and are reconciled with shard 0.
         return Ok(());
     }
-    let volumes = secrets::claim_inputs(validated, observed);
+    let volumes = pki::claim_inputs(validated, observed);
     let is_invalid = context.admins.last_error(&observed.key()).is_some();
     let is_fresh = |(checked_at, checked_volumes): &(Instant, _)| {
         context.secrets.is_current(&observed.key(), *checked_at, SECRET_POLL_INTERVAL) && *checked_volumes == volumes
     };
-    if observed.admin.is_some() && !is_invalid && state.trust.is_settled(observed) && state.secrets.as_ref().is_some_and(is_fresh) {
+    let is_current = observed.admin.is_some() && !is_invalid && state.secrets.as_ref().is_some_and(is_fresh);
+    if is_current && state.trust.is_settled(observed) && Box::pin(state.access.is_settled(context, observed)).await {
         return Ok(());
     }
     state.secrets = None;
     let started = Instant::now();
-    secrets::ensure(context, validated, observed, origin, &mut state.trust).await?;
+    pki::ensure(context, validated, observed, origin, &mut state.trust, &mut state.access).await?;
     state.secrets = Some((started, volumes));
     Ok(())
 }

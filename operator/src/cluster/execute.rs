@@ -9,6 +9,7 @@ pub mod manual_edits;
 pub mod membership;
 mod pods;
 mod rebuild;
+pub mod refresh;
 pub mod rejections;
 pub mod restart;
 pub mod settings;

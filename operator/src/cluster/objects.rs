@@ -1,6 +1,6 @@
 //! Step 3: builds a shard's Kubernetes [`Objects`] from a [`Validated`] cluster, without I/O.
 //!
-//! The Secrets, which are generated once and then kept, and the namespace's RoleBinding are managed by [`super::apply::secrets`].
+//! The Secrets, which are generated once and then kept, and the namespace's RoleBinding are managed by [`super::pki`].
 
 mod config_map;
 mod disruption_budget;

@@ -27,7 +27,7 @@ use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 
 use k8s_openapi::{api::core::v1::PersistentVolumeClaim, jiff::Timestamp};
 use kube::ResourceExt;
-use kvfleet_api::admin::MemberReport;
+use kvfleet_api::{access::AccessReport, admin::MemberReport};
 use kvfleet_client::admin::AdminClient;
 use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::Formation, names::ClusterNames};
 
@@ -137,6 +137,7 @@ pub struct Member {
     pub pod_info: Option<PodInfo>,
     /// The member's status report, if it responded.
     pub report: Option<MemberReport>,
+    pub access: LoadedAccess,
     /// The reason why there is no report.
     pub poll_error: Option<PollError>,
     /// Whether the process in this pod responded recently, so that one late response is tolerated.
@@ -150,6 +151,7 @@ impl Member {
             pod,
             pod_info: None,
             report: None,
+            access: LoadedAccess::Unknown,
             poll_error: None,
             responded_recently: false,
         }
@@ -167,6 +169,25 @@ impl Member {
     /// Whether the pod is ready and not terminating.
     pub fn is_pod_ready(&self) -> bool {
         self.pod_info.as_ref().is_some_and(|pod| pod.ready && !pod.deleting)
+    }
+}
+
+/// The access files that a member uses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LoadedAccess {
+    Files(Box<AccessReport>),
+    /// The member's release predates these files.
+    Unsupported,
+    /// The member did not respond.
+    Unknown,
+}
+
+impl LoadedAccess {
+    pub fn report(&self) -> Option<&AccessReport> {
+        match self {
+            LoadedAccess::Files(report) => Some(report),
+            LoadedAccess::Unsupported | LoadedAccess::Unknown => None,
+        }
     }
 }
 

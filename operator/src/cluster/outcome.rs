@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use kvfleet_crds::cluster::TrustStatus;
+use kvfleet_crds::{
+    cluster::{TlsStatus, TrustStatus},
+    conditions::Reason,
+};
 
 use super::{observe::blockers::PodBlocker, plan::Step, validate::Validated};
 use crate::error::Error;
@@ -20,6 +23,8 @@ pub struct Outcome {
     pub error: Option<Error>,
     /// The result of the last certificate check.
     pub trust: Option<TrustStatus>,
+    /// The result of the last check of the data port's TLS. `None` if it failed, and for every shard but the first.
+    pub tls: Option<TlsOutcome>,
     pub settings_error: Option<Error>,
     /// The objects that differ from the spec while the cluster is paused.
     pub drifted: Vec<String>,
@@ -32,6 +37,14 @@ pub struct Outcome {
     pub is_just_formed: bool,
     /// Duration of the current period without an observed leader and quorum.
     pub unavailable_for: Duration,
+}
+
+/// The state of TLS on the data port.
+#[derive(Clone, Debug)]
+pub struct TlsOutcome {
+    pub status: Option<TlsStatus>,
+    /// The reason and the message for Degraded. The problem blocks no other step.
+    pub problem: Option<(Reason, String)>,
 }
 
 impl Outcome {

@@ -15,6 +15,7 @@ pub mod rebuild;
 mod recreate;
 pub mod restart;
 pub mod rollout;
+pub mod tls;
 pub mod trust;
 pub mod volumes;
 

@@ -8,13 +8,14 @@ use std::{
 use kvfleet_crds::{KvCluster, KvClusterStatus};
 
 use super::{
-    apply::{optional::LastCheck, secrets::ClaimInputs},
+    apply::optional::LastCheck,
     execute::{rejections::RejectionBackoff, settings::AppliedSettings, trust},
     observe::{
         Observed, blockers::BlockerCache, clocks::SkewedClocks, live_claims::CachedClaims, nodes::InfraTracker,
         stateful_set::StatefulSetInfo,
     },
     outcome::{Outcome, STATUS_GRACE_PERIOD},
+    pki::{ClaimInputs, access::AccessState},
     shard::narrow,
     status::write::{WrittenStatus, current},
 };
@@ -45,6 +46,7 @@ pub struct ReconcileState {
     pub settings: AppliedSettings,
     pub rejections: RejectionBackoff,
     pub trust: trust::TrustState,
+    pub access: AccessState,
     pub optional: Option<LastCheck>,
     /// The last read of the StatefulSet.
     pub stateful_set: Option<StatefulSetInfo>,

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_crds::{
     KvClusterStatus,
-    cluster::{Formation, ShardStatus},
+    cluster::{Formation, ShardStatus, TlsMode},
     conditions::{ConditionType, is_true, transition},
 };
 
@@ -76,6 +76,9 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
     let inputs = ConditionInputs::new(observed, outcome, formation, &members);
     let pods = observed.members.iter().filter_map(|member| member.pod_info.as_ref());
     let count = |count: usize| i32::try_from(count).ok();
+    let tls = outcome.tls.as_ref().map_or(&previous.tls, |tls| &tls.status).clone();
+    let required = tls.as_ref().filter(|tls| tls.mode == TlsMode::Required);
+    let endpoint = required.and_then(|tls| tls.endpoint.clone());
     KvClusterStatus {
         observed_generation: cluster.metadata.generation,
         conditions: transition(&previous.conditions, inputs.observations(), cluster.metadata.generation, now),
@@ -89,7 +92,8 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         ready_members: previous.ready_members.clone(),
         selector: Some(names.selector_text()),
         version: version(observed).or_else(|| previous.version.clone().filter(|_| none_responded(observed))),
-        endpoint: Some(names.endpoint(&observed.namespace())),
+        endpoint: endpoint.or_else(|| Some(names.endpoint(&observed.namespace()))),
+        tls,
         trust: outcome.trust.clone().or_else(|| previous.trust.clone()),
         volume_size: Volumes::of(observed).smallest().map(Into::into),
         auth: previous.auth.clone(),

@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use kvfleet_api::admin::Settings;
 use kvfleet_crds::{
     KvCluster, KvClusterSpec,
-    cluster::{FromNamespaces, WhenDeleted},
+    cluster::{FromNamespaces, TlsMode, WhenDeleted},
     names::ClusterNames,
     variant_name,
 };
@@ -52,6 +52,8 @@ pub struct Validated {
     pub when_deleted: WhenDeleted,
     /// The settings that are replicated through the Raft log.
     pub settings: Settings,
+    /// The protocols that clients may use on the data port. `Optional` while the mode is changing.
+    pub data_protocols: TlsMode,
     /// The namespace of the operator, whose pods may reach the admin port.
     pub operator_namespace: String,
     /// The remaining fields. Quantities and durations keep the notation of the running pods while their values are equal.
@@ -97,6 +99,12 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
     // Parsed only for validation: the members get the original strings.
     milliseconds("replication.heartbeatInterval", spec.replication.heartbeat_interval.as_str())?;
     milliseconds("replication.electionTimeout", spec.replication.election_timeout.as_str())?;
+    milliseconds("tls.caOverlap", spec.tls.ca_overlap.as_str())?;
+    let data_protocols = match (spec.tls.mode, observed.status.tls.as_ref().map(|tls| tls.mode)) {
+        (TlsMode::Off, None) => TlsMode::Off,
+        (TlsMode::Required, Some(TlsMode::Required)) => TlsMode::Required,
+        _ => TlsMode::Optional,
+    };
     let (mut image, image_pull_policy) = image(observed, config);
     let held_image = stop_all::kept_image(observed, &image).map(|kept| std::mem::replace(&mut image, kept));
     let mut running_spec = keep_in_use(observed, &image);
@@ -119,6 +127,7 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         storage_bytes: bytes("storage.size", spec.storage.size.as_str())?.max(Volumes::of(observed).size_for_new()),
         when_deleted: spec.storage.retention.when_deleted,
         settings,
+        data_protocols,
         operator_namespace: config.namespace.clone(),
         spec: running_spec,
         held_back,

@@ -1,5 +1,6 @@
 //! Simulates the scheduler, kubelet, storage and members. It watches the API server directly, never through the proxy.
 
+pub mod access;
 mod admin;
 mod admin_port;
 pub mod certificates;

@@ -2243,6 +2243,55 @@ spec:
                 maximum: 3600
                 minimum: 10
                 type: integer
+              tls:
+                description: 'TLS on the data port. A change takes effect without a restart. Default: plain HTTP.'
+                properties:
+                  caOverlap:
+                    default: 24h
+                    description: |-
+                      Time for which Tenants' Secrets hold a new CA before members serve its certificate, from 0s to 720h. Default 24h.
+
+                      Before members stop serving plain HTTP or TLS, clients get this time too, but at most 2 minutes.
+                    maxLength: 32
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'tls.caOverlap must be a duration from 0s to 720h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                      rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('0s')) && n <= int(duration('720h')))
+                  dnsNames:
+                    description: |-
+                      Up to 16 names by which clients reach the cluster, besides those of its Services. Default: none.
+
+                      The operator's certificate includes them. The one in `secretName` must cover the client Service or one of them.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-validations:
+                    - message: 'tls.dnsNames must be host names in lower case, without a scheme or a port: kv.example.org, *.kv.example.org or 192.0.2.7'
+                      rule: self.all(name, name.matches(r'^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
+                  mode:
+                    default: 'Off'
+                    description: |-
+                      Whether the data port serves plain HTTP ("Off"), both (Optional) or only TLS (Required). Default "Off".
+
+                      Put "Off" in quotes, because YAML reads the bare word as a boolean.
+                    enum:
+                    - 'Off'
+                    - Optional
+                    - Required
+                    type: string
+                  secretName:
+                    description: |-
+                      A Secret of type `kubernetes.io/tls` in the cluster's namespace, with the certificate to serve. Default: the operator issues one.
+
+                      The operator reads it every 60 seconds. Its `ca.crt`, if any, is copied to the Tenants' Secrets.
+                    maxLength: 253
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'tls.secretName must be the name of a Secret: lower-case letters, digits, `-` and `.`'
+                      rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                type: object
               tolerations:
                 description: 'Taints that members tolerate, as in a Pod. Default: none.'
                 items:
@@ -2772,6 +2821,36 @@ spec:
                 format: int64
                 minimum: 0
                 type: integer
+              tls:
+                description: TLS on the data port. Absent while it is off.
+                properties:
+                  advertisedAt:
+                    description: The time since which the Secrets of all Tenants have had these values. Absent while they are being updated.
+                    format: date-time
+                    type: string
+                  caBundle:
+                    description: The CA certificates that clients must trust, in PEM. Absent if `mode` is Off, or if `tls.secretName` has no `ca.crt`.
+                    type: string
+                  endpoint:
+                    description: The https address of the data port, with a host name that the certificate covers. Absent if `mode` is Off.
+                    type: string
+                  expiresAt:
+                    description: The expiry of the certificate that members serve.
+                    format: date-time
+                    type: string
+                  mode:
+                    description: The mode that Tenants' Secrets advertise. Every member serves a client that follows it.
+                    enum:
+                    - 'Off'
+                    - Optional
+                    - Required
+                    type: string
+                  step:
+                    description: The step that a change of the mode or the certificate is waiting for. Absent if none is running.
+                    type: string
+                required:
+                - mode
+                type: object
               trust:
                 description: The certificates of the peer and admin ports, and the token signing key.
                 properties:

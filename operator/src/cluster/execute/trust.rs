@@ -1,18 +1,11 @@
 //! Tracks which certificates the members have loaded during a rotation, and makes the kubelet refresh the files of lagging pods.
 //!
-//! Produces the [`TrustStatus`]. `apply::secrets` writes the Secrets.
+//! Produces the [`TrustStatus`]. `pki` writes the Secrets.
 
-use std::time::{Duration, Instant};
-
-use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kube::{
-    Api,
-    api::{Patch, PatchParams},
-};
-use kvfleet_api::admin::Trust;
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_crds::cluster::TrustStatus;
-use serde_json::json;
 
+use super::refresh::PodRefresh;
 use crate::{
     cluster::{
         observe::{Member, Observed},
@@ -21,12 +14,6 @@ use crate::{
     runtime::context::Context,
 };
 
-/// The kubelet refreshes a mounted Secret when its pod changes, and otherwise only every 60 to 90 s.
-const ANNOTATION_REFRESH: &str = "kvfleet.dev/tls-refresh";
-/// Maximum number of refresh attempts, and the delay between them. One is not enough: the kubelet may see the pod change before the
-/// Secret's.
-const REFRESH_RETRIES: (u8, Duration) = (3, Duration::from_secs(5));
-
 /// Certificate state that is kept between reconciles.
 #[derive(Default)]
 pub struct TrustState {
@@ -34,8 +21,7 @@ pub struct TrustState {
     pub status: Option<TrustStatus>,
     /// The value of `rotation_request` at the last check.
     request: (Option<i64>, bool),
-    /// The files of the last refresh, the number of attempts, and the time of the last attempt.
-    last_refresh: Option<(Trust, u8, Instant)>,
+    refresh: PodRefresh,
 }
 
 impl TrustState {
@@ -93,7 +79,11 @@ pub async fn track_rotation(context: &Context, observed: &Observed, input: &Trus
         signing_key: None,
     });
     if step.is_some() {
-        trigger_refresh(context, observed, input, state).await;
+        let (files, pods) = (input.peer.files(), input.lagging().map(|(pod, _)| pod).collect::<Vec<_>>());
+        state
+            .refresh
+            .trigger(context, observed, files.bundle + &files.certificate, &pods)
+            .await;
     }
 }
 
@@ -105,22 +95,4 @@ fn lagging_pods(input: &TrustInput) -> String {
         LoadedTls::Unreported => format!("{pod} (too old to report its certificates: set a newer spec.image)"),
     });
     pods.collect::<Vec<_>>().join(", ")
-}
-
-async fn trigger_refresh(context: &Context, observed: &Observed, input: &TrustInput, state: &mut TrustState) {
-    let files = input.peer.files();
-    let count = match state.last_refresh.as_ref().filter(|(last, ..)| *last == files) {
-        Some((_, count, time)) if *count >= REFRESH_RETRIES.0 || time.elapsed() < REFRESH_RETRIES.1 => return,
-        Some((_, count, _)) => count + 1,
-        None => 1,
-    };
-    state.last_refresh = Some((files, count, Instant::now()));
-    let api: Api<Pod> = Api::namespaced(context.client.clone(), &observed.namespace());
-    let patch = Patch::Merge(json!({ "metadata": { "annotations": { ANNOTATION_REFRESH: Timestamp::now().to_string() } } }));
-    for (pod, _) in input.lagging() {
-        // The annotation only speeds up the refresh, so a failure blocks nothing.
-        if let Err(error) = api.patch_metadata(pod, &PatchParams::default(), &patch).await {
-            tracing::warn!(pod, %error, "the pod could not be annotated: it gets its certificates within 90 s");
-        }
-    }
 }

@@ -5,7 +5,7 @@ use k8s_openapi::{
     apimachinery::pkg::util::intstr::IntOrString,
 };
 use kvfleet_crds::{
-    cluster::IpFamilyPolicy,
+    cluster::{IpFamilyPolicy, TlsMode},
     names::{Labels, PORT_ADMIN, PORT_DATA, PORT_PEER},
     variant_name,
 };
@@ -57,12 +57,18 @@ pub(super) fn primary(validated: &Validated) -> Service {
 
 fn data(validated: &Validated, name: String, selector: Labels) -> Service {
     let service = &validated.spec.service;
+    // A service mesh or a gateway that expects plain HTTP would break TLS connections.
+    let protocol = match validated.data_protocols {
+        TlsMode::Off => "http",
+        TlsMode::Optional => "tcp",
+        TlsMode::Required => "https",
+    };
     Service {
         metadata: metadata(validated, name, validated.names.labels()),
         spec: Some(ServiceSpec {
             type_: Some("ClusterIP".to_owned()),
             selector: Some(selector),
-            ports: Some(vec![port("data", PORT_DATA, "http")]),
+            ports: Some(vec![port("data", PORT_DATA, protocol)]),
             // Always set: if it were omitted, Kubernetes would keep the Service's previous policy.
             ip_family_policy: Some(variant_name(&service.ip_family_policy.unwrap_or(IpFamilyPolicy::SingleStack))),
             ip_families: (!service.ip_families.is_empty()).then(|| service.ip_families.iter().map(variant_name).collect()),

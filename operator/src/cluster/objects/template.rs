@@ -11,7 +11,7 @@ use crate::cluster::spec_hash::spec_hash;
 use crate::cluster::validate::Validated;
 
 /// The spec fields that a failed rollout does not revert. A new field is recorded unless it is listed here.
-const NON_POD_FIELDS: [&str; 14] = [
+const NON_POD_FIELDS: [&str; 15] = [
     "auth",
     "deletionProtection",
     "expiry",
@@ -26,6 +26,7 @@ const NON_POD_FIELDS: [&str; 14] = [
     "shards",
     "storage",
     "tenancy",
+    "tls",
 ];
 
 static DEFAULTS: LazyLock<Map<String, Value>> =

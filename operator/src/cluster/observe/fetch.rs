@@ -8,7 +8,11 @@ use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, cluster::Formation, names::ClusterNames};
 
 use super::{
-    InfraState, Member, Observed, claims, live_claims, members::poll, nodes, pods::pod_info, previous_id, release_0_1, sizing, stateful_set,
+    InfraState, LoadedAccess, Member, Observed, claims, live_claims,
+    members::{poll, poll_access},
+    nodes,
+    pods::pod_info,
+    previous_id, release_0_1, sizing, stateful_set,
 };
 use crate::{
     cluster::{
@@ -63,7 +67,12 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut Reco
                 Ok(report) => (Some(report), None),
                 Err(poll_error) => (None, Some(poll_error)),
             };
+            let access = match (client, address, &report) {
+                (Ok(admin), Some(address), Some(report)) => Box::pin(poll_access(admin, address, report)).await,
+                _ => LoadedAccess::Unknown,
+            };
             Member {
+                access,
                 pod_info: info,
                 report,
                 poll_error,

@@ -2,10 +2,13 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use kvfleet_api::admin::{MemberInfo, MemberReport, MemberState, Role};
+use kvfleet_api::{
+    access::LEVEL_ACCESS,
+    admin::{MemberInfo, MemberReport, MemberState, Role},
+};
 use kvfleet_client::admin::{self, AdminClient};
 
-use super::{Member, Observed, PollError};
+use super::{LoadedAccess, Member, Observed, PollError};
 use crate::error::chain;
 
 /// Long enough for a live member, and short enough that a dead one does not delay the role label.
@@ -27,6 +30,18 @@ pub async fn poll(client: Result<&AdminClient, &str>, pod: &str, address: Option
     };
     tracing::debug!(pod, %address, ?poll_error, "cannot poll the member");
     Err(poll_error)
+}
+
+/// Requests the access files of the member that sent `report`.
+pub async fn poll_access(admin: &AdminClient, address: SocketAddr, report: &MemberReport) -> LoadedAccess {
+    if report.supported_levels.highest < LEVEL_ACCESS {
+        return LoadedAccess::Unsupported;
+    }
+    match tokio::time::timeout(POLL_TIMEOUT, admin.access(address)).await {
+        Ok(Ok(Some(files))) => LoadedAccess::Files(Box::new(files)),
+        Ok(Ok(None)) => LoadedAccess::Unsupported,
+        Ok(Err(_)) | Err(_) => LoadedAccess::Unknown,
+    }
 }
 
 /// Returns the leader and its term. A member counts as the leader if it reports that role, or if it did not respond and a majority of the

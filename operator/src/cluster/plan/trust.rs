@@ -94,7 +94,7 @@ pub fn next(input: &TrustInput) -> Action {
     if all_have_loaded { action } else { Action::Wait(waiting) }
 }
 
-fn is_past_thirds(certificate: &Certificate, thirds: i64, now: i64) -> bool {
+pub fn is_past_thirds(certificate: &Certificate, thirds: i64, now: i64) -> bool {
     (now - certificate.issued) * 3 >= (certificate.expires - certificate.issued) * thirds
 }
 

@@ -434,6 +434,7 @@ fn deferred_work(outcome: &Outcome) -> Vec<String> {
         }
         Some(Step::FormationLost(text)) => waiting.push(text.clone()),
     }
+    waiting.extend(outcome.tls.iter().filter_map(|tls| tls.status.as_ref()?.step.clone()));
     let errors = [&outcome.settings_error, &outcome.error].into_iter().flatten();
     waiting.extend(errors.map(|error| chain(error)));
     waiting

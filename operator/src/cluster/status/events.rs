@@ -43,9 +43,32 @@ fn diff(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<StatusEvent> {
     });
     from_shards
         .chain(renewed)
+        .chain(tls_events(before, after))
         .map(normal)
         .chain(condition_events(before, after))
         .collect()
+}
+
+fn tls_events(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<(&'static str, String)> {
+    let [old, new] = [before, after].map(|status| status.tls.clone().unwrap_or_default());
+    let mut events = Vec::new();
+    if old.mode != new.mode {
+        events.push((
+            "TlsModeChanged",
+            format!("the Tenants' Secrets now advertise the TLS mode {:?}", new.mode),
+        ));
+    } else if old.ca_bundle != new.ca_bundle {
+        events.push(("CaBundleChanged", "ca.crt in the Tenants' Secrets has changed".to_owned()));
+    }
+    if let (Some(previous), Some(current)) = (old.expires_at, new.expires_at)
+        && previous != current
+    {
+        events.push((
+            "DataCertificateChanged",
+            format!("the certificate of the data port now expires at {}", current.0),
+        ));
+    }
+    events
 }
 
 fn shard_events(old: &ShardStatus, new: &ShardStatus) -> Vec<(&'static str, String)> {

@@ -1,4 +1,4 @@
-//! Adjusts the conditions during first start, hibernation, rebuild and CA rotation.
+//! Adjusts the conditions during first start, hibernation, rebuild, CA rotation and changes of TLS.
 //!
 //! Members that are absent on purpose are not reported as lost. Problems with another cause are never hidden.
 
@@ -29,11 +29,14 @@ pub(super) struct MaintenanceState {
     rebuilding: Option<String>,
     rebuild_rejection: Option<String>,
     rotation: Option<String>,
+    tls_step: Option<String>,
+    tls_problem: Option<(Reason, String)>,
 }
 
 impl MaintenanceState {
     pub(super) fn of(observed: &Observed, outcome: &Outcome) -> Self {
         let trust = outcome.trust.as_ref().or(observed.status.trust.as_ref());
+        let tls = outcome.tls.as_ref().map_or(&observed.status.tls, |tls| &tls.status);
         let rejected = rebuild::record(observed).filter(|record| record.phase == RebuildPhase::Refused);
         let progressing = find(&observed.status.conditions, ConditionType::PROGRESSING);
         MaintenanceState {
@@ -54,6 +57,8 @@ impl MaintenanceState {
             },
             rebuild_rejection: rejected.map(|record| record.message),
             rotation: trust.and_then(|trust| trust.rotation.clone()).filter(|_| observed.shard == 0),
+            tls_step: tls.as_ref().and_then(|tls| tls.step.clone()).filter(|_| observed.shard == 0),
+            tls_problem: outcome.tls.as_ref().and_then(|tls| tls.problem.clone()),
         }
     }
 
@@ -122,6 +127,17 @@ impl MaintenanceState {
                 (_, Some(message)) if is_idle => progress(true, Reason::ROTATING_TRUST, message),
                 _ => {}
             },
+        }
+        if let Some(step) = self.tls_step.as_ref().filter(|_| progressing.reason == Reason::CONVERGED) {
+            set(progressing, true, Reason::CHANGING_TLS, step);
+        }
+        // A rollout in progress may bring the image that TLS needs.
+        let is_upgrading = |reason| reason == Reason::TLS_UNSUPPORTED && progressing.reason == Reason::ROLLING_OUT;
+        if let Some((reason, message)) = &self.tls_problem
+            && degraded.reason == Reason::HEALTHY
+            && !is_upgrading(*reason)
+        {
+            set(degraded, true, *reason, message);
         }
         if available.reason == Reason::QUORUM_LOST {
             available.message.push_str(match self.has_pull_failure {

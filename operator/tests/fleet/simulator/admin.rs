@@ -2,11 +2,12 @@
 
 use hyper::http::request::Parts;
 use k8s_openapi::jiff::Timestamp;
-use kvfleet_api::{Code, Problem, admin::LEVEL_SHARDS as LEVEL};
+use kvfleet_api::{Code, Problem, access::LEVEL_ACCESS, admin::LEVEL_SHARDS};
 use kvfleet_identity::fingerprint;
 use serde_json::{Value, json};
 
 use super::{
+    access,
     certificates::file,
     group::{SimGroup, SimMember},
     release_0_1,
@@ -31,6 +32,8 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
     match route {
         ("GET", ["members"]) if release_0_1::runs_in(process) => return Ok(release_0_1::report(&report(state, process))),
         ("GET", ["members"]) => return Ok(report(state, process)),
+        ("GET", ["access"]) if access::is_supported(process) => return Ok(access::report(process)),
+        ("GET", ["access"]) => return reject(Code::RouteNotFound, "no such route"),
         ("POST", ["membership", "initialize"]) => return initialize(state, process, body),
         ("POST", ["membership", "rebuild"]) => return rebuild(state, process, body),
         _ => {}
@@ -85,11 +88,20 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
 
 fn report(state: &SimState, process: &SimProcess) -> Value {
     let own_id = state.id_of(process);
+    let highest = |process| {
+        if access::is_supported(process) {
+            LEVEL_ACCESS
+        } else {
+            LEVEL_SHARDS
+        }
+    };
+    let peers = state.processes.values().filter(|other| other.shard == process.shard);
+    let level = peers.map(highest).min();
     let [bundle, certificate] = ["ca.crt", "tls.crt"].map(|key| fingerprint(file(&process.certificates, key).as_bytes()));
     let mut report = json!({
         "clusterId": process.cluster_id, "shard": process.shard, "id": own_id.to_string(), "name": process.name, "version": process.version,
         "format": 1, "state": "Blank", "ready": state.is_serving(process), "term": 0, "appliedRevision": 0, "members": [],
-        "supportedLevels": { "lowest": 1, "highest": LEVEL }, "storageUsed": 1 << 20, "tenants": 0,
+        "supportedLevels": { "lowest": 1, "highest": highest(process) }, "storageUsed": 1 << 20, "tenants": 0,
         "trust": { "bundle": bundle, "certificate": certificate }, "disk": { "size": 1 << 30, "room": 900 << 20 },
     });
     let Some(group) = state.group_of(process) else { return report };
@@ -111,7 +123,7 @@ fn report(state: &SimState, process: &SimProcess) -> Value {
         Some(json!({ "kind": "Replace", "id": id.to_string(), "replaces": old.to_string(), "sinceMs": 0, "stage": "CatchingUp" }))
     });
     let mut group_fields = json!({
-        "state": "Member", "role": role(own_id), "term": group.term, "lastLogTerm": group.term, "level": LEVEL, "change": change,
+        "state": "Member", "role": role(own_id), "term": group.term, "lastLogTerm": group.term, "level": level, "change": change,
         "leader": group.leader.and_then(|id| group.members.get_key_value(&id)).map(member_status),
         "lastLogIndex": group.revision, "appliedIndex": group.revision, "appliedRevision": group.revision,
         "members": group.members.iter().map(member_status).collect::<Value>(),

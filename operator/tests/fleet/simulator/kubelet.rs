@@ -1,7 +1,7 @@
 //! Simulated scheduler and kubelet for one pod. The pod starts once all its volume sources exist.
 //!
 //! The image tag `missing` cannot be pulled, the tag `crashing` exits at every start, and no Node has the label `nowhere`. A tag that
-//! starts with `0.1.0` behaves like that release.
+//! starts with `0.1.0` or `0.2.0` behaves like that release.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use super::{
     admin_port,
-    certificates::{material, trusts},
+    certificates::{file, material, trusts},
     group::SimGroup,
     state::{SharedState, SimProcess, SimState},
 };
@@ -100,6 +100,7 @@ impl Kubelet {
             self.scheduled_at = Some(now());
         }
         self.renew_certificates().await;
+        self.renew_jwks().await;
         let stage = match tag(&self.pod) {
             "missing" => PodStage::Waiting("ImagePullBackOff"),
             "crashing" => PodStage::Waiting("CrashLoopBackOff"),
@@ -132,6 +133,23 @@ impl Kubelet {
                         .violations
                         .insert(format!("{} and {} do not trust each other", self.pod.name(), other.name));
                 }
+            }
+        });
+    }
+
+    /// Delivers a changed `jwks.json` to each pod at a different time.
+    async fn renew_jwks(&self) {
+        let renewed = |state: &SimState| {
+            let mounted = &state.processes.get(self.pod.uid())?.jwks;
+            jwks(state, &self.pod).filter(|new| new != mounted)
+        };
+        if renewed(&self.shared.borrow()).is_none() {
+            return;
+        }
+        sleep(Duration::from_millis(300 * self.ordinal())).await;
+        self.shared.send_modify(|state| {
+            if let Some(new) = renewed(state) {
+                state.processes.get_mut(self.pod.uid()).unwrap().jwks = new;
             }
         });
     }
@@ -225,6 +243,12 @@ fn certificates<'a>(state: &'a SimState, pod: &Value) -> Option<&'a Value> {
     (is_mounted || material(data).is_ok()).then_some(data)
 }
 
+/// Returns the `jwks.json` to mount, or `None` if its Secret is missing.
+fn jwks(state: &SimState, pod: &Value) -> Option<String> {
+    let name = volume_sources(pod, "/secret/secretName").find(|name| name.ends_with("-jwt"))?;
+    Some(file(&state.get(SECRET, name)?["data"], "jwks.json"))
+}
+
 fn new_process(state: &SimState, pod: &Value) -> Option<SimProcess> {
     state.current(POD, pod).filter(|pod| !pod.is_deleted())?;
     volume_sources(pod, "/secret/secretName").try_for_each(|name| state.get(SECRET, name).map(drop))?;
@@ -237,5 +261,6 @@ fn new_process(state: &SimState, pod: &Value) -> Option<SimProcess> {
         version: tag(pod).to_owned(),
         volume: claim(state, pod)?.uid().to_owned(),
         certificates: certificates(state, pod)?.clone(),
+        jwks: jwks(state, pod)?,
     })
 }

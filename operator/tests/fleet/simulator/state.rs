@@ -24,6 +24,8 @@ pub struct SimProcess {
     pub volume: String,
     /// The data of the TLS Secret, as last mounted.
     pub certificates: Value,
+    /// The mounted `jwks.json`.
+    pub jwks: String,
 }
 
 #[derive(Default)]

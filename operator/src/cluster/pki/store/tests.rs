@@ -45,17 +45,6 @@ fn long_lived_secrets_are_owned_only_by_own_claims() {
     );
 }
 
-#[tokio::test]
-async fn binding_is_owned_by_cluster_missing_from_cache() {
-    let (context, validated) = (
-        crate::runtime::tests::context(|_| (404, serde_json::Value::Null)),
-        validated("Retain"),
-    );
-    let owners = binding_owners(&context, &validated);
-    let actual: Vec<_> = owners.iter().map(|owner| (&owner.uid, owner.controller)).collect();
-    assert_eq!(actual, [(&validated.owner.uid, None)]);
-}
-
 #[test]
 fn only_secret_of_same_data_is_usable() {
     let validated = validated("Retain");

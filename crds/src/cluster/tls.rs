@@ -1,0 +1,99 @@
+//! `spec.tls` and `status.tls`: TLS on the data port.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::otlp::secret_name_rules;
+use crate::{
+    duration::Duration,
+    rules::{self, Rules},
+};
+
+/// TLS on the data port.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Tls {
+    /// Whether the data port serves plain HTTP ("Off"), both (Optional) or only TLS (Required). Default "Off".
+    ///
+    /// Put "Off" in quotes, because YAML reads the bare word as a boolean.
+    pub mode: TlsMode,
+
+    /// A Secret of type `kubernetes.io/tls` in the cluster's namespace, with the certificate to serve. Default: the operator issues one.
+    ///
+    /// The operator reads it every 60 seconds. Its `ca.crt`, if any, is copied to the Tenants' Secrets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), extend("x-kubernetes-validations" = secret_name_rules("tls.secretName")))]
+    pub secret_name: Option<String>,
+
+    /// Up to 16 names by which clients reach the cluster, besides those of its Services. Default: none.
+    ///
+    /// The operator's certificate includes them. The one in `secretName` must cover the client Service or one of them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 253)), extend("x-kubernetes-validations" = dns_name_rules()))]
+    pub dns_names: Vec<String>,
+
+    /// Time for which Tenants' Secrets hold a new CA before members serve its certificate, from 0s to 720h. Default 24h.
+    ///
+    /// Before members stop serving plain HTTP or TLS, clients get this time too, but at most 2 minutes.
+    #[schemars(extend("x-kubernetes-validations" = rules::duration("tls.caOverlap", "0s", "720h")))]
+    pub ca_overlap: Duration,
+}
+
+impl Default for Tls {
+    fn default() -> Self {
+        Tls {
+            mode: TlsMode::Off,
+            secret_name: None,
+            dns_names: Vec::new(),
+            ca_overlap: "24h".into(),
+        }
+    }
+}
+
+/// The use of TLS on the data port.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum TlsMode {
+    /// Only plain HTTP.
+    #[default]
+    Off,
+    /// Plain HTTP and TLS, on the same port.
+    Optional,
+    /// Only TLS.
+    Required,
+}
+
+/// TLS on the data port, as advertised to clients.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TlsStatus {
+    /// The mode that Tenants' Secrets advertise. Every member serves a client that follows it.
+    pub mode: TlsMode,
+
+    /// The CA certificates that clients must trust, in PEM. Absent if `mode` is Off, or if `tls.secretName` has no `ca.crt`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_bundle: Option<String>,
+
+    /// The https address of the data port, with a host name that the certificate covers. Absent if `mode` is Off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
+
+    /// The time since which the Secrets of all Tenants have had these values. Absent while they are being updated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub advertised_at: Option<Time>,
+
+    /// The expiry of the certificate that members serve.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Time>,
+
+    /// The step that a change of the mode or the certificate is waiting for. Absent if none is running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
+}
+
+fn dns_name_rules() -> Rules {
+    rules::rule(
+        r"self.all(name, name.matches(r'^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))",
+        "tls.dnsNames must be host names in lower case, without a scheme or a port: kv.example.org, *.kv.example.org or 192.0.2.7",
+    )
+}

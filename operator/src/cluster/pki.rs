@@ -1,0 +1,82 @@
+//! Manages a cluster's keys and certificates: the Secrets `<cluster>-ca`, `-data-ca`, `-jwt`, `-peer-tls` and `-operator-tls`.
+//!
+//! Unlike other objects, they are generated once and then kept. They are shared by all shards, and are reconciled with shard 0.
+
+pub mod access;
+mod binding;
+mod data_certificate;
+mod signing_key;
+mod store;
+mod trust;
+
+use kvfleet_api::access::file::TOKEN_KEY;
+
+pub use self::store::Origin;
+use self::{
+    access::AccessState,
+    store::{SecretManager, claim_owners},
+};
+use super::{
+    execute::{fence, trust::TrustState},
+    observe::Observed,
+    validate::Validated,
+};
+use crate::{error::Error, runtime::context::Context};
+
+/// Creates missing Secrets, renews certificates that are due, and repairs invalid content that can be regenerated.
+pub async fn ensure(
+    context: &Context,
+    validated: &Validated,
+    observed: &Observed,
+    origin: Origin,
+    trust_state: &mut TrustState,
+    access_state: &mut AccessState,
+) -> Result<(), Error> {
+    access_state.reset();
+    // With `watchNamespaces`, the chart creates the RoleBindings.
+    if context.config.watch_namespaces.is_empty() {
+        binding::apply_role_binding(context, validated).await?;
+    }
+    context.secrets.watch(&validated.namespace);
+    let names = &validated.names;
+    let manager = SecretManager {
+        context,
+        validated,
+        observed,
+        origin,
+    };
+    // Set the owners of both long-lived Secrets before checking either: whatever is wrong with one, the user's next step may be to delete
+    // the KvCluster.
+    let authority = manager.read_and_own(&names.authority_secret(), &["tls.crt", "tls.key"]).await;
+    let signing_key = manager.read_and_own(&names.jwt_secret(), &signing_key::KEYS).await;
+    // Runs before the CA check, so that an invalid CA cannot skip it.
+    Box::pin(manager.repair_fences()).await?;
+    let authority = manager.ensure_authority(authority?).await?;
+    let peer = manager.read(&names.peer_tls_secret()).await?.unwrap_or_default();
+    // The errors of the next two steps are returned last, so that they do not stop certificate renewal.
+    let token_key = match signing_key {
+        Ok(stored) => Box::pin(manager.ensure_signing_key(stored, &peer)).await,
+        Err(error) => Err(error),
+    };
+    let usable_key = token_key.as_ref().ok().cloned().or_else(|| peer.text(TOKEN_KEY));
+    let access = match Box::pin(manager.plan_access(&peer, usable_key)).await {
+        // Without `access.json`, new members would serve plain HTTP.
+        Err(error) if peer.data.is_empty() => return Err(error),
+        access => access,
+    };
+    let files = access
+        .as_ref()
+        .map_or_else(|_| access::files_in(&peer), |access| access.files.clone());
+    Box::pin(manager.ensure_certificates(authority, &peer, &files, trust_state)).await?;
+    Box::pin(access_state.record(context, observed, access?)).await;
+    token_key.map(drop)
+}
+
+/// The inputs that the Secrets take from the PVCs, for change detection: owner UIDs and fence files.
+pub type ClaimInputs = (Vec<String>, fence::FenceFiles);
+
+pub fn claim_inputs(validated: &Validated, observed: &Observed) -> ClaimInputs {
+    let claims = observed.all_claims();
+    let owners = claim_owners(validated, &claims).into_iter().map(|owner| owner.uid);
+    (owners.collect(), fence::files(validated, &claims))
+}

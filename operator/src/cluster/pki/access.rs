@@ -1,0 +1,331 @@
+//! Builds the access files in `<cluster>-peer-tls`: `access.json`, `data.crt`, `data.key` and `token.key`. Tracks whether members have
+//! loaded them, and when they must be checked again.
+
+use k8s_openapi::{api::core::v1::Secret, jiff::Timestamp};
+use kube::{Api, ResourceExt};
+use kvfleet_api::access::{self, AccessReport, AccessSettings, LEVEL_ACCESS, file};
+use kvfleet_crds::{cluster::TlsMode, conditions::Reason};
+use kvfleet_identity::{Pair, ServerCertificate, Signer, fingerprint};
+
+use super::store::{Files, Origin, SecretManager, StoredSecret, bytes};
+use crate::{
+    cluster::{
+        execute::refresh::PodRefresh,
+        observe::{LoadedAccess, Observed},
+        outcome::TlsOutcome,
+        plan::tls::{self, Phase, Served, TenantSecrets, TlsInput},
+    },
+    error::Error,
+    runtime::context::Context,
+};
+
+/// The CAs of `data.crt`. Members ignore the file. It records what clients must trust after the certificate's source has changed.
+const DATA_AUTHORITIES: &str = "data-ca.crt";
+/// Interval between reads of the Secret in `tls.secretName`. It lacks the operator's label, so no watch covers it.
+const SOURCE_POLL_SECONDS: i64 = 60;
+/// Interval between checks while something is wrong.
+const PROBLEM_POLL_SECONDS: i64 = 10;
+
+/// The access files to write, and the state that holds once they are written.
+pub struct AccessPlan {
+    pub files: Files,
+    outcome: TlsOutcome,
+    /// The time of the next check, in Unix seconds.
+    due: Option<i64>,
+    /// The resource version of the Secret in `tls.secretName`.
+    source_version: Option<String>,
+}
+
+/// State of the access files that is kept between reconciles.
+#[derive(Default)]
+pub struct AccessState {
+    last: Option<LastCheck>,
+    refresh: PodRefresh,
+}
+
+struct LastCheck {
+    outcome: TlsOutcome,
+    inputs: Inputs,
+    /// The report of a member that has loaded the files.
+    expected: AccessReport,
+    /// The time of the next check, in Unix seconds.
+    due: Option<i64>,
+    /// The resource version of the Secret in `tls.secretName`, and the time of its next poll.
+    source: Option<(String, i64)>,
+}
+
+/// The generation and the feature level of each shard.
+type Inputs = (Option<i64>, Vec<Option<u32>>);
+
+impl SecretManager<'_> {
+    /// Computes the next content of the access files from that of `peer`, the members' Secret.
+    ///
+    /// # Errors
+    /// [`Error::Halted`] if a new cluster requires TLS and has no certificate. Its pods then wait for their Secret.
+    pub async fn plan_access(&self, peer: &StoredSecret, token_key: Option<String>) -> Result<AccessPlan, Error> {
+        let (observed, served) = (self.observed, served_in(peer));
+        let (spec, now) = (&observed.cluster.spec.tls, observed.now.as_second());
+        let phase = match self.origin {
+            _ if observed.cluster.spec.maintenance.paused => Phase::Paused,
+            Origin::New => Phase::New,
+            Origin::Running => Phase::Running,
+        };
+        let (mut target, mut problem, mut source_version) = (None, None, None);
+        if spec.mode != TlsMode::Off && (phase != Phase::Paused || served.mode != TlsMode::Off) {
+            let found = self.target_certificate(served.certificate.as_ref()).await?;
+            source_version = found.version;
+            match (found.certificate, &served.certificate) {
+                (Ok(certificate), _) => target = Some(certificate),
+                (Err(message), Some(_)) => problem = Some(format!("{message}. Members keep the last good certificate")),
+                (Err(message), None) if phase == Phase::New && spec.mode == TlsMode::Required => {
+                    let reason = Reason::CERTIFICATE_UNUSABLE;
+                    return Err(Error::Halted { reason, message });
+                }
+                (Err(message), None) => problem = Some(message),
+            }
+        }
+        let target_expiry = target.as_ref().map(|target| tls::expiry(target, now));
+        let plan = tls::next(&TlsInput {
+            desired: spec.mode,
+            overlap: spec.ca_overlap.get().map_or(0, |overlap| overlap.as_secs().cast_signed()),
+            hosts: self.client_hosts(),
+            served,
+            target,
+            status: observed.status.tls.clone(),
+            pods: mounted_pods(observed).map(|(pod, loaded)| (pod.clone(), loaded.clone())).collect(),
+            tenants: self.tenant_secrets(),
+            phase,
+            now,
+        });
+        let levels = levels(observed);
+        let mut files = self.settings_file(plan.served.mode, levels.len());
+        if let Some(served) = &plan.served.certificate {
+            let Pair { certificate, key } = served.pair();
+            let authorities = served.authorities().iter().map(|authority| authority.pem.as_str()).collect();
+            files.extend(bytes([
+                (file::DATA_CERTIFICATE, certificate),
+                (file::DATA_KEY, key),
+                (DATA_AUTHORITIES, authorities),
+            ]));
+        }
+        if let Some(key) = token_key.filter(|_| may_have_token_key(&levels, peer)) {
+            files.extend(bytes([(file::TOKEN_KEY, key)]));
+        }
+        files.retain(|_, content| !content.0.is_empty());
+        let problem = problem.map(|message| (Reason::CERTIFICATE_UNUSABLE, message));
+        let problem = problem.or_else(|| unsupported(observed));
+        let retry = problem.as_ref().map(|_| now + PROBLEM_POLL_SECONDS);
+        Ok(AccessPlan {
+            files,
+            outcome: TlsOutcome {
+                status: plan.status,
+                problem,
+            },
+            due: [plan.due, target_expiry, retry].into_iter().flatten().min(),
+            source_version,
+        })
+    }
+
+    /// Builds `access.json`.
+    fn settings_file(&self, mode: TlsMode, shards: usize) -> Files {
+        let mut settings = AccessSettings::default();
+        settings.tls = tls::member_mode(mode);
+        settings.shards = u32::try_from(shards).unwrap_or(u32::MAX);
+        let text = serde_json::to_string(&settings).expect("the settings have only string keys");
+        bytes([(file::SETTINGS, text)])
+    }
+
+    fn tenant_secrets(&self) -> TenantSecrets {
+        let status = self.observed.cluster.status.as_ref();
+        match status.and_then(|status| status.tenants) {
+            Some(0) => TenantSecrets::None,
+            _ => TenantSecrets::Current,
+        }
+    }
+}
+
+impl AccessState {
+    /// Returns the result of the last check, unless that failed.
+    pub fn outcome(&self) -> Option<TlsOutcome> {
+        self.last.as_ref().map(|last| last.outcome.clone())
+    }
+
+    /// Whether a check or a poll is due, even if nothing that the operator watches has changed.
+    pub fn is_due(&self, now: Timestamp) -> bool {
+        let times = self
+            .last
+            .iter()
+            .flat_map(|last| [last.due, last.source.as_ref().map(|(_, poll)| *poll)]);
+        times.flatten().any(|time| time <= now.as_second())
+    }
+
+    /// Whether the last check still holds. Polls the metadata of the Secret in `tls.secretName` if that is due.
+    pub async fn is_settled(&mut self, context: &Context, observed: &Observed) -> bool {
+        let (Some(last), now) = (&mut self.last, observed.now.as_second()) else {
+            return false;
+        };
+        if last.due.is_some_and(|due| due <= now)
+            || last.inputs != inputs(observed)
+            || last.outcome.status != observed.status.tls
+            || last.outcome.problem.is_none() && unsupported(observed).is_some()
+            || stale_pods(observed, &last.expected).next().is_some()
+        {
+            return false;
+        }
+        match (&mut last.source, &observed.cluster.spec.tls.secret_name) {
+            (Some((version, poll)), Some(name)) if *poll <= now => {
+                *poll = now + SOURCE_POLL_SECONDS;
+                let api: Api<Secret> = Api::namespaced(context.client.clone(), &observed.namespace());
+                let stored = api.get_metadata(name).await;
+                stored.is_ok_and(|stored| stored.resource_version().as_ref() == Some(version))
+            }
+            _ => true,
+        }
+    }
+
+    pub(super) fn reset(&mut self) {
+        self.last = None;
+    }
+
+    /// Records a plan whose files are written, and triggers a refresh of the pods that have others.
+    pub(super) async fn record(&mut self, context: &Context, observed: &Observed, plan: AccessPlan) {
+        let (expected, now) = (expected_report(&plan.files), observed.now.as_second());
+        let stale: Vec<&String> = stale_pods(observed, &expected).collect();
+        let files = [&expected.settings, &expected.certificate, &expected.token_key];
+        let version = files.into_iter().flatten().map(String::as_str).collect();
+        self.refresh.trigger(context, observed, version, &stale).await;
+        self.last = Some(LastCheck {
+            outcome: plan.outcome,
+            inputs: inputs(observed),
+            due: if stale.is_empty() { plan.due } else { Some(now) },
+            expected,
+            source: plan.source_version.map(|version| (version, now + SOURCE_POLL_SECONDS)),
+        });
+    }
+}
+
+/// Returns the access files among those of the members' Secret.
+pub(super) fn files_in(peer: &StoredSecret) -> Files {
+    let names = [
+        file::SETTINGS,
+        file::DATA_CERTIFICATE,
+        file::DATA_KEY,
+        file::TOKEN_KEY,
+        DATA_AUTHORITIES,
+    ];
+    let mut files = peer.data.clone();
+    files.retain(|name, _| names.contains(&name.as_str()));
+    files
+}
+
+fn served_in(peer: &StoredSecret) -> Served {
+    let [settings, chain, key, authorities] =
+        [file::SETTINGS, file::DATA_CERTIFICATE, file::DATA_KEY, DATA_AUTHORITIES].map(|name| peer.text(name).unwrap_or_default());
+    let mode = match serde_json::from_str::<AccessSettings>(&settings).unwrap_or_default().tls {
+        access::TlsMode::Off => TlsMode::Off,
+        access::TlsMode::Required => TlsMode::Required,
+        _ => TlsMode::Optional,
+    };
+    Served {
+        mode,
+        certificate: ServerCertificate::from_pem(&chain, &key, &authorities).ok(),
+    }
+}
+
+/// Whether members may have `token.key`. A member issues tokens once its own shard has the feature level, and other shards must be able
+/// to forward them. So a single shard gets the key from the start, which spares a new cluster the wait for the kubelet.
+fn may_have_token_key(levels: &[Option<u32>], peer: &StoredSecret) -> bool {
+    let has_level = |level: &Option<u32>| *level >= Some(LEVEL_ACCESS);
+    // A shard that is being added must not invalidate the tokens in use.
+    let is_in_use = peer.data.contains_key(file::TOKEN_KEY) && levels.iter().any(has_level);
+    levels.len() == 1 || levels.iter().all(has_level) || is_in_use
+}
+
+/// Returns the feature level of each shard that exists.
+fn levels(observed: &Observed) -> Vec<Option<u32>> {
+    let siblings = observed.siblings.iter().map(|other| (other.shard, &other.members));
+    let shards = std::iter::once((observed.shard, &observed.members)).chain(siblings);
+    let recorded = |index| {
+        observed
+            .cluster
+            .status
+            .as_ref()?
+            .shards
+            .iter()
+            .find(|own| own.index == index)?
+            .level
+    };
+    let levels = shards.map(|(index, members)| {
+        let reported = members.iter().filter_map(|member| member.report.as_ref()?.level);
+        reported.max().max(recorded(index))
+    });
+    levels.collect()
+}
+
+fn inputs(observed: &Observed) -> Inputs {
+    (observed.cluster.metadata.generation, levels(observed))
+}
+
+/// Returns the pods of all shards that may have mounted the Secret. A pod that is scheduled later mounts its then-current content.
+fn mounted_pods(observed: &Observed) -> impl Iterator<Item = (&String, &LoadedAccess)> {
+    let mounted = observed.all_members().filter(|member| {
+        let pod = member.pod_info.as_ref();
+        pod.is_some_and(|pod| pod.node.is_some() || pod.address.is_some())
+    });
+    mounted.map(|member| (&member.pod, &member.access))
+}
+
+fn expected_report(files: &Files) -> AccessReport {
+    let hash = |name| files.get(name).map(|content| fingerprint(&content.0));
+    let key = files
+        .get(file::TOKEN_KEY)
+        .and_then(|key| Signer::from_pem(str::from_utf8(&key.0).ok()?).ok());
+    let mut report = AccessReport::default();
+    (report.settings, report.certificate) = (hash(file::SETTINGS), hash(file::DATA_CERTIFICATE));
+    report.token_key = key.map(|key| key.key_id().to_owned());
+    report
+}
+
+/// Returns the pods that report other files than the expected ones.
+fn stale_pods<'a>(observed: &'a Observed, expected: &AccessReport) -> impl Iterator<Item = &'a String> {
+    let differs = |expected: &Option<String>, loaded: &Option<String>| expected.is_some() && expected != loaded;
+    mounted_pods(observed).filter_map(move |(pod, loaded)| {
+        let report = loaded.report()?;
+        let is_stale = differs(&expected.settings, &report.settings)
+            || differs(&expected.certificate, &report.certificate)
+            || differs(&expected.token_key, &report.token_key);
+        is_stale.then_some(pod)
+    })
+}
+
+/// Returns the problem if the spec asks for TLS and a member is too old for it.
+fn unsupported(observed: &Observed) -> Option<(Reason, String)> {
+    let mode = Some(observed.cluster.spec.tls.mode).filter(|mode| *mode != TlsMode::Off)?;
+    let (pod, _) = mounted_pods(observed).find(|(_, loaded)| **loaded == LoadedAccess::Unsupported)?;
+    let message = format!(
+        "tls.mode is {mode:?}, but {pod} runs a kvnode that serves only plain HTTP: set spec.image to 0.3.0 or newer, or remove spec.tls"
+    );
+    Some((Reason::TLS_UNSUPPORTED, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn token_key_waits_until_every_shard_can_forward_tokens() {
+        let mut with_key = StoredSecret::default();
+        with_key.data = bytes([(file::TOKEN_KEY, "key".to_owned())]);
+        for (levels, is_added, is_kept) in [
+            (&[None][..], true, true),
+            (&[Some(4)], true, true),
+            (&[Some(4), None], false, false),
+            (&[Some(5), Some(4)], false, true),
+            (&[Some(5), None], false, true),
+            (&[Some(5), Some(5)], true, true),
+        ] {
+            assert_eq!(may_have_token_key(levels, &StoredSecret::default()), is_added, "{levels:?}");
+            assert_eq!(may_have_token_key(levels, &with_key), is_kept, "{levels:?}");
+        }
+    }
+}

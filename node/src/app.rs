@@ -4,6 +4,7 @@
 //! refusals into problem documents. It knows nothing about HTTP or token encoding. Limits are enforced in `state`, where concurrent writes
 //! are ordered; the checks here only keep commands that would be rejected out of the log.
 
+mod action;
 mod admission;
 mod blocking;
 mod eviction;
@@ -11,6 +12,8 @@ mod failure;
 mod feed;
 mod memory;
 mod operations;
+mod pending;
+mod principal;
 mod range;
 mod read;
 mod read_tracking;
@@ -21,13 +24,17 @@ pub(crate) mod tests;
 mod throttle;
 mod write;
 
-pub use admission::{Action, Admission, CostEstimate, Keys, Principal, Verb};
+pub use action::{Action, CostEstimate, Keys, Verb};
+pub use admission::{Admission, Identity, SELF_ALIAS};
 pub(crate) use failure::{
-    batch_too_large, key_exists, key_not_found, precondition_failed, refusal as refused, sweep_incomplete, unexpected, value_too_large,
+    batch_too_large, key_exists, key_not_found, precondition_failed, refusal as refused, sweep_incomplete, unauthenticated, unexpected,
+    value_too_large,
 };
 pub use feed::{Feed, FeedPage, FeedStart};
 pub use memory::{TenantMemory, UNTRACKED_BYTES};
 pub use operations::{PatchOptions, WriteOutcome};
+pub use principal::Principal;
+pub(crate) use principal::no_grant;
 pub use range::RangeDeleteResult;
 pub use read::{CountAs, GetResult, PageLimits, PageResult, ReadInfo, ReadOptions};
 pub use service::App;

@@ -1,46 +1,47 @@
-//! Authentication on the data port: verifies the bearer token against a JWK set on disk and returns its [`Claims`].
+//! Authentication on the data port: verifies a bearer token against the keys on disk, and returns its [`Credential`].
 //!
-//! Only the validity of the signature is cached. Whether the claims still give access depends on the replicated configuration (a tenant may
-//! be suspended or get new credentials), so `app` decides that for every request.
+//! Whether a credential still gives access depends on the replicated state (a tenant may be suspended, or a token revoked), so `app`
+//! decides that for every request.
 
-mod jwt;
-mod keys;
+mod credential;
+mod files;
+mod issued;
 #[cfg(test)]
 pub(crate) mod tests;
+mod trust;
 
 use std::{
-    path::{Path, PathBuf},
-    sync::{Arc, Weak},
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    path::Path,
+    sync::{Arc, Mutex, PoisonError, Weak},
+    time::Duration,
 };
 
 use arc_swap::ArcSwap;
 use axum::http::{HeaderMap, header};
-pub use keys::KeysError;
-use kvfleet_api::token::{Claims, JoinClaims};
-use kvfleet_identity::{ClusterId, KeySet};
-use quick_cache::sync::Cache;
+pub use credential::{
+    AuthError, CachedRow, ClaimedTenant, Credential, CredentialKind, ExternalIdentity, IssuedToken, Purpose, unix_seconds,
+};
+use files::Files;
+pub use files::KeysError;
+pub use issued::{SignedPair, TokenSigner, TokenTemplate, hash_token, random_u128};
+use kvfleet_api::{
+    access::{AccessReport, TlsMode},
+    token::JoinClaims,
+};
+use kvfleet_identity::ClusterId;
+use quick_cache::{Weighter, sync::Cache};
+pub use trust::Trust;
 
-/// Poll interval of the key file. A new key is trusted, and a removed one rejected, within this time.
-const JWKS_POLL_INTERVAL: Duration = Duration::from_secs(1);
+use crate::state::accounts::TokenHash;
 
-/// Maximum token length. Tokens that kvfleet issues are under 400 bytes.
-const MAX_TOKEN_BYTES: usize = 4 << 10;
+/// Poll interval of the files. A new key is trusted, and a removed one rejected, within this time.
+const FILE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Number of verified tokens to cache. A tenant uses one at a time, so this serves thousands of tenants in about 2 MiB.
-const CACHE_CAPACITY: usize = 8_192;
+/// Maximum token length. Tokens that kvfleet issues are under 700 bytes, but an OIDC token may list many groups.
+const MAX_TOKEN_BYTES: usize = 16 << 10;
 
-/// The reason that a request could not be authenticated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AuthError {
-    #[error("send the tenant's token as `Authorization: Bearer <token>`")]
-    Missing,
-    /// The token is malformed or was not signed by this cluster.
-    #[error("the token is not accepted: {0}")]
-    Invalid(&'static str),
-    #[error("the token has expired; get a new one")]
-    Expired,
-}
+/// Memory limit of the cache of verified tokens, enough for about 20,000.
+const CACHE_BYTES: u64 = 16 << 20;
 
 /// Verifies tokens. Cheap to clone.
 #[derive(Clone)]
@@ -49,41 +50,37 @@ pub struct Authenticator {
 }
 
 struct Inner {
-    /// The required value of `iss`.
-    cluster: String,
-    path: PathBuf,
-    trusted: ArcSwap<TrustedKeys>,
+    cluster: Arc<str>,
+    files: Mutex<Files>,
+    trust: ArcSwap<Trust>,
+    /// The tokens themselves are not stored.
+    verified: Cache<TokenHash, Arc<Credential>, CredentialBytes>,
 }
 
-struct TrustedKeys {
-    keys: KeySet,
-    /// Claims of the tokens verified with these keys, by SHA-256 of the token. The tokens themselves are not stored.
-    verified: Cache<Digest, Arc<Claims>>,
-}
+#[derive(Clone)]
+struct CredentialBytes;
 
-type Digest = [u8; 32];
-
-impl TrustedKeys {
-    /// Starts with an empty cache, so that tokens of removed keys are rejected.
-    fn new(keys: KeySet) -> Self {
-        let verified = Cache::new(CACHE_CAPACITY);
-        TrustedKeys { keys, verified }
+impl Weighter<TokenHash, Arc<Credential>> for CredentialBytes {
+    fn weight(&self, _: &TokenHash, credential: &Arc<Credential>) -> u64 {
+        credential.bytes()
     }
 }
 
 impl Authenticator {
-    /// Loads the JWK set at `path` and reloads it whenever it changes. Requires a Tokio runtime.
+    /// Loads the JWK set at `jwks`, and `token.key` and `access.json` in `tls_dir` if they exist. Reloads each whenever it changes.
+    /// Requires a Tokio runtime.
     ///
     /// # Errors
-    /// Fails if the file is unusable now. If it becomes unusable later, the error is logged and the last valid keys stay in use.
-    pub fn open(path: &Path, cluster: ClusterId) -> Result<Self, KeysError> {
-        let (stamp, keys) = (keys::stamp(path), keys::read(path)?);
+    /// Fails if a file is unusable now. If it becomes unusable later, the error is logged and its last valid content stays in use.
+    pub fn open(jwks: &Path, tls_dir: &Path, cluster: ClusterId) -> Result<Self, KeysError> {
+        let (files, cluster) = (Files::open(jwks, tls_dir)?, Arc::<str>::from(cluster.to_string()));
         let inner = Arc::new(Inner {
-            cluster: cluster.to_string(),
-            path: path.to_owned(),
-            trusted: ArcSwap::from_pointee(TrustedKeys::new(keys)),
+            trust: ArcSwap::from_pointee(Trust::new(Arc::clone(&cluster), &files, None)),
+            cluster,
+            files: Mutex::new(files),
+            verified: Cache::with_weighter(8_192, CACHE_BYTES, CredentialBytes),
         });
-        tokio::spawn(watch_keys(Arc::downgrade(&inner), stamp));
+        tokio::spawn(watch_files(Arc::downgrade(&inner)));
         Ok(Authenticator { inner })
     }
 
@@ -92,35 +89,56 @@ impl Authenticator {
         &self.inner.cluster
     }
 
-    /// Verifies the request's token and returns its claims.
-    pub fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Claims>, AuthError> {
+    /// Returns the keys in use.
+    pub fn trust(&self) -> Arc<Trust> {
+        self.inner.trust.load_full()
+    }
+
+    /// Returns the TLS mode in `access.json`.
+    pub fn tls_mode(&self) -> TlsMode {
+        self.inner.trust.load().settings.tls
+    }
+
+    /// Returns the number of shards in `access.json`.
+    pub fn shards(&self) -> u32 {
+        self.inner.trust.load().settings.shards
+    }
+
+    /// Reloads the files that have changed, and describes those in use. The data port's certificate is not among them.
+    pub fn report(&self) -> AccessReport {
+        let mut report = AccessReport::default();
+        report.errors = self.inner.reload();
+        let trust = self.inner.trust.load();
+        report.tls = trust.settings.tls;
+        report.settings.clone_from(&trust.settings.fingerprint);
+        report.token_key = trust.token_key.as_ref().as_ref().map(|signer| signer.key_id().to_owned());
+        report.signing_keys = trust.cluster_keys.keys.key_ids().map(str::to_owned).collect();
+        report
+    }
+
+    /// Verifies the request's token.
+    pub fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Credential>, AuthError> {
         let token = bearer_token(headers)?;
         if token.len() > MAX_TOKEN_BYTES {
             return Err(AuthError::Invalid("it is too long"));
         }
-        let trusted = self.inner.trusted.load();
-        let mut digest = Digest::default();
-        digest.copy_from_slice(ring::digest::digest(&ring::digest::SHA256, token.as_bytes()).as_ref());
-        let claims = match trusted.verified.get(&digest) {
-            Some(claims) => claims,
-            None => {
-                let claims = Arc::new(jwt::verify(token, &trusted.keys, &self.inner.cluster).map_err(AuthError::Invalid)?);
-                trusted.verified.insert(digest, Arc::clone(&claims));
-                claims
+        let hash = hash_token(token);
+        let credential = match self.inner.verified.get(&hash) {
+            // A removed key may have been added again.
+            Some(credential) if !credential.key.is_removed() => credential,
+            _ => {
+                let credential = Arc::new(self.inner.trust.load().verify(token)?);
+                self.inner.verified.insert(hash, Arc::clone(&credential));
+                credential
             }
         };
-        match claims.exp {
-            Some(expiry) if expiry <= unix_seconds() => Err(AuthError::Expired),
-            _ => Ok(claims),
-        }
+        credential.check_current()?;
+        Ok(credential)
     }
-}
 
-impl Authenticator {
     /// Verifies a join token, including its expiry, and returns its claims. The error is a message for the user.
     pub fn verify_join_token(&self, token: &str) -> Result<JoinClaims, String> {
-        let trusted = self.inner.trusted.load();
-        let claims = jwt::verify_join(token, &trusted.keys, &self.inner.cluster).map_err(|reason| {
+        let claims = self.inner.trust.load().verify_join(token).map_err(|reason| {
             format!("the join token is invalid: {reason}; make one with `kvnode join-token` and this cluster's signing key")
         })?;
         if claims.exp <= unix_seconds() {
@@ -130,6 +148,18 @@ impl Authenticator {
             ));
         }
         Ok(claims)
+    }
+}
+
+impl Inner {
+    /// Reloads the files that have changed, and returns the reasons why some are not in use.
+    fn reload(&self) -> Vec<String> {
+        let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
+        if files.reload() {
+            let trust = Trust::new(Arc::clone(&self.cluster), &files, Some(&self.trust.load()));
+            self.trust.store(Arc::new(trust));
+        }
+        files.errors()
     }
 }
 
@@ -150,29 +180,13 @@ fn bearer_token(headers: &HeaderMap) -> Result<&str, AuthError> {
     }
 }
 
-fn unix_seconds() -> u64 {
-    // With a clock before 1970, no token expires.
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs())
-}
-
-/// Reloads the key file when it changes, until the authenticator is dropped.
-async fn watch_keys(inner: Weak<Inner>, mut last_stamp: keys::FileStamp) {
-    let mut ticks = tokio::time::interval(JWKS_POLL_INTERVAL);
+/// Polls the files until the authenticator is dropped.
+async fn watch_files(inner: Weak<Inner>) {
+    let mut ticks = tokio::time::interval(FILE_POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         let Some(inner) = inner.upgrade() else { return };
-        let stamp = keys::stamp(&inner.path);
-        if stamp == last_stamp {
-            continue;
-        }
-        last_stamp = stamp;
-        match keys::read(&inner.path) {
-            Ok(keys) => {
-                tracing::info!(path = %inner.path.display(), keys = keys.count(), "the token keys have changed; the new ones are in use");
-                inner.trusted.store(Arc::new(TrustedKeys::new(keys)));
-            }
-            Err(error) => tracing::error!(%error, "the token keys have changed and cannot be used; the old ones stay in use"),
-        }
+        inner.reload();
     }
 }

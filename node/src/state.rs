@@ -8,6 +8,8 @@
 //! Batches are not fsynced individually. Each batch includes `applied`, so after a power loss the rows and `applied` roll back together and
 //! the log replays the rest. The log may drop entries only after [`Machine::persist`].
 
+pub mod access;
+pub mod accounts;
 mod batch;
 mod change;
 mod checkpoint;

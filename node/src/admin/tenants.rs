@@ -9,9 +9,12 @@ use axum::{
 };
 use kvfleet_api::{
     Code,
+    access::{TenantAccess, TenantReport},
     tenant::{DeleteMode, RateLimit, TenantConfig, bounds},
     v0_1,
 };
+use serde::Deserialize;
+use serde_json::{Map, Value};
 
 use super::{context::AdminContext, failure};
 use crate::{
@@ -23,8 +26,8 @@ use crate::{
 /// Lists all tenants, including released ones, sorted by name.
 pub(super) async fn list(State(member): State<AdminContext>, headers: HeaderMap) -> Result<HttpResponse, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
-    Ok(legacy_client::json(&headers, &point.view.tenants(), |all| {
-        all.iter().map(v0_1::tenant_response).collect()
+    Ok(legacy_client::json(&headers, &point.view.tenant_reports(), |all| {
+        all.iter().map(|report| v0_1::tenant_response(&report.status)).collect()
     }))
 }
 
@@ -34,8 +37,8 @@ pub(super) async fn read(
     headers: HeaderMap,
 ) -> Result<HttpResponse, Failure> {
     let point = member.group.read_barrier(member.deadline()).await?;
-    match point.view.tenant_status(&name) {
-        Some(status) => Ok(legacy_client::json(&headers, &status, v0_1::tenant_response)),
+    match point.view.tenant_report(&name) {
+        Some(report) => Ok(respond(&headers, &report)),
         None => Err(Failure::new(Code::RouteNotFound, format!("there is no tenant `{name}`"))),
     }
 }
@@ -46,12 +49,37 @@ pub(super) async fn put(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<HttpResponse, Failure> {
-    let config: TenantConfig = json::parse(&json::to_utf8(body)?)?;
+    let (config, access) = parse_body(&json::to_utf8(body)?)?;
     validate(&name, &config)?;
-    match member.group.propose(Command::PutTenant { name, config }, member.deadline()).await? {
-        Response::Tenant(status) => Ok(legacy_client::json(&headers, &*status, v0_1::tenant_response)),
-        Response::Refused(refusal) => Err(failure::refusal(&refusal)),
-        other => Err(failure::internal(format!("unexpected response to a tenant update: {other:?}"))),
+    let command = Command::put_tenant(name, config, &access);
+    respond_to_change(&headers, member.group.propose(command, member.deadline()).await?)
+}
+
+/// Parses the fields of a `TenantConfig`, and the optional field `access` next to them.
+fn parse_body(body: &[u8]) -> Result<(TenantConfig, TenantAccess), Failure> {
+    #[derive(Deserialize)]
+    struct WithAccess {
+        access: Option<TenantAccess>,
+    }
+    let Some(access) = json::parse::<WithAccess>(body)?.access else {
+        return Ok((json::parse(body)?, TenantAccess::default()));
+    };
+    let checked = access.validate().map_err(|error| error.within("/access"));
+    checked.map_err(|error| json::invalid(&error.pointer, &error.detail))?;
+    let mut fields: Map<String, Value> = json::parse(body)?;
+    fields.remove("access");
+    Ok((json::parse(Value::Object(fields).to_string().as_bytes())?, access))
+}
+
+fn respond(headers: &HeaderMap, report: &TenantReport) -> HttpResponse {
+    legacy_client::json(headers, report, |report| v0_1::tenant_response(&report.status))
+}
+
+fn respond_to_change(headers: &HeaderMap, response: Response) -> Result<HttpResponse, Failure> {
+    match (response.tenant_report(), response) {
+        (Some(report), _) => Ok(respond(headers, &report)),
+        (None, Response::Refused(refusal)) => Err(failure::refusal(&refusal)),
+        (None, other) => Err(failure::internal(format!("unexpected response to a change of a tenant: {other:?}"))),
     }
 }
 
@@ -68,12 +96,10 @@ pub(super) async fn delete(
         DeleteMode::Delete => Command::DeleteTenant { name, uid },
     };
     match member.group.propose(command, member.deadline()).await? {
-        Response::Tenant(status) => Ok(legacy_client::json(&headers, &*status, v0_1::tenant_response)),
         Response::TenantDeleted { existed } => {
             Ok((StatusCode::NO_CONTENT, [(kvfleet_api::header::EXISTED, existed.to_string())]).into_response())
         }
-        Response::Refused(refusal) => Err(failure::refusal(&refusal)),
-        other => Err(failure::internal(format!("unexpected response to a tenant deletion: {other:?}"))),
+        other => respond_to_change(&headers, other),
     }
 }
 

@@ -1,5 +1,5 @@
-//! Authorisation and cost estimation. Every request on the data port needs an `Admission` before it touches a tenant's records or uses the
-//! tenant's share of the member.
+//! Authorisation. Every request on the data port needs an `Admission` before it touches a tenant's records or uses the tenant's share of
+//! the member.
 //!
 //! A member may lag behind the group, so a denial based on its latest view is checked again behind a read barrier. A slow member therefore
 //! never rejects a tenant that was just created or got new credentials. Only tokens with a valid signature get this far, so unauthenticated
@@ -10,141 +10,53 @@ use std::sync::Arc;
 use kvfleet_api::{
     Code,
     tenant::{Access, TenantState},
-    token::Claims,
 };
 use tokio::time::Instant;
 
-use super::{failure, service::App};
+use super::pending::Pending as _;
+use super::{
+    action::{Action, CostEstimate, Keys, Verb},
+    blocking::blocking,
+    failure,
+    principal::Principal,
+    service::App,
+};
 use crate::{
+    auth::{CachedRow, Credential},
     limits::rate::RateScope,
     protocol::problem::Failure,
-    state::{Level, Refusal, ScanRange, Tenant, TenantId, View},
+    state::{Level, Refusal, Tenant, View, access::Permissions},
 };
 
 /// Path segment that stands for the token's own tenant.
-const SELF_ALIAS: &str = "@me";
-
-/// Maximum rows examined for one page. Expired records that have not been swept count too: they are skipped, but there may be millions.
-const MAX_SCAN_ROWS: usize = 10_000;
-
-/// An authenticated caller.
-#[derive(Clone, Debug)]
-pub enum Principal {
-    /// The bearer of a tenant token with a valid signature. The token's scopes apply to the whole tenant.
-    Bearer(Arc<Claims>),
-}
-
-/// The kind of access that a request needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verb {
-    /// Read one record.
-    Get,
-    /// Read several records.
-    List,
-    /// Read the tenant's usage.
-    Usage,
-    /// Read the token's identity and scopes.
-    Whoami,
-    /// Write one record.
-    Put,
-    /// Delete one record.
-    Delete,
-}
-
-/// The records that a request accesses.
-#[derive(Clone, Copy, Debug)]
-pub enum Keys<'a> {
-    None,
-    One(&'a str),
-    Many(&'a [String]),
-    /// One page of a range.
-    Range(&'a ScanRange),
-}
-
-/// A request to authorise.
-#[derive(Clone, Copy, Debug)]
-pub struct Action<'a> {
-    /// The tenant in the path, or `@me`.
-    pub tenant: &'a str,
-    pub verb: Verb,
-    pub keys: Keys<'a>,
-    /// Upper bound of the bytes transferred, if known in advance: the declared body length, or the memory for a page.
-    pub bytes: u64,
-}
-
-/// Upper bound of a request's cost, as far as it is known in advance.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CostEstimate {
-    pub bytes_in: u64,
-    pub bytes_out: u64,
-    /// Rows examined.
-    pub rows: usize,
-}
+pub const SELF_ALIAS: &str = "@me";
 
 /// Proof that a request is authorised, with the tenant that it applies to.
 #[derive(Clone, Debug)]
 pub struct Admission {
+    principal: Principal,
     tenant: Arc<Tenant>,
+    /// The row that admitted an issued token.
+    row: Option<Arc<CachedRow>>,
     estimate: CostEstimate,
     /// Whether the feature level guarantees that all members enforce rate limits.
     is_rate_limited: bool,
 }
 
-impl Verb {
-    fn is_write(self) -> bool {
-        matches!(self, Verb::Put | Verb::Delete)
-    }
-
-    fn scope(self) -> &'static str {
-        if self.is_write() { "write" } else { "read" }
-    }
+/// The identity and permissions of an admitted caller.
+#[derive(Clone, Debug)]
+pub struct Identity {
+    pub subject: String,
+    pub permissions: Permissions,
+    /// The time at which the token or its grants expire, in Unix seconds.
+    pub expires_at: Option<u64>,
 }
 
-impl Principal {
-    /// Returns the tenant id in the credential, which may have been revoked.
-    pub fn claimed_id(&self) -> TenantId {
-        let Principal::Bearer(claims) = self;
-        TenantId(claims.tid)
-    }
-
-    /// Returns the tenant name in the credential.
-    pub fn claimed_name(&self) -> &str {
-        let Principal::Bearer(claims) = self;
-        &claims.sub
-    }
-
-    fn has_scope(&self, required: &str) -> bool {
-        let Principal::Bearer(claims) = self;
-        claims.scope.split(' ').any(|scope| scope == required)
-    }
-
-    /// Returns the tenant if `view` accepts the credential.
-    fn resolve_tenant(&self, view: &View) -> Option<Arc<Tenant>> {
-        let Principal::Bearer(claims) = self;
-        let tenant = view.tenant(&claims.sub)?;
-        // Compare the id too: a recreated tenant of the same name is a different tenant.
-        let accepted = tenant.state == TenantState::Active
-            && tenant.id.0 == claims.tid
-            && tenant.config.accepts_token(tenant.credential_issued_at, claims.r#gen, claims.iat);
-        accepted.then_some(tenant)
-    }
-}
-
-impl<'a> Action<'a> {
-    pub fn new(tenant: &'a str, verb: Verb, keys: Keys<'a>, bytes: u64) -> Self {
-        Action { tenant, verb, keys, bytes }
-    }
-
-    fn estimate(&self) -> CostEstimate {
-        let (bytes_in, bytes_out) = if self.verb.is_write() { (self.bytes, 0) } else { (0, self.bytes) };
-        let rows = match self.keys {
-            Keys::None => 0,
-            Keys::One(_) => 1,
-            Keys::Many(keys) => keys.len(),
-            Keys::Range(_) => MAX_SCAN_ROWS,
-        };
-        CostEstimate { bytes_in, bytes_out, rows }
-    }
+/// Whether a view includes everything that was committed before the request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Freshness {
+    MayLag,
+    UpToDate,
 }
 
 impl Admission {
@@ -152,8 +64,25 @@ impl Admission {
         &self.tenant
     }
 
+    pub fn principal(&self) -> &Principal {
+        &self.principal
+    }
+
     pub fn estimate(&self) -> CostEstimate {
         self.estimate
+    }
+
+    /// Describes the caller. Fails if its grant has expired since the admission.
+    pub fn identity(&self) -> Result<Identity, Failure> {
+        let rights = self.principal.rights(&self.tenant, self.row.as_deref())?;
+        Ok(Identity {
+            subject: self.principal.subject(&rights),
+            expires_at: [self.principal.credential().valid_until, rights.expires_at()]
+                .into_iter()
+                .flatten()
+                .min(),
+            permissions: rights.permissions.into_owned(),
+        })
     }
 }
 
@@ -162,17 +91,88 @@ impl App {
     /// function `admit`.
     ///
     /// # Errors
-    /// `token-invalid`, `tenant-forbidden`, `scope-missing`, `tenant-suspended`, `tenant-read-only`, `rate-limited`, or an error of the
-    /// read barrier that confirms a denial.
+    /// `token-invalid`, `token-expired`, `tenant-forbidden`, `scope-missing`, `tenant-suspended`, `tenant-read-only`, `rate-limited`, or an
+    /// error of the read barrier that confirms a denial.
     pub async fn admit(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
-        let admission = self.admit_uncounted(principal, action, deadline).await?;
+        let admission = self.admit_part(principal, action, deadline).await?;
         self.count_request(&admission, RateScope::Leader)?;
         Ok(admission)
     }
 
-    /// Authorises the next part of an admitted request. Like [`App::admit`], but does not count against the rate limit.
+    /// Like [`App::admit`], but does not count against the rate limit: for the next part of a request, or one that is counted elsewhere.
     pub async fn admit_part(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
-        self.admit_uncounted(principal, action, deadline).await
+        match self.admit_cached(principal, &action) {
+            Ok(admission) => Ok(admission),
+            // Boxed to keep the future of the hot path small.
+            Err(_) => Box::pin(self.admit_or_confirm(principal, &action, deadline)).await,
+        }
+    }
+
+    /// Whether the latest view allows an optional part of a request, such as returning the written record. A denial is not confirmed.
+    pub async fn allows(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> bool {
+        let view = self.views.latest();
+        self.admit_in(&view, Freshness::MayLag, principal, &action, deadline).await.is_ok()
+    }
+
+    /// Authorises a request in the latest view, without I/O. A denial needs confirmation.
+    pub(super) fn admit_cached(&self, principal: &Principal, action: &Action<'_>) -> Result<Admission, Failure> {
+        let view = self.views.peek();
+        admit(&view, principal, principal.cached_row(&view), action)
+    }
+
+    async fn admit_or_confirm(&self, principal: &Principal, action: &Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
+        match self
+            .admit_in(&self.views.latest(), Freshness::MayLag, principal, action, deadline)
+            .await
+        {
+            Err(denial) if !principal.is_denial_final(denial.0.code) => {
+                let point = self.group.read_barrier(deadline).await?;
+                self.admit_in(&point.view, Freshness::UpToDate, principal, action, deadline).await
+            }
+            decision => decision,
+        }
+    }
+
+    /// Authorises a request in `view`. Reads the row of an issued token, unless it is cached.
+    pub(super) async fn admit_in(
+        &self,
+        view: &Arc<View>,
+        freshness: Freshness,
+        principal: &Principal,
+        action: &Action<'_>,
+        deadline: Instant,
+    ) -> Result<Admission, Failure> {
+        let mut row = principal.cached_row(view);
+        if row.is_none() && principal.issued().is_some() && !principal.is_refresh_token() {
+            row = Box::pin(self.read_row(view, freshness, principal, deadline)).await?;
+        }
+        admit(view, principal, row, action)
+    }
+
+    /// Reads and caches the row of an issued token.
+    async fn read_row(
+        &self,
+        view: &Arc<View>,
+        freshness: Freshness,
+        principal: &Principal,
+        deadline: Instant,
+    ) -> Result<Option<Arc<CachedRow>>, Failure> {
+        let (Some(token), Ok(tenant)) = (principal.issued(), principal.tenant(view)) else {
+            return Ok(None);
+        };
+        let (reader, id, hash, tenant) = (Arc::clone(view), token.id.clone(), token.hash, tenant.id);
+        let found = blocking(&self.pools.points, tenant, deadline, move || {
+            View::credential(&reader, tenant, &id, &hash)
+        })
+        .await?;
+        let revocations = view.revocations(tenant);
+        let row = match (found, freshness) {
+            (Some(permissions), _) => Arc::new(CachedRow::Present { revocations, permissions }),
+            (None, Freshness::UpToDate) => Arc::new(CachedRow::Revoked),
+            (None, Freshness::MayLag) => return Ok(None),
+        };
+        token.row.store(Some(Arc::clone(&row)));
+        Ok(Some(row))
     }
 
     /// Counts a request against the rate limit before any work is done for it. Requires an admission, so that a revoked token cannot use up
@@ -186,43 +186,65 @@ impl App {
         result.map_err(failure::rate_limited)
     }
 
-    /// Whether this member's latest view accepts the token.
-    pub fn is_token_current(&self, claims: Arc<Claims>) -> bool {
-        Principal::Bearer(claims).resolve_tenant(&self.views.peek()).is_some()
+    /// Whether this member's latest view accepts the credential, as far as that is known without I/O.
+    pub fn is_token_current(&self, principal: &Principal) -> bool {
+        let action = Action::new(principal.claimed_name(), Verb::Whoami, Keys::None, 0);
+        self.admit_cached(principal, &action).is_ok()
     }
 
-    /// Authorises a request without counting it against the rate limit.
-    pub(super) async fn admit_uncounted(&self, principal: &Principal, action: Action<'_>, deadline: Instant) -> Result<Admission, Failure> {
-        if let Ok(admission) = admit(&self.views.latest(), principal, &action) {
-            return Ok(admission);
-        }
-        let point = self.group.read_barrier(deadline).await?;
-        admit(&point.view, principal, &action)
+    /// Whether this member's latest view has an active tenant with this name.
+    pub fn has_tenant(&self, name: &str) -> bool {
+        active_tenant(&self.views.peek(), name).is_some()
+    }
+
+    /// Like [`App::has_tenant`], but confirms an absence behind a read barrier.
+    pub async fn confirm_tenant(&self, name: &str, deadline: Instant) -> Result<bool, Failure> {
+        Ok(self.has_tenant(name) || active_tenant(&self.group.read_barrier(deadline).await?.view, name).is_some())
+    }
+
+    /// Binds a ServiceAccount or OIDC token to a tenant of this shard. Any pod can get such a token, so it must have a grant before it uses
+    /// anything of the tenant's. Fails like [`App::admit`].
+    pub async fn bind_external(&self, credential: &Arc<Credential>, name: &str, deadline: Instant) -> Result<Principal, Failure> {
+        let tenant = active_tenant(&self.views.peek(), name).ok_or_else(super::principal::no_grant)?;
+        let principal = Principal::external(credential, &tenant);
+        self.admit_part(&principal, Action::new(name, Verb::Whoami, Keys::None, 0), deadline)
+            .await?;
+        Ok(principal)
     }
 }
 
-/// Decides whether `principal` may perform `action` in `view`. This is the only authorisation point.
-pub(super) fn admit(view: &View, principal: &Principal, action: &Action<'_>) -> Result<Admission, Failure> {
-    let Some(tenant) = principal.resolve_tenant(view) else {
-        let detail =
-            "the token is no longer accepted: its tenant was removed or has newer credentials; read the token from the Secret again";
+pub(super) fn active_tenant(view: &View, name: &str) -> Option<Arc<Tenant>> {
+    view.tenant(name).filter(|tenant| tenant.state == TenantState::Active)
+}
+
+/// Decides whether `principal` may perform `action` in `view`. This is the only authorisation point. `row` is the row that `view` has for
+/// an issued token.
+fn admit(view: &View, principal: &Principal, row: Option<Arc<CachedRow>>, action: &Action<'_>) -> Result<Admission, Failure> {
+    principal.credential().check_current().map_err(failure::unauthenticated)?;
+    if principal.is_refresh_token() && action.verb != Verb::Session {
+        let detail = "a refresh token works only for /api/v1/auth/refresh and /api/v1/auth/logout; send the access token";
         return Err(Failure::new(Code::TokenInvalid, detail));
-    };
+    }
+    let tenant = principal.tenant(view)?;
+    let rights = principal.rights(&tenant, row.as_deref())?;
     if action.tenant != SELF_ALIAS && action.tenant != principal.claimed_name() {
         // The message must not reveal whether the other tenant exists.
         let detail = "the token gives no access to the tenant in the path; `@me` stands for the token's own";
         return Err(Failure::new(Code::TenantForbidden, detail));
     }
-    let scope = action.verb.scope();
-    if !principal.has_scope(scope) {
-        let detail = format!("the request needs a token with the scope `{scope}`");
-        return Err(Failure::new(Code::ScopeMissing, detail));
+    if principal.is_own_token() && action.verb.is_write() {
+        // Every release lets a tenant's own token make any write with the scope `write` alone.
+        Action::new(action.tenant, Verb::Put, Keys::None, 0).check(&rights.permissions)?;
+    } else {
+        action.check(&rights.permissions)?;
     }
     match tenant.config.limits.access {
         Access::Suspended => Err(failure::refusal(Refusal::TenantSuspended)),
         Access::ReadOnly if action.verb.is_write() => Err(failure::refusal(Refusal::TenantReadOnly)),
         Access::ReadOnly | Access::ReadWrite => Ok(Admission {
+            principal: principal.clone(),
             tenant,
+            row,
             estimate: action.estimate(),
             is_rate_limited: view.level() >= Level::FULL_API,
         }),

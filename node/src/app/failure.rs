@@ -5,6 +5,7 @@ use std::time::Duration;
 use kvfleet_api::{Code, error::Outcome};
 
 use crate::{
+    auth::AuthError,
     limits::rate::RateExceeded,
     protocol::problem::Failure,
     raft::NotFullyApplied,
@@ -190,6 +191,16 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
     }
 }
 
+/// The token is missing, invalid or expired.
+pub(crate) fn unauthenticated(error: AuthError) -> Failure {
+    let code = match error {
+        AuthError::Missing => Code::TokenMissing,
+        AuthError::Invalid(_) => Code::TokenInvalid,
+        AuthError::Expired => Code::TokenExpired,
+    };
+    Failure::new(code, error.to_string())
+}
+
 /// The response does not match the command.
 pub(super) fn unexpected_response(response: &Response) -> Failure {
     let found = match response {
@@ -197,7 +208,7 @@ pub(super) fn unexpected_response(response: &Response) -> Failure {
         Response::Refused(_) => "a refusal",
         Response::Written { .. } | Response::NotWritten { .. } | Response::Otherwise { .. } => "the response of another write",
         Response::Swept { .. } => "the response of a sweep",
-        Response::Tenant(_) | Response::TenantDeleted { .. } => "a tenant",
+        Response::Tenant(_) | Response::TenantWithAccess { .. } | Response::TenantDeleted { .. } => "a tenant",
         Response::Settings(_) => "settings",
         Response::TokenSpent { .. } => "a join token",
         Response::Level(_) => "a feature level",

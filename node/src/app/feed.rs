@@ -12,10 +12,12 @@ use kvfleet_api::Code;
 use tokio::time::Instant;
 
 use super::{
-    admission::{Action, Admission, Keys, Principal, Verb, admit},
+    action::{Action, Keys, Verb},
+    admission::{Admission, Freshness},
     blocking::{acquire_slot, blocking, read_in_slot},
     failure,
     memory::{TenantMemory, UNTRACKED_BYTES, try_wait_slot},
+    principal::Principal,
     read::MAX_REVISION_GAP,
     service::App,
 };
@@ -28,8 +30,8 @@ use crate::{
     storage::StoreError,
 };
 
-/// Interval at which an idle feed's access is checked again.
-const ACCESS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval at which an idle feed's access is checked again, so that it ends within 5 s of an expiry.
+const ACCESS_CHECK_INTERVAL: Duration = Duration::from_secs(4);
 /// Timeout for one read of the history or the store, and for acquiring memory.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Staleness of the member's state at which a feed without changes ends.
@@ -51,9 +53,6 @@ pub enum FeedStart {
 /// An open feed.
 pub struct Feed {
     app: App,
-    principal: Principal,
-    /// The tenant as written in the path.
-    tenant: String,
     admission: Admission,
     prefix: Arc<str>,
     subscriber: Subscriber,
@@ -85,7 +84,7 @@ impl App {
         start: FeedStart,
         deadline: Instant,
     ) -> Result<Feed, Failure> {
-        let admission = self.admit_uncounted(principal, action(tenant), deadline).await?;
+        let admission = self.admit_part(principal, action(tenant, prefix), deadline).await?;
         // A feed is served from local state.
         self.count_request(&admission, RateScope::Local)?;
         let id = admission.tenant().id;
@@ -121,8 +120,6 @@ impl App {
         };
         Ok(Feed {
             app: self.clone(),
-            principal: principal.clone(),
-            tenant: tenant.to_owned(),
             admission,
             prefix: prefix.into(),
             subscriber,
@@ -220,7 +217,7 @@ impl Feed {
                 CacheRead::Closed => return Err(draining()),
             };
             // Check after the read: a view is published before its changes, so it is at least as new as the page.
-            self.check_access()?;
+            self.check_access().await?;
             if !page.changes.is_empty() {
                 return Box::pin(self.with_values(page, limits)).await;
             }
@@ -238,9 +235,16 @@ impl Feed {
         }
     }
 
-    /// Checks that the caller may still read the tenant's records.
-    fn check_access(&self) -> Result<(), Failure> {
-        admit(&self.app.views.peek(), &self.principal, &action(&self.tenant)).map(drop)
+    /// Checks that the caller may still read the records under the prefix.
+    async fn check_access(&self) -> Result<(), Failure> {
+        let (principal, action) = (self.admission.principal(), action(&self.admission.tenant().name, &self.prefix));
+        if self.app.admit_cached(principal, &action).is_ok() {
+            return Ok(());
+        }
+        let (view, deadline) = (self.app.views.latest(), Instant::now() + READ_TIMEOUT);
+        Box::pin(self.app.admit_in(&view, Freshness::MayLag, principal, &action, deadline))
+            .await
+            .map(drop)
     }
 
     /// Fails on a member that cannot know whether there are newer changes.
@@ -323,8 +327,8 @@ fn value_len(value: &ValueLocation) -> u64 {
     }
 }
 
-fn action(tenant: &str) -> Action<'_> {
-    Action::new(tenant, Verb::List, Keys::None, 0)
+fn action<'a>(tenant: &'a str, prefix: &'a str) -> Action<'a> {
+    Action::new(tenant, Verb::List, Keys::Prefix(prefix), 0)
 }
 
 fn compacted(compaction: Compacted, what: &str) -> Failure {

@@ -8,9 +8,11 @@ use kvfleet_api::Code;
 use tokio::time::Instant;
 
 use super::{
-    admission::{Admission, Principal},
+    action::{Action, Keys, Verb},
+    admission::Admission,
     blocking::blocking,
     failure,
+    principal::Principal,
     read::{CountAs, GetResult, ReadOptions},
     service::App,
     sweep::SweepResult,
@@ -79,6 +81,9 @@ impl App {
         deadline: Instant,
     ) -> Result<WriteOutcome, Failure> {
         let tenant = admission.tenant();
+        // Only now are all keys known. This also catches a credential that was revoked during the upload.
+        let action = Action::new(&tenant.name, Verb::Put, Keys::Write(&write), 0);
+        self.admit_part(admission.principal(), action, deadline).await?;
         let charge = |operations: &[Operation]| operations.iter().map(Operation::charge).sum::<u64>();
         let else_charge = write.otherwise.as_ref().map_or(0, |otherwise| charge(&otherwise.operations));
         let charge = charge(&write.operations).max(else_charge);
@@ -137,7 +142,14 @@ impl App {
             request: request.map(Box::new),
             ..Write::single(admission.tenant().id, operation)
         };
-        match self.write_as(count_as, admission, write, deadline).await? {
+        let at_key = |failure: Failure| {
+            if failure.0.code == Code::ScopeMissing {
+                failure.pointer("key")
+            } else {
+                failure
+            }
+        };
+        match self.write_as(count_as, admission, write, deadline).await.map_err(at_key)? {
             WriteOutcome::Applied { mut results, .. } => results.pop().ok_or_else(|| failure::unexpected_response(&Response::None)),
             WriteOutcome::Refused { refusal, .. } => Ok(Err(refusal)),
         }
@@ -159,7 +171,7 @@ impl App {
         match (self.patch_latest(caller, key, options, patch, deadline).await, request) {
             // The patch may have failed because an earlier try of the same request already changed the record. The latest view is at least
             // as new as the record that was read, so it has that response.
-            (Err(Failure(problem)), Some(request)) if problem.status < 500 => {
+            (Err(Failure(problem)), Some(request)) if problem.status < 500 && !is_denial(problem.code) => {
                 let view = self.views.latest();
                 let lookup = blocking(&self.pools.points, tenant, deadline, move || view.cached_response(tenant, &request));
                 match lookup.await? {
@@ -252,6 +264,14 @@ impl App {
             other => Err(failure::unexpected_response(&other)),
         }
     }
+}
+
+/// Whether the caller has lost access, and so must not get a stored response either.
+fn is_denial(code: Code) -> bool {
+    matches!(
+        code,
+        Code::TokenInvalid | Code::TokenExpired | Code::TenantForbidden | Code::ScopeMissing
+    )
 }
 
 impl WriteOutcome {

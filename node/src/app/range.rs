@@ -8,9 +8,11 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::{
-    admission::{Action, Admission, Keys, Principal, Verb},
+    action::{Action, Keys, Verb},
+    admission::Admission,
     blocking::blocking,
     failure,
+    principal::Principal,
     read::{ReadInfo, ReadOptions},
     service::App,
 };

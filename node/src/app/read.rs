@@ -10,17 +10,18 @@
 use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::{
-    Code,
     record::Consistency,
     usage::{Gauge, RetainedBytes, Usage},
 };
 use tokio::time::Instant;
 
 use super::{
-    admission::{Action, Admission, Keys, Principal, Verb, admit},
+    action::{Action, Keys, Verb},
+    admission::{Admission, Freshness},
     blocking::{acquire_slot, blocking, read_in_slot},
     failure,
     memory::{TenantMemory, UNTRACKED_BYTES, memory_exhausted, try_wait_slot},
+    principal::Principal,
     read_tracking::TrackedPage,
     service::App,
 };
@@ -224,7 +225,21 @@ impl App {
         deadline: Instant,
         new_page: impl FnOnce(u64, Share) -> P + Send + 'static,
     ) -> Result<PageResult<P, ScanPosition>, Failure> {
-        let action = Action::new(tenant, Verb::List, Keys::Range(&range), limits.memory);
+        self.scan_as((principal, Verb::List), (tenant, range), limits, options, deadline, new_page)
+            .await
+    }
+
+    /// Like [`App::scan`], authorised as `verb`. With any verb but [`Verb::List`], the page must keep neither keys nor values.
+    pub async fn scan_as<P: PageSink + Send + 'static>(
+        &self,
+        (principal, verb): (&Principal, Verb),
+        (tenant, range): (&str, ScanRange),
+        limits: PageLimits,
+        options: ReadOptions,
+        deadline: Instant,
+        new_page: impl FnOnce(u64, Share) -> P + Send + 'static,
+    ) -> Result<PageResult<P, ScanPosition>, Failure> {
+        let action = Action::new(tenant, verb, Keys::Range(&range), limits.memory);
         let (admission, point) = self.multi_read_point(principal, &action, options, deadline).await?;
         let limits = ScanLimits {
             items: limits.items,
@@ -378,16 +393,18 @@ impl App {
         // Apply the rate limit before anything slow. If the latest view does not admit the request, it is counted once a newer view has.
         let mut uncounted = count_as == CountAs::Request;
         let mut payer = None;
-        if uncounted && (scope == RateScope::Leader || min_revision.is_some()) {
-            match admit(&self.views.peek(), principal, action) {
-                Ok(admission) => {
-                    self.count_request(&admission, scope)?;
-                    payer = Some(admission.tenant().id);
-                    uncounted = false;
-                }
-                // These depend only on the token and the path, so a newer view cannot change them.
-                Err(denial) if matches!(denial.0.code, Code::TenantForbidden | Code::ScopeMissing) => return Err(denial),
-                Err(_) => {}
+        if (uncounted && scope == RateScope::Leader) || min_revision.is_some() {
+            let admission = match self.admit_cached(principal, action) {
+                Ok(admission) => Some(admission),
+                Err(denial) if principal.is_denial_final(denial.0.code) => return Err(denial),
+                // A revoked token must not take its tenant's wait slots.
+                Err(_) if min_revision.is_some() => Some(Box::pin(self.admit_part(principal, *action, deadline)).await?),
+                Err(_) => None,
+            };
+            if let Some(admission) = admission.filter(|_| uncounted) {
+                self.count_request(&admission, scope)?;
+                payer = Some(admission.tenant().id);
+                uncounted = false;
             }
         }
         if let Some(revision) = min_revision {
@@ -404,13 +421,14 @@ impl App {
         {
             return Err(failure::too_stale(bound, point.age));
         }
-        let admission = match (admit(&point.view, principal, action), consistency) {
-            (Ok(admission), _) => admission,
-            (Err(denial), Consistency::Linearizable) => return Err(denial),
+        let freshness = match consistency {
+            Consistency::Linearizable => Freshness::UpToDate,
+            Consistency::Leader | Consistency::Bounded(_) | Consistency::Any => Freshness::MayLag,
+        };
+        let admission = match self.admit_in(&point.view, freshness, principal, action, deadline).await {
             // Only an up-to-date view may deny access.
-            (Err(_), Consistency::Leader | Consistency::Bounded(_) | Consistency::Any) => {
-                Box::pin(self.admit_uncounted(principal, *action, deadline)).await?
-            }
+            Err(_) if freshness == Freshness::MayLag => Box::pin(self.admit_part(principal, *action, deadline)).await?,
+            decision => decision?,
         };
         if uncounted {
             self.count_request(&admission, scope)?;
@@ -427,7 +445,6 @@ impl App {
         if revision > applied.saturating_add(MAX_REVISION_GAP) {
             return Err(failure::revision_too_far_ahead(revision, applied));
         }
-        // The signature is valid. Whether the token is still accepted is checked on the view that this waits for.
         let _slot = try_wait_slot(&self.waiting, principal.claimed_id())?;
         match self.group.wait_revision(revision, deadline).await {
             Err(ReadError::Deadline) => Err(failure::revision_not_reached(revision, self.views.latest().revision())),

@@ -99,7 +99,7 @@ impl TestMember {
         let signer = Signer::new("k");
         let keys = directory.path().join("jwks.json");
         write_keys(&keys, &[&signer]);
-        let auth = Authenticator::open(&keys, CLUSTER).unwrap();
+        let auth = Authenticator::open(&keys, keys.parent().unwrap(), CLUSTER).unwrap();
         TestMember {
             directory,
             app: App::new(group, views, feeds.clone()),

@@ -7,9 +7,10 @@ use kvfleet_api::Code;
 use tokio::time::{Duration, Instant};
 
 use super::{
-    admission::{Action, Principal},
+    action::{Action, Keys},
     failure,
     operations::WriteOutcome,
+    principal::Principal,
     service::App,
 };
 use crate::{
@@ -66,6 +67,18 @@ impl<'a> StreamThrottle<'a> {
             tokio::time::sleep(exceeded.retry_after.min(MAX_RETRY_DELAY)).await;
         }
         Ok(())
+    }
+
+    /// Checks that the caller may write `key`, before it is added to a part. Fails like [`App::admit`].
+    pub async fn check_key(&self, key: &str) -> Result<(), Failure> {
+        let action = Action {
+            keys: Keys::One(key),
+            ..self.action
+        };
+        self.app
+            .admit_part(self.principal, action, self.app.deadline(None)?)
+            .await
+            .map(drop)
     }
 
     /// Checks access again and executes the write of the current part. Fails like [`App::admit`] and [`App::write`].

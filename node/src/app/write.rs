@@ -9,6 +9,7 @@ use kvfleet_api::record::Ack;
 use tokio::time::Instant;
 
 use super::{
+    action::{Action, Keys, Verb},
     admission::Admission,
     blocking::{ReadPools, blocking},
     failure,
@@ -46,6 +47,9 @@ impl App {
         if tenant.config.limits.evicts() && checks::may_ever_fit(&tenant.config.limits, bytes) {
             return put_result(Box::pin(self.write_one(admission, Operation::Put(put), deadline)).await?);
         }
+        // The credential may have been revoked during the upload.
+        let action = Action::new(&tenant.name, Verb::Put, Keys::One(&put.key), 0);
+        self.admit_part(admission.principal(), action, deadline).await?;
         self.check_quota(tenant, &put, deadline).await?;
         // The leader counts the request once, however often it is proposed.
         let mut cost = raft::ForwardCost::request(bytes);

@@ -1,7 +1,7 @@
 //! Tests of token verification, with keys in a temporary directory.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use kvfleet_api::token::{Header, Jwk, JwkSet};
+use kvfleet_api::token::{Claims, Header, Jwk, JwkSet};
 use ring::{
     rand::SystemRandom,
     signature::{Ed25519KeyPair, KeyPair},
@@ -88,34 +88,42 @@ impl Fixture {
         let signer = Signer::new("one");
         let path = directory.path().join("jwks.json");
         write_keys(&path, &[&signer]);
-        let auth = Authenticator::open(&path, CLUSTER).unwrap();
+        let auth = Authenticator::open(&path, directory.path(), CLUSTER).unwrap();
         Fixture { directory, signer, auth }
     }
 
-    fn check(&self, token: &str) -> Result<Arc<Claims>, AuthError> {
-        self.auth.authenticate(&authorization(&format!("Bearer {token}")))
+    fn check(&self, token: &str) -> Result<Claims, AuthError> {
+        self.check_headers(&authorization(&format!("Bearer {token}")))
+    }
+
+    fn check_headers(&self, headers: &HeaderMap) -> Result<Claims, AuthError> {
+        match &self.auth.authenticate(headers)?.kind {
+            CredentialKind::Own { claims, .. } => Ok(claims.clone()),
+            other => panic!("{other:?}"),
+        }
     }
 }
 
 #[tokio::test]
 async fn token_cache_is_bounded_and_keeps_tokens_in_use() {
     let fixture = Fixture::new();
-    let trusted = fixture.auth.inner.trusted.load();
+    let (trusted, credential) = (&fixture.auth.inner, Credential::from_claims(claims()));
+    let capacity = (CACHE_BYTES / credential.bytes()) as usize;
     let digest = |number: usize| {
-        let mut digest = Digest::default();
+        let mut digest = [0; 32];
         digest[..8].copy_from_slice(&number.to_be_bytes());
-        digest
+        TokenHash(digest)
     };
-    for number in 0..10 * CACHE_CAPACITY {
-        trusted.verified.insert(digest(number), Arc::new(claims()));
+    for number in 0..4 * capacity {
+        trusted.verified.insert(digest(number), Arc::clone(&credential));
         assert!(
             trusted.verified.get(&digest(0)).is_some(),
             "a token in constant use was evicted after {number} inserts"
         );
     }
-    assert!(trusted.verified.len() <= CACHE_CAPACITY);
+    assert!(trusted.verified.len() <= capacity);
     assert!(
-        trusted.verified.get(&digest(5 * CACHE_CAPACITY)).is_none(),
+        trusted.verified.get(&digest(2 * capacity)).is_none(),
         "an unused token must be evicted"
     );
 }
@@ -126,11 +134,11 @@ async fn only_valid_tokens_are_accepted() {
     let fixture = Fixture::new();
     let good = fixture.signer.token(&claims());
     for _ in 0..2 {
-        assert_eq!(*fixture.check(&good).unwrap(), claims(), "the second time from the cache");
+        assert_eq!(fixture.check(&good).unwrap(), claims(), "the second time from the cache");
     }
     assert_eq!(
-        fixture.auth.authenticate(&authorization(&format!("bearer  {good} "))).as_deref(),
-        Ok(&claims()),
+        fixture.check_headers(&authorization(&format!("bearer  {good} "))),
+        Ok(claims()),
         "the scheme's case does not matter"
     );
 
@@ -175,15 +183,15 @@ async fn only_valid_tokens_are_accepted() {
     for (case, token) in invalid {
         assert!(matches!(fixture.check(&token), Err(AuthError::Invalid(_))), "{case}");
     }
-    assert_eq!(fixture.auth.authenticate(&HeaderMap::new()), Err(AuthError::Missing));
-    assert_eq!(fixture.auth.authenticate(&authorization("Bearer ")), Err(AuthError::Missing));
+    assert_eq!(fixture.check_headers(&HeaderMap::new()), Err(AuthError::Missing));
+    assert_eq!(fixture.check_headers(&authorization("Bearer ")), Err(AuthError::Missing));
     assert!(matches!(
-        fixture.auth.authenticate(&authorization("Basic YTpi")),
+        fixture.check_headers(&authorization("Basic YTpi")),
         Err(AuthError::Invalid(_))
     ));
     let mut twice = authorization(&format!("Bearer {good}"));
     twice.append(header::AUTHORIZATION, format!("Bearer {good}").parse().unwrap());
-    assert!(matches!(fixture.auth.authenticate(&twice), Err(AuthError::Invalid(_))));
+    assert!(matches!(fixture.check_headers(&twice), Err(AuthError::Invalid(_))));
 }
 
 /// This test covers row 48 of `proof/features.md`.
@@ -241,12 +249,12 @@ fn unusable_key_set_reports_the_cause() {
     let path = directory.path().join("jwks.json");
     let error = |text: &str| {
         std::fs::write(&path, text).unwrap();
-        keys::read(&path).err().unwrap().to_string()
+        files::read_cluster_keys(&path).err().unwrap().to_string()
     };
     assert!(error("[]").contains("not a JWK set"));
     assert!(error(r#"{"keys":[]}"#).contains("holds no key"));
     assert!(error(r#"{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"k","x":"AAAA"}]}"#).contains("key `k`"));
     assert!(error(r#"{"keys":[{"kty":"RSA","crv":"Ed25519","kid":"k","x":"AAAA"}]}"#).contains("key `k`"));
     std::fs::remove_file(&path).unwrap();
-    assert!(keys::read(&path).err().unwrap().to_string().contains("cannot read"));
+    assert!(files::read_cluster_keys(&path).err().unwrap().to_string().contains("cannot read"));
 }

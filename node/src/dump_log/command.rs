@@ -43,6 +43,8 @@ pub(super) enum ReadableCommand {
     PutTenant {
         name: String,
         config: Box<TenantConfig>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        access: Option<kvfleet_api::access::TenantAccess>,
     },
     ReleaseTenant {
         name: String,
@@ -342,6 +344,12 @@ impl ReadableCommand {
             Command::PutTenant { name, config } => ReadableCommand::PutTenant {
                 name,
                 config: Box::new(config),
+                access: None,
+            },
+            Command::PutTenantAccess { name, config, access } => ReadableCommand::PutTenant {
+                name,
+                config: Box::new(config),
+                access: Some(access.as_ref().into()),
             },
             Command::ReleaseTenant { name, uid } => ReadableCommand::ReleaseTenant { name, uid },
             Command::DeleteTenant { name, uid } => ReadableCommand::DeleteTenant { name, uid },

@@ -50,7 +50,7 @@ impl DataPort {
             Err(failure) => Err(failure),
         };
         let outcome = match outcome {
-            Err(failure) if ctx.forward_claims.is_some() || failure.0.code == Code::RouteNotFound => {
+            Err(failure) if ctx.forward.is_some() || failure.0.code == Code::RouteNotFound => {
                 match Box::pin(fallback::handle(&mut ctx, label, failure)).await {
                     // The member that served the request has counted and logged it.
                     Ok(mut response) => {
@@ -152,6 +152,11 @@ fn check_head(ctx: &RequestContext) -> Result<(), Failure> {
 }
 
 async fn dispatch(ctx: &mut RequestContext, route: Route) -> Result<Response<Body>, Failure> {
+    if !route.is_public()
+        && let Some(credential) = ctx.authenticate()
+    {
+        Box::pin(ctx.bind_external(credential, &route.tenant)).await;
+    }
     let Route { resource, tenant } = route;
     let method = ctx.head.method.clone();
     let is_read = matches!(method, Method::GET | Method::HEAD);

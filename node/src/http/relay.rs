@@ -1,10 +1,12 @@
 //! Forwards requests for tenants of other shards to a member of that shard (docs/adr/0030).
 //!
-//! The verified token names the shard, so there is no routing table. Both bodies are streamed. The relay decides nothing about the tenant:
+//! A verified token names the shard, so there is no routing table; `directory` serves the callers that name none.
+//! Both bodies are streamed. The relay decides nothing about the tenant:
 //! the serving member verifies the token again, and admits and counts the request.
 
 mod addresses;
 mod connection;
+mod directory;
 mod link;
 mod relayed_body;
 mod share_keys;
@@ -21,12 +23,22 @@ use axum::{
     http::{Method, StatusCode, Uri, Version, header, request::Parts},
     response::{IntoResponse, Response},
 };
+pub use directory::{Location, Searcher};
 use hyper::body::Body as _;
-use kvfleet_api::{Code, error::Outcome, token::Claims};
-use tokio::sync::watch;
+use kvfleet_api::{Code, error::Outcome};
+use tokio::{sync::watch, time::Instant};
 
-use self::{connection::probe_path, link::Links, relayed_body::RelayedBody, share_keys::ShareKeys};
-use crate::{limits::fair_share::SharePool, net::tls::TlsDirectory, protocol::problem::Failure, telemetry::metrics::MetricSample};
+use self::{
+    connection::probe_path,
+    directory::{Directory, lookup_path},
+    link::Links,
+    relayed_body::RelayedBody,
+    share_keys::ShareKeys,
+};
+use crate::{
+    auth::Credential, limits::fair_share::SharePool, net::tls::TlsDirectory, protocol::problem::Failure, state::TenantId,
+    telemetry::metrics::MetricSample,
+};
 
 /// Maximum number of members that one request is tried on.
 const MAX_ATTEMPTS: usize = 3;
@@ -43,6 +55,13 @@ pub enum ResponseKind {
     Feed,
 }
 
+/// The shard that a request is forwarded to, and the share of the relay that it is charged to.
+#[derive(Clone, Copy, Debug)]
+pub struct Destination {
+    shard: u32,
+    share_key: TenantId,
+}
+
 /// Proxy to the other shards.
 pub struct Relay {
     shard: u32,
@@ -51,6 +70,7 @@ pub struct Relay {
     /// One slot per request in flight. Each request has a connection with fixed-size buffers, so this also bounds memory.
     slots: Arc<SharePool>,
     share_keys: ShareKeys,
+    directory: Directory,
     /// Requests rejected because no slot was free.
     rejected: AtomicU64,
     closed: watch::Sender<bool>,
@@ -65,6 +85,7 @@ impl Relay {
             links: others.map(|(addresses, tls)| Links::new(addresses, tls, idle)),
             slots: SharePool::new((connections - idle) as u64),
             share_keys: ShareKeys::new(),
+            directory: Directory::new(),
             rejected: AtomicU64::new(0),
             closed: watch::Sender::new(false),
         })
@@ -113,12 +134,40 @@ impl Relay {
         Some(status.into_response())
     }
 
+    /// Returns the tenant that another member asks about, or `None` for any other request.
+    pub fn lookup_subject<'h>(&self, head: &'h Parts) -> Option<&'h str> {
+        head.extensions.get::<Forwarded>()?;
+        head.uri.path().strip_prefix(&lookup_path(self.shard, ""))
+    }
+
+    /// Searches `shards` shards for a tenant that this member's latest view lacks. `is_here` confirms that for this shard.
+    ///
+    /// # Errors
+    /// `no-leader` if the tenant is not found and a shard does not respond; `overloaded`.
+    pub async fn locate(
+        &self,
+        search: (&str, Searcher),
+        shards: u32,
+        is_here: impl Future<Output = Result<bool, Failure>>,
+        deadline: Instant,
+    ) -> Result<Location, Failure> {
+        let others = (0..shards).filter(|shard| *shard != self.shard).collect();
+        let others = self.links.as_ref().map(|links| (links, others));
+        self.directory.locate(search, others, is_here, deadline).await
+    }
+
+    /// Returns the destination of a request for `shard`. A login has no credential.
+    pub fn destination(&self, shard: u32, credential: Option<&Credential>) -> Destination {
+        let share_key = self.share_keys.key_for(credential);
+        Destination { shard, share_key }
+    }
+
     /// Forwards a request to the tenant's shard and returns its response.
     ///
     /// # Errors
     /// `overloaded` or `draining`; `no-leader`, with the outcome, if that shard does not respond.
-    pub async fn forward(&self, claims: &Claims, head: &Parts, body: Body, kind: ResponseKind) -> Result<Response, Failure> {
-        let shard = claims.shard;
+    pub async fn forward(&self, destination: Destination, head: &Parts, body: Body, kind: ResponseKind) -> Result<Response, Failure> {
+        let Destination { shard, share_key } = destination;
         if head.extensions.get::<Forwarded>().is_some() {
             // The address has been reassigned to a pod of another shard. Allow one hop at most, so that no request can loop.
             return Err(shard_unavailable(shard, Outcome::NotApplied));
@@ -130,7 +179,7 @@ impl Relay {
             );
             return Err(Failure::new(Code::TokenInvalid, detail));
         };
-        let Some(slot) = self.slots.try_acquire(self.share_keys.key_for(claims), 1) else {
+        let Some(slot) = self.slots.try_acquire(share_key, 1) else {
             self.rejected.fetch_add(1, Ordering::Relaxed);
             let detail = "this member is forwarding too many requests of the tenant to its shard; send fewer at a time, then try again";
             return Err(Failure::new(Code::Overloaded, detail).outcome(Outcome::NotApplied));

@@ -101,6 +101,11 @@ impl Route {
         Ok(Route { resource, tenant })
     }
 
+    /// Whether the resource needs no token.
+    pub(super) fn is_public(&self) -> bool {
+        matches!(self.resource, Resource::OpenApi | Resource::ErrorPage(_) | Resource::Docs(_))
+    }
+
     /// The path template, used as a metric label.
     pub(super) fn label(&self) -> &'static str {
         match &self.resource {

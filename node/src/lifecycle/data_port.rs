@@ -32,7 +32,7 @@ pub(super) fn open(
 ) -> Result<(Server, Arc<Relay>), LifecycleError> {
     let _entered = process.tenant_runtime.enter();
     let (listener, limiter) = (process.ports.data.listen()?, Arc::clone(&process.ports.data.limiter));
-    let auth = Authenticator::open(token_keys, cluster)?;
+    let auth = Authenticator::open(token_keys, tls.directory(), cluster)?;
     let keys = auth.clone();
     group.set_token_verifier(Box::new(move |token| keys.verify_join_token(token)));
     let (shard, peer) = (process.config.shard, process.config.addresses.peer.as_ref());

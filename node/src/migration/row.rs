@@ -7,6 +7,7 @@ use super::{
     decoder::{Decoded, Decoder, FORMAT, unknown},
     entry,
 };
+use crate::state::access::TenantAccess;
 use crate::{
     state::{
         DecodeError, Digest, EntryId, Header, Record, Tenant, TenantId, ValueLocation, encode_usage,
@@ -118,6 +119,7 @@ fn tenant(id: TenantId, fields: &mut Decoder) -> Decoded<Bytes> {
         },
         revision: fields.varint("revision")?,
         credential_issued_at: fields.varint("credential time")?,
+        access: TenantAccess::default(),
         config: fields.tenant_config()?,
     };
     Ok(tenant.encode())

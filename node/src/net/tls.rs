@@ -77,6 +77,10 @@ impl TlsDirectory {
         })
     }
 
+    pub fn directory(&self) -> &Path {
+        &self.inner.directory
+    }
+
     /// Returns the client configuration for a member's peer or admin port.
     pub fn client(&self) -> Arc<ClientConfig> {
         self.current_configs().client

@@ -4,9 +4,10 @@
 //! order with the same result, so no command may depend on a member's own clock, disk or configuration.
 
 use bytes::Bytes;
-use kvfleet_api::{admin::Settings, tenant::TenantConfig};
+use kvfleet_api::{access as api, admin::Settings, tenant::TenantConfig};
 
 use super::{
+    access::TenantAccess,
     batch::Batch,
     codec::{
         DecodeError, fields,
@@ -107,6 +108,12 @@ pub enum Command {
     /// A command logged by release 0.1.0. It is applied by the rules of that release, so the outcome is the same on every member, whichever
     /// release applied it. Only log migration writes it; it is never proposed.
     Converted(Box<Command>),
+    /// Like `PutTenant`, which declares the default credentials, but with other ones.
+    PutTenantAccess {
+        name: String,
+        config: TenantConfig,
+        access: Box<TenantAccess>,
+    },
 }
 
 impl Command {
@@ -114,6 +121,7 @@ impl Command {
     pub fn level(&self) -> Level {
         match self {
             Command::Write(write) => write.level(),
+            Command::PutTenantAccess { .. } => Level::ACCESS,
             Command::DeleteRange { .. } | Command::ReapRange { .. } | Command::ReapTombstones { .. } => Level::FULL_API,
             Command::PutTenant { config, .. } if config.previous_credential_issued_at.is_some() => Level::SHARDS,
             Command::PutTenant { config, .. } => tenants::commands::level(&config.limits),
@@ -145,9 +153,19 @@ choice!("command", Command {
     12 = ReapRange { 1 = tenant, 2 = revision, 3 = keys, 4 = next },
     13 = ReapTombstones { 1 = tenant, 2 = keys, 3 = until_ms, 4 = next_ms },
     14 = Converted(command),
+    15 = PutTenantAccess { 1 = name, 2 = config, 3 = access },
 });
 
 impl Command {
+    /// Builds the command with the lowest feature level that stores this tenant.
+    pub fn put_tenant(name: String, config: TenantConfig, access: &api::TenantAccess) -> Self {
+        if access.is_default() {
+            return Command::PutTenant { name, config };
+        }
+        let access = Box::new(access.into());
+        Command::PutTenantAccess { name, config, access }
+    }
+
     /// Builds a write that only evicts, to bring a cache back within a lowered quota.
     pub fn shrink(tenant: TenantId, victims: Vec<String>) -> Self {
         Command::Write(Write {
@@ -201,7 +219,8 @@ impl Command {
             Command::Sweep { limit } => maintenance::expiry::sweep(batch, now_ms, limit)?,
             Command::SweepTenant { tenant, keys, bytes } => maintenance::expiry::sweep_tenant(batch, now_ms, tenant, keys, bytes)?,
             Command::Reap { limit } => maintenance::reap::reap(batch, limit)?,
-            Command::PutTenant { name, config } => tenants::commands::put(batch, now_ms, name, config)?,
+            Command::PutTenant { name, config } => tenants::commands::put(batch, now_ms, name, config, TenantAccess::default())?,
+            Command::PutTenantAccess { name, config, access } => tenants::commands::put(batch, now_ms, name, config, *access)?,
             Command::ReleaseTenant { name, uid } => tenants::commands::release(batch, &name, &uid)?,
             Command::DeleteTenant { name, uid } => tenants::commands::delete(batch, &name, &uid)?,
             Command::PutSettings(settings) => settings::put(batch, settings)?,

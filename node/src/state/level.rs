@@ -28,8 +28,10 @@ impl Level {
     pub const FULL_API: Level = Level(3);
     /// Members forward a request to the shard named in its token, so the cluster may have several shards.
     pub const SHARDS: Level = Level(kvfleet_api::admin::LEVEL_SHARDS);
+    /// Grants, tokens, users and the audit trail.
+    pub const ACCESS: Level = Level(kvfleet_api::access::LEVEL_ACCESS);
     /// The highest level that this binary supports.
-    pub const NEWEST: Level = Level::SHARDS;
+    pub const NEWEST: Level = Level::ACCESS;
 
     pub fn next(self) -> Level {
         Level(self.0.saturating_add(1))

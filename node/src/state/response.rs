@@ -1,9 +1,10 @@
 //! Responses of the state machine. Every member computes the same response, but only the proposer returns it to the client.
 
 use bytes::Bytes;
-use kvfleet_api::{admin::SettingsStatus, tenant::TenantStatus};
+use kvfleet_api::{access::TenantReport, admin::SettingsStatus, tenant::TenantStatus};
 
 use super::{
+    access::TenantAccess,
     codec::{DecodeError, fields, numbered::choice},
     level::Level,
     operation::OpResponse,
@@ -53,6 +54,11 @@ pub enum Response {
     Level(Level),
     /// The records with the prefix are hidden, and their removal has progressed this far.
     RangeDeleted(RangeProgress),
+    /// The status of a tenant whose declared credentials are not the default.
+    TenantWithAccess {
+        status: Box<TenantStatus>,
+        access: Box<TenantAccess>,
+    },
 }
 
 choice!("response", Response {
@@ -68,6 +74,7 @@ choice!("response", Response {
     10 = Level(level),
     11 = Otherwise { 1 = part, 2 = results },
     12 = RangeDeleted(deleted),
+    13 = TenantWithAccess { 1 = status, 2 = access },
 });
 
 /// A check or operation of a write, by zero-based index.
@@ -94,6 +101,15 @@ impl Response {
 
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         fields::decode("a response", bytes)
+    }
+
+    /// Returns the tenant that the response describes, or `None` for any other response.
+    pub fn tenant_report(&self) -> Option<TenantReport> {
+        match self {
+            Response::Tenant(status) => Some(TenantStatus::clone(status).into()),
+            Response::TenantWithAccess { status, access } => Some(access.report(TenantStatus::clone(status))),
+            _ => None,
+        }
     }
 
     /// Returns the result of a successful single-operation write, or `None` for any other response.

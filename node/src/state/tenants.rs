@@ -11,6 +11,7 @@ use kvfleet_api::{
 };
 use prost::encoding::WireType;
 
+use super::access::TenantAccess;
 use super::codec::{
     DecodeError,
     fields::{self, Field, Output},
@@ -43,6 +44,7 @@ pub struct Tenant {
     pub revision: u64,
     /// The time of the entry that introduced the current credential generation, in Unix seconds.
     pub credential_issued_at: u64,
+    pub access: TenantAccess,
 }
 
 message!(Tenant {
@@ -52,6 +54,7 @@ message!(Tenant {
     4 = config,
     5 = revision,
     6 = credential_issued_at,
+    7 = access or TenantAccess::default(),
 });
 
 impl Tenant {

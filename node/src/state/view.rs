@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kvfleet_api::{
+    access::TenantReport,
     admin::{Settings, SettingsStatus},
     tenant::{RateLimit, TenantLimits, TenantState, TenantStatus},
     usage::Used,
@@ -170,6 +171,20 @@ impl View {
     /// Returns a tenant's status, with its usage as of [`View::clock_ms`]. No I/O.
     pub fn tenant_status(&self, name: &str) -> Option<TenantStatus> {
         self.tables.tenants.by_name(name).map(|tenant| self.status(tenant))
+    }
+
+    /// Like [`View::tenants`], with each tenant's declared credentials.
+    pub fn tenant_reports(&self) -> Vec<TenantReport> {
+        self.tables.tenants.iter().map(|tenant| self.report(tenant)).collect()
+    }
+
+    /// Like [`View::tenant_status`], with the tenant's declared credentials.
+    pub fn tenant_report(&self, name: &str) -> Option<TenantReport> {
+        self.tables.tenants.by_name(name).map(|tenant| self.report(tenant))
+    }
+
+    fn report(&self, tenant: &Tenant) -> TenantReport {
+        tenant.access.report(self.status(tenant))
     }
 
     fn status(&self, tenant: &Tenant) -> TenantStatus {

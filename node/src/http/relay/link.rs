@@ -41,7 +41,7 @@ pub(super) struct Links {
     tls: TlsDirectory,
     /// One permit per idle connection.
     idle_permits: Arc<Semaphore>,
-    /// Keyed by shard. Only a signed token can add an entry.
+    /// Keyed by shard. Only a signed token or a configured shard can add an entry.
     selections: Mutex<HashMap<u32, Arc<tokio::sync::Mutex<Selection>>>>,
     error_log: LogSampler,
 }

@@ -1,20 +1,29 @@
 //! Maps a token to the fair-share key that its forwarded requests are charged to.
 //!
 //! Only the tenant's shard knows whether a token is revoked, but any member can see that a newer one exists. So each tenant has two keys:
-//! one for the newest token seen here, and one shared by all older tokens, however many there are.
+//! one for the newest token seen here, and one shared by all older tokens, however many there are. Grants' tokens and issued
+//! tokens get one more key each. Anyone may hold an external token, so those are keyed by namespace or issuer, and all logins share a key.
 
 use std::sync::{Mutex, PoisonError};
 
 use kvfleet_api::token::Claims;
 use quick_cache::unsync::Cache;
 
-use crate::state::TenantId;
+use crate::{
+    auth::{Credential, CredentialKind, ExternalIdentity},
+    state::TenantId,
+};
 
 /// Cache capacity; takes about 1 MiB. An evicted tenant is added again by its next request.
 const MAX_TENANTS: usize = 8_192;
 
 /// Distinguishes a tenant's two keys. Lies above the tenant id and below the bits of the shard.
 const ALTERNATE_BIT: u32 = 1 << 24;
+const GRANT_BIT: u32 = 1 << 25;
+const ISSUED_BIT: u32 = 1 << 26;
+/// Set in the keys of external tokens, whose lower bits are a hash.
+const EXTERNAL_BIT: u32 = 1 << 27;
+const LOGIN_KEY: u32 = GRANT_BIT | ISSUED_BIT;
 
 /// Keyed by shard and tenant name, so that the tokens of a deleted tenant of the same name also count as older.
 pub(super) struct ShareKeys(Mutex<Cache<(u32, String), NewestToken>>);
@@ -31,7 +40,20 @@ impl ShareKeys {
         ShareKeys(Mutex::new(Cache::new(MAX_TENANTS)))
     }
 
-    pub(super) fn key_for(&self, claims: &Claims) -> TenantId {
+    /// A login has no credential.
+    pub(super) fn key_for(&self, credential: Option<&Credential>) -> TenantId {
+        let external = |name: &str| EXTERNAL_BIT | (crc32c::crc32c(name.as_bytes()) & (EXTERNAL_BIT - 1));
+        TenantId(match credential.map(|credential| &credential.kind) {
+            Some(CredentialKind::Own { claims, .. }) => return self.key_for_own(claims),
+            Some(CredentialKind::Grant { claims, .. }) => claims.shard.reverse_bits() ^ claims.tid ^ GRANT_BIT,
+            Some(CredentialKind::Issued(token)) => token.shard.reverse_bits() ^ token.tenant.0 ^ ISSUED_BIT,
+            Some(CredentialKind::External(ExternalIdentity::ServiceAccount { namespace, .. })) => external(namespace),
+            Some(CredentialKind::External(ExternalIdentity::Oidc { issuer, .. })) => external(&format!("oidc:{issuer}")),
+            None => LOGIN_KEY,
+        })
+    }
+
+    fn key_for_own(&self, claims: &Claims) -> TenantId {
         let (tenant, token) = ((claims.shard, claims.sub.clone()), (claims.tid, claims.iat, claims.r#gen));
         let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let key = match cache.get(&tenant) {

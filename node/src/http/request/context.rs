@@ -7,33 +7,30 @@ use axum::{
     http::{HeaderMap, HeaderName, request::Parts},
 };
 use kvfleet_api::{
-    Code, header as kv,
+    header as kv,
     record::{Ack, Consistency},
-    token::Claims,
 };
 use tokio::time::Instant;
 
-use super::{body::RequestBody, expiry, headers, query::Query, reject, trace::TraceContext};
+use super::{
+    body::RequestBody,
+    caller::{self, Caller},
+    expiry, headers,
+    query::Query,
+    reject,
+    trace::TraceContext,
+};
 use crate::{
-    app::{CountAs, Principal, ReadInfo, ReadOptions},
-    auth::{AuthError, Authenticator},
-    http::port::DataPort,
+    app::{CountAs, Principal, ReadInfo, ReadOptions, unauthenticated},
+    auth::{AuthError, Credential},
+    http::{
+        port::DataPort,
+        relay::{Destination, Forwarded},
+    },
     limits::rate::RateScope,
     protocol::problem::Failure,
     state::TenantId,
 };
-
-/// Verifies the token in these headers and returns its claims.
-pub(in crate::http) fn authenticate(auth: &Authenticator, headers: &HeaderMap) -> Result<Arc<Claims>, Failure> {
-    auth.authenticate(headers).map_err(|rejection| {
-        let code = match rejection {
-            AuthError::Missing => Code::TokenMissing,
-            AuthError::Invalid(_) => Code::TokenInvalid,
-            AuthError::Expired => Code::TokenExpired,
-        };
-        Failure::new(code, rejection.to_string())
-    })
-}
 
 pub(in crate::http) struct RequestContext {
     pub(in crate::http) port: Arc<DataPort>,
@@ -48,8 +45,10 @@ pub(in crate::http) struct RequestContext {
     pub(in crate::http) local_read: Option<Option<Duration>>,
     /// The tenant whose memory the compression of a large response is charged to, once it is known.
     pub(in crate::http) memory_tenant: Option<TenantId>,
-    /// Set if the token is valid and names another shard.
-    pub(in crate::http) forward_claims: Option<Arc<Claims>>,
+    /// Set if a handler has found that the tenant is on another shard.
+    pub(in crate::http) forward: Option<Destination>,
+    /// `None` until the token is verified.
+    caller: Option<Result<Caller, Failure>>,
 }
 
 impl RequestContext {
@@ -64,7 +63,8 @@ impl RequestContext {
             tenant: None,
             local_read: None,
             memory_tenant: None,
-            forward_claims: None,
+            forward: None,
+            caller: None,
         }
     }
 
@@ -83,21 +83,63 @@ impl RequestContext {
         pairs.filter(|pair| pair.split('=').next() == Some(name)).count()
     }
 
-    /// Authenticates the caller.
-    pub(in crate::http) fn principal(&mut self) -> Result<Principal, Failure> {
-        self.claims().map(Principal::Bearer)
+    /// Verifies the request's token. A failure is reported by [`RequestContext::principal`], so that a public resource can ignore it.
+    /// Returns a ServiceAccount or OIDC token, which needs [`RequestContext::bind_external`] next.
+    pub(in crate::http) fn authenticate(&mut self) -> Option<Arc<Credential>> {
+        let credential = match self.port.auth.authenticate(self.headers()) {
+            Ok(credential) => credential,
+            Err(error) => {
+                self.caller = Some(Err(unauthenticated(error)));
+                return None;
+            }
+        };
+        self.caller = caller::by_token(&self.port, &self.head, &credential).map(Ok);
+        self.caller.is_none().then_some(credential)
     }
 
-    pub(in crate::http) fn claims(&mut self) -> Result<Arc<Claims>, Failure> {
-        let claims = authenticate(&self.port.auth, self.headers())?;
-        if !self.port.relay.is_own_shard(claims.shard, &self.head) {
-            // The tenant id means another tenant on this shard, so no handler may see it. Every handler authenticates first, which leaves
-            // the body unread for forwarding.
-            self.forward_claims = Some(claims);
-            return Err(Failure::new(Code::TokenInvalid, "the token is for another shard"));
+    /// Identifies the bearer of a ServiceAccount or OIDC token in the tenant of the path or, without one, of the `tenant` parameter.
+    pub(in crate::http) async fn bind_external(&mut self, credential: Arc<Credential>, path_tenant: &str) {
+        let tenant = match path_tenant {
+            "" => self
+                .query()
+                .and_then(|mut query| query.take("tenant"))
+                .map(Option::unwrap_or_default),
+            name => Ok(name.to_owned()),
+        };
+        let forwarded = self.forwarded();
+        self.caller = Some(match (tenant, self.deadline()) {
+            (Ok(tenant), Ok(deadline)) => caller::by_grant(&self.port, forwarded, (&credential, &tenant), deadline).await,
+            (Err(failure), _) | (_, Err(failure)) => Err(failure),
+        });
+    }
+
+    /// Returns the mark of a request that another member has forwarded.
+    pub(in crate::http) fn forwarded(&self) -> Option<Forwarded> {
+        self.head.extensions.get().copied()
+    }
+
+    /// Returns the caller. Every handler calls this first, which leaves the body unread for forwarding.
+    pub(in crate::http) fn principal(&mut self) -> Result<Principal, Failure> {
+        match &self.caller {
+            Some(Ok(Caller::Local(principal))) => {
+                self.tenant = Some(principal.claimed_id());
+                Ok(principal.clone())
+            }
+            Some(Ok(Caller::Remote(destination))) => {
+                self.forward = Some(*destination);
+                Err(caller::other_shard())
+            }
+            Some(Err(Failure(problem))) => Err(Failure(problem.clone())),
+            None => Err(unauthenticated(AuthError::Missing)),
         }
-        self.tenant = Some(TenantId(claims.tid));
-        Ok(claims)
+    }
+
+    /// Returns the caller if its tenant is on this shard.
+    pub(in crate::http) fn local_principal(&self) -> Option<&Principal> {
+        match &self.caller {
+            Some(Ok(Caller::Local(principal))) => Some(principal),
+            _ => None,
+        }
     }
 
     /// The rate limit scope that the request is charged to.

@@ -153,7 +153,7 @@ async fn execute(
     headers::check(ctx.headers(), &[kv::IDEMPOTENCY_KEY], &[])?;
     kind::check_json(ctx.headers())?;
     let deadline = ctx.deadline()?;
-    let action = Action::new(&tenant, Verb::Put, Keys::None, ctx.body.declared_len());
+    let action = Action::new(&tenant, Verb::Put, Keys::InBody, ctx.body.declared_len());
     let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     ctx.tenant = Some(admission.tenant().id);
     let memory = ctx.port.app.memory(&admission);

@@ -36,7 +36,7 @@ pub(in crate::http) async fn create(ctx: &mut RequestContext, tenant: String) ->
     headers::check(ctx.headers(), &[kv::IDEMPOTENCY_KEY], &[])?;
     kind::check_json(ctx.headers())?;
     let deadline = ctx.deadline()?;
-    let action = Action::new(&tenant, Verb::Put, Keys::None, ctx.body.declared_len());
+    let action = Action::new(&tenant, Verb::Put, Keys::InBody, ctx.body.declared_len());
     let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     let limit = admission.tenant().config.limits.max_value_size;
     let memory = ctx.port.app.memory(&admission);

@@ -114,7 +114,14 @@ async fn count(app: &App, (principal, tenant): (&Principal, &str), range: &ScanR
     };
     loop {
         let new_page = |_, _| CountSink(0);
-        let page = app.scan(principal, (tenant, rest), limits, ReadOptions::default(), deadline, new_page);
+        let page = app.scan_as(
+            (principal, Verb::DryRun),
+            (tenant, rest),
+            limits,
+            ReadOptions::default(),
+            deadline,
+            new_page,
+        );
         let page = page.await?;
         count += page.page.0;
         match page.next {

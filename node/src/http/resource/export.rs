@@ -3,11 +3,7 @@
 
 use std::{convert::Infallible, io::Write, sync::Arc, time::Duration};
 
-use axum::{
-    body::Body,
-    http::{HeaderMap, HeaderName, header},
-    response::Response,
-};
+use axum::{body::Body, http::HeaderName, response::Response};
 use bytes::Bytes;
 use kvfleet_api::{header as kv, record::Consistency};
 use serde_json::json;
@@ -18,10 +14,7 @@ use crate::{
     app::{CountAs, PageLimits, PageResult, Principal, ReadOptions},
     http::{
         port::DataPort,
-        request::{
-            context::{RequestContext, authenticate},
-            headers,
-        },
+        request::{context::RequestContext, headers},
         response::{
             body,
             item::{self, Detail},
@@ -53,10 +46,8 @@ pub(in crate::http) async fn export(ctx: &mut RequestContext, tenant: String) ->
     query.finish()?;
     headers::check(ctx.headers(), &[], &[])?;
     check_range(&range)?;
-    let credential = ctx.headers().get(header::AUTHORIZATION).cloned();
     let mut export = Export {
         port: Arc::clone(&ctx.port),
-        headers: credential.map(|value| (header::AUTHORIZATION, value)).into_iter().collect(),
         trace_id: ctx.trace.id().to_owned(),
         principal,
         tenant,
@@ -87,8 +78,6 @@ pub(in crate::http) async fn export(ctx: &mut RequestContext, tenant: String) ->
 
 struct Export {
     port: Arc<DataPort>,
-    /// Only the `Authorization` header.
-    headers: HeaderMap,
     trace_id: String,
     principal: Principal,
     tenant: String,
@@ -105,10 +94,7 @@ struct Export {
 impl Export {
     async fn next_chunk(&mut self) -> Option<Bytes> {
         let from = self.range.clone()?;
-        let result = match authenticate(&self.port.auth, &self.headers) {
-            Ok(_) => self.read(Instant::now() + CHUNK_TIMEOUT).await,
-            Err(failure) => Err(failure),
-        };
+        let result = self.read(Instant::now() + CHUNK_TIMEOUT).await;
         Some(result.unwrap_or_else(|Failure(mut problem)| {
             self.range = None;
             problem.trace_id.clone_from(&self.trace_id);

@@ -68,7 +68,7 @@ pub(in crate::http) async fn from_body(ctx: &mut RequestContext, tenant: String)
     query.finish()?;
     headers::check(ctx.headers(), &[], &[])?;
     kind::check_json(ctx.headers())?;
-    let action = Action::new(&tenant, Verb::List, Keys::None, 0);
+    let action = Action::new(&tenant, Verb::List, Keys::InBody, 0);
     let admission = ctx.port.app.admit(&principal, action, ctx.deadline()?).await?;
     let memory = ctx.port.app.memory(&admission);
     let BufferedBody { value, share } = ctx

@@ -84,7 +84,7 @@ pub(in crate::http) async fn import(ctx: &mut RequestContext, tenant: String) ->
     headers::check(ctx.headers(), &[], &[])?;
     format::check_media_type(ctx.headers())?;
     let deadline = ctx.deadline()?;
-    let action = Action::new(&tenant, Verb::Put, Keys::None, 0);
+    let action = Action::new(&tenant, Verb::Put, Keys::InBody, 0);
     let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     let limits = &admission.tenant().config.limits;
     let limit = limits.max_value_size;
@@ -115,6 +115,10 @@ pub(in crate::http) async fn import(ctx: &mut RequestContext, tenant: String) ->
                 _ => Err(too_many_blank_lines()),
             };
             read.map_err(|failure| at_line(failure, line_no, &summary))?;
+            if let Some(record) = batch.records.last().filter(|record| record.line == line_no) {
+                let checked = pacer.check_key(record.operation.key()).await;
+                checked.map_err(|failure| at_line(failure, line_no, &summary))?;
+            }
             batch.line_count += 1;
             batch.bytes += line.len() as u64;
         }
@@ -261,6 +265,9 @@ fn at_line(Failure(mut problem): Failure, line: u64, summary: &ImportSummary) ->
         let pointer = problem.pointer.unwrap_or_default();
         let is_header = !pointer.is_empty() && !pointer.starts_with('/');
         problem.pointer = Some(if is_header { pointer } else { format!("/{line}{pointer}") });
+    }
+    if problem.code == Code::ScopeMissing {
+        problem.pointer = Some(format!("/{line}/key"));
     }
     Failure(problem)
 }

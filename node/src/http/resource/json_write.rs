@@ -72,6 +72,13 @@ impl JsonWrite {
         })
     }
 
+    /// Whether the caller may also read the record.
+    pub(super) async fn may_read(&self, ctx: &mut RequestContext) -> Result<bool, Failure> {
+        let action = Action::new(&self.admission.tenant().name, Verb::Get, Keys::One(&self.key), 0);
+        let deadline = ctx.deadline()?;
+        Ok(ctx.port.app.allows(self.admission.principal(), action, deadline).await)
+    }
+
     pub(super) async fn execute(&self, ctx: &mut RequestContext, operation: Operation) -> Result<OpResponse, Failure> {
         // Restart the deadline: the time of the upload does not count against it.
         let deadline = ctx.deadline()?;

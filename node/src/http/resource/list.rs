@@ -24,9 +24,13 @@ pub(in crate::http) async fn change(ctx: &mut RequestContext, tenant: String, pa
     let value = &request.body.value;
     let raw: RawListChange<'_> = json::parse(value)?;
     let operation = raw.into_operation(value, request.key.clone(), request.condition, ctx.port.app.now_ms())?;
-    let OpResponse::List(result) = request.execute(ctx, operation).await? else {
+    let may_read = request.may_read(ctx).await?;
+    let OpResponse::List(mut result) = request.execute(ctx, operation).await? else {
         return Err(unexpected("the result of another operation"));
     };
+    if !may_read {
+        result.header.metadata = Default::default();
+    }
     let (created, revision) = (result.created && result.changed, result.header.revision);
     // Use the time of the change, so that a retry gets the same response.
     let now_ms = if result.changed {

@@ -43,7 +43,7 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
     let metadata = metadata::from_headers(ctx.headers())?;
     let deadline = ctx.deadline()?;
 
-    let action = Action::new(&tenant, Verb::Put, Keys::One(&key), ctx.body.declared_len());
+    let action = Action::new(&tenant, Verb::Modify, Keys::One(&key), ctx.body.declared_len());
     let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     check_sizes(admission.tenant(), &key, &metadata)?;
     let condition = conditions.resolve(&ctx.port.app, (&principal, &action), &key, deadline).await?;

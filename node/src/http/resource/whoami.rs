@@ -1,41 +1,50 @@
-//! `GET /api/v1/whoami`: validates the token, and returns its cluster, tenant, scopes and expiry.
-
-use std::sync::Arc;
+//! `GET /api/v1/whoami`: validates the token, and returns its cluster, tenant, subject, permissions and expiry.
 
 use axum::response::Response;
+use kvfleet_api::{access::Permissions, token::Whoami};
 use serde::Serialize;
 
 use crate::{
-    app::{Action, Keys, Principal, Verb},
+    app::{Action, Keys, Verb},
     http::{
         request::{context::RequestContext, headers},
         response::body,
         time,
     },
     protocol::problem::Failure,
+    state::access::Scope,
 };
 
 #[derive(Serialize)]
-struct Whoami<'a> {
-    cluster: &'a str,
-    tenant: &'a str,
-    scope: Vec<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    expires_at: Option<String>,
+struct WhoamiBody {
+    #[serde(flatten)]
+    whoami: Whoami,
+    subject: String,
+    admin: bool,
+    rules: Vec<kvfleet_api::access::Rule>,
 }
 
 pub(in crate::http) async fn whoami(ctx: &mut RequestContext) -> Result<Response, Failure> {
-    let claims = ctx.claims()?;
-    ctx.query()?.finish()?;
+    let principal = ctx.principal()?;
+    let mut query = ctx.query()?;
+    let tenant = query.take("tenant")?;
+    query.finish()?;
     headers::check(ctx.headers(), &[], &[])?;
     let deadline = ctx.deadline()?;
-    let principal = Principal::Bearer(Arc::clone(&claims));
-    let action = Action::new(&claims.sub, Verb::Whoami, Keys::None, 0);
-    ctx.port.app.admit(&principal, action, deadline).await?;
-    body::json(&Whoami {
-        cluster: ctx.port.auth.cluster(),
-        tenant: &claims.sub,
-        scope: claims.scope.split(' ').filter(|scope| !scope.is_empty()).collect(),
-        expires_at: claims.exp.map(|seconds| time::format(seconds.saturating_mul(1_000))),
+    let action = Action::new(tenant.as_deref().unwrap_or(principal.claimed_name()), Verb::Whoami, Keys::None, 0);
+    let identity = ctx.port.app.admit(&principal, action, deadline).await?.identity()?;
+    let scopes = [(Scope::Read, "read"), (Scope::Write, "write")].into_iter();
+    let on_all_keys = scopes.filter(|(scope, _)| identity.permissions.allows(*scope, ""));
+    let Permissions { admin, rules, .. } = (&identity.permissions).into();
+    body::json(&WhoamiBody {
+        whoami: Whoami {
+            cluster: ctx.port.auth.cluster().to_owned(),
+            tenant: principal.claimed_name().to_owned(),
+            scope: on_all_keys.map(|(_, name)| name.to_owned()).collect(),
+            expires_at: identity.expires_at.map(|seconds| time::format(seconds.saturating_mul(1_000))),
+        },
+        subject: identity.subject,
+        admin,
+        rules,
     })
 }

@@ -74,7 +74,7 @@ pub(super) async fn build_idempotent(
 /// A token may have only the write scope.
 async fn may_read(app: &App, principal: &Principal, (tenant, key): &(String, String), deadline: Instant) -> bool {
     let action = Action::new(tenant, Verb::Get, Keys::One(key), 0);
-    app.admit_part(principal, action, deadline).await.is_ok()
+    app.allows(principal, action, deadline).await
 }
 
 fn with_item(ctx: &RequestContext, item: Option<Response>, written: &PutResult) -> Response {

@@ -9,7 +9,7 @@ use axum::{
 };
 
 use crate::{
-    http::request::context::{RequestContext, authenticate},
+    http::request::context::RequestContext,
     limits::rate::{BucketStatus, RateStatus},
 };
 
@@ -26,7 +26,9 @@ pub(in crate::http) fn charge(ctx: &RequestContext, response: &mut Response, sen
     // The request may have failed before its token was checked for revocation.
     if status.as_u16() >= 400
         && !is_limited
-        && !authenticate(&ctx.port.auth, ctx.headers()).is_ok_and(|claims| ctx.port.app.is_token_current(claims))
+        && !ctx
+            .local_principal()
+            .is_some_and(|principal| ctx.port.app.is_token_current(principal))
     {
         return;
     }

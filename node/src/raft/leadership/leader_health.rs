@@ -288,7 +288,7 @@ impl LeaderHealth {
 fn grows(command: &Command, view: &View) -> bool {
     match command {
         Command::Write(write) => write.all_operations().any(Operation::may_grow),
-        Command::PutTenant { name, .. } => view.tenant(name).is_none(),
+        Command::PutTenant { name, .. } | Command::PutTenantAccess { name, .. } => view.tenant(name).is_none(),
         Command::Sweep { .. }
         | Command::SweepTenant { .. }
         | Command::Reap { .. }

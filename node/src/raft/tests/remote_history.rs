@@ -94,7 +94,7 @@ async fn feed_on_replaced_member_has_no_gaps() {
     let cluster = TestCluster::formed(3).await;
     let views = cluster.group(0).parts.core.views.clone();
     let tenant = views.latest().tenant_status("t").unwrap();
-    let principal = Principal::Bearer(Arc::new(Claims {
+    let principal = Principal::new(&crate::auth::Credential::from_claims(Claims {
         iss: CLUSTER.to_string(),
         sub: tenant.name.clone(),
         tid: tenant.id,
@@ -103,7 +103,8 @@ async fn feed_on_replaced_member_has_no_gaps() {
         iat: tenant.credential_issued_at,
         exp: None,
         shard: 0,
-    }));
+    }))
+    .unwrap();
     // This member's history starts at revision 6, as after installing a snapshot.
     let (_own, feeds) = write_history(cluster.group(0), &cluster.home(0), 6, 9);
     let app = App::new(cluster.group(0).clone(), views, feeds);

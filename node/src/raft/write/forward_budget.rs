@@ -76,6 +76,7 @@ pub(super) fn payer(command: &Command) -> Option<TenantId> {
         Command::Sweep { .. }
         | Command::Reap { .. }
         | Command::PutTenant { .. }
+        | Command::PutTenantAccess { .. }
         | Command::ReleaseTenant { .. }
         | Command::DeleteTenant { .. }
         | Command::PutSettings(_)

@@ -2,6 +2,7 @@
 
 use kvfleet_api::tenant::{RateLimit, TenantConfig, TenantLimits, TenantState};
 
+use crate::state::access::TenantAccess;
 use crate::state::batch::Batch;
 use crate::state::level::Level;
 use crate::state::refusal::Refusal;
@@ -41,19 +42,29 @@ pub(crate) fn first_level_limits(limits: &TenantLimits) -> TenantLimits {
 }
 
 /// Creates the tenant or replaces its configuration, subject to [`check_supersedes`]. An identical configuration changes nothing.
-pub(crate) fn put(batch: &mut Batch, now_ms: u64, name: String, config: TenantConfig) -> Result<Response, Refusal> {
+pub(crate) fn put(batch: &mut Batch, now_ms: u64, name: String, config: TenantConfig, access: TenantAccess) -> Result<Response, Refusal> {
     let stored = batch.tables.tenants.by_name(&name).cloned();
     if let Some(stored) = &stored {
         check_supersedes(stored, &config)?;
-        if stored.state == TenantState::Active && stored.config == config {
-            return Ok(status_response(batch, stored.id));
-        }
     }
     // A token of an earlier Tenant object must not be valid for this one, although both count generations from 1.
     let same_credential = stored
         .as_ref()
         .filter(|stored| stored.config.uid == config.uid && stored.config.credential_generation == config.credential_generation);
     let credential_issued_at = same_credential.map_or(now_ms / 1_000, |stored| stored.credential_issued_at);
+    let (same_object, no_access) = (
+        stored.as_ref().filter(|stored| stored.config.uid == config.uid),
+        TenantAccess::default(),
+    );
+    let stored_access = same_object.map_or(&no_access, |stored| &stored.access);
+    let access = access.following(stored_access, batch.tables.revision + 1, credential_issued_at);
+    if let Some(stored) = &stored
+        && stored.state == TenantState::Active
+        && stored.config == config
+        && stored.access == access
+    {
+        return Ok(status_response(batch, stored.id));
+    }
     let id = stored.map_or_else(|| batch.next_tenant_id(), |stored| stored.id);
     let revision = batch.next_revision();
     batch.put_tenant(Tenant {
@@ -63,6 +74,7 @@ pub(crate) fn put(batch: &mut Batch, now_ms: u64, name: String, config: TenantCo
         config,
         revision,
         credential_issued_at,
+        access,
     });
     Ok(status_response(batch, id))
 }
@@ -125,8 +137,13 @@ pub(crate) fn delete(batch: &mut Batch, name: &str, uid: &str) -> Result<Respons
 }
 
 fn status_response(batch: &Batch, id: TenantId) -> Response {
-    match batch.tables.tenants.by_id(id) {
-        Some(tenant) => Response::Tenant(Box::new(tenant.status(batch.usage(id).used()))),
-        None => Response::TenantDeleted { existed: false },
+    let Some(tenant) = batch.tables.tenants.by_id(id) else {
+        return Response::TenantDeleted { existed: false };
+    };
+    let status = Box::new(tenant.status(batch.usage(id).used()));
+    if tenant.access == TenantAccess::default() {
+        return Response::Tenant(status);
     }
+    let access = Box::new(tenant.access.clone());
+    Response::TenantWithAccess { status, access }
 }

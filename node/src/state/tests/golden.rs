@@ -231,6 +231,7 @@ fn row_encoding_is_stable() {
         config: full_config(),
         revision: 8,
         credential_issued_at: 7,
+        access: Default::default(),
     };
     let usage = Usage {
         bytes: 300,

@@ -73,6 +73,7 @@ fn step(batch: &mut Batch, number: u64) {
                 config: config("uid-1", TenantLimits::default()),
                 revision,
                 credential_issued_at: number,
+                access: Default::default(),
             });
         }
         13 => {

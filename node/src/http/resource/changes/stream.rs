@@ -5,7 +5,7 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use axum::{
     body::Body,
-    http::{HeaderMap, HeaderName, HeaderValue, header},
+    http::{HeaderName, HeaderValue},
     response::Response,
 };
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use crate::{
     changefeed::ReadLimits,
     http::{
         port::DataPort,
-        request::context::{RequestContext, authenticate},
+        request::context::RequestContext,
         response::{
             body,
             change::{self, FeedFormat},
@@ -67,8 +67,6 @@ enum Phase {
 
 struct FeedStream {
     port: Arc<DataPort>,
-    /// Only the `Authorization` header.
-    headers: HeaderMap,
     trace_id: String,
     feed: Feed,
     format: FeedFormat,
@@ -76,10 +74,8 @@ struct FeedStream {
 }
 
 pub(super) fn respond(ctx: &RequestContext, feed: Feed, format: FeedFormat, records: Option<InitialScan>) -> Response {
-    let credential = ctx.headers().get(header::AUTHORIZATION).cloned();
     let stream = FeedStream {
         port: Arc::clone(&ctx.port),
-        headers: credential.map(|value| (header::AUTHORIZATION, value)).into_iter().collect(),
         trace_id: ctx.trace.id().to_owned(),
         feed,
         format,
@@ -132,8 +128,6 @@ impl FeedStream {
             .feed
             .next(CHUNK_LIMITS, Instant::now() + BOOKMARK_INTERVAL, change::max_len)
             .await?;
-        // The token may have expired, or its signing key may have been removed.
-        authenticate(&self.port.auth, &self.headers)?;
         if batch.changes.is_empty() {
             return Ok(self.bookmark());
         }
@@ -143,7 +137,6 @@ impl FeedStream {
 
     /// Returns a page of initial records. The last page ends with a bookmark of the revision that the changes follow.
     async fn records(&mut self, mut records: InitialScan) -> Result<Bytes, Failure> {
-        authenticate(&self.port.auth, &self.headers)?;
         let format = self.format;
         let limits = PageLimits {
             items: CHUNK_LIMITS.changes,

@@ -1,0 +1,211 @@
+//! The caller of a request, and the permissions that a view gives it.
+
+use std::{borrow::Cow, sync::Arc};
+
+use kvfleet_api::{Code, tenant::TenantState};
+
+use crate::{
+    auth::{CachedRow, Credential, CredentialKind, IssuedToken, Purpose, unix_seconds},
+    protocol::problem::Failure,
+    state::{
+        Tenant, TenantId, View,
+        access::{Grant, Holder, Permissions},
+        accounts::{CredentialId, Proof},
+    },
+};
+
+use super::pending::Pending as _;
+
+/// An authenticated caller, with the tenant that it claims to belong to.
+#[derive(Clone, Debug)]
+pub struct Principal {
+    credential: Arc<Credential>,
+    id: TenantId,
+    /// The tenant's name, if the credential has none.
+    name: Option<Arc<str>>,
+}
+
+/// The permissions of a principal in one view.
+pub(super) struct Rights<'a> {
+    pub(super) permissions: Cow<'a, Permissions>,
+    /// The grants that the permissions come from.
+    grants: Vec<&'a Grant>,
+}
+
+impl Principal {
+    /// Returns `None` for a ServiceAccount or OIDC token, which names no tenant.
+    pub fn new(credential: &Arc<Credential>) -> Option<Self> {
+        Some(Principal {
+            id: credential.tenant()?.id,
+            credential: Arc::clone(credential),
+            name: None,
+        })
+    }
+
+    /// Binds a ServiceAccount or OIDC token to the tenant that its request names.
+    pub(super) fn external(credential: &Arc<Credential>, tenant: &Tenant) -> Self {
+        Principal {
+            credential: Arc::clone(credential),
+            id: tenant.id,
+            name: Some(tenant.name.as_str().into()),
+        }
+    }
+
+    pub fn credential(&self) -> &Credential {
+        &self.credential
+    }
+
+    /// Returns the tenant id in the credential, which may have been revoked.
+    pub fn claimed_id(&self) -> TenantId {
+        self.id
+    }
+
+    /// Returns the tenant name in the credential.
+    pub fn claimed_name(&self) -> &str {
+        let claimed = self.credential.tenant().map(|tenant| tenant.name);
+        claimed.or(self.name.as_deref()).unwrap_or_default()
+    }
+
+    pub(super) fn issued(&self) -> Option<&IssuedToken> {
+        match &self.credential.kind {
+            CredentialKind::Issued(token) => Some(token),
+            _ => None,
+        }
+    }
+
+    /// Returns the user and the id of the session that the token belongs to.
+    pub(super) fn session(&self) -> Option<(&str, u128)> {
+        match &self.issued()?.id {
+            CredentialId::Session { user, session } => Some((user, *session)),
+            CredentialId::Token(_) => None,
+        }
+    }
+
+    pub(super) fn is_refresh_token(&self) -> bool {
+        self.issued().is_some_and(|token| token.purpose == Purpose::Refresh)
+    }
+
+    pub(super) fn is_own_token(&self) -> bool {
+        matches!(self.credential.kind, CredentialKind::Own { .. })
+    }
+
+    /// Returns the cached row of an issued token, if it still describes `view`.
+    pub(super) fn cached_row(&self, view: &View) -> Option<Arc<CachedRow>> {
+        let row = self.issued()?.row.load_full()?;
+        match *row {
+            CachedRow::Present { revocations, .. } if revocations != view.revocations(self.id) => None,
+            _ => Some(row),
+        }
+    }
+
+    /// Whether no newer view can reverse a denial with this code.
+    pub(super) fn is_denial_final(&self, code: Code) -> bool {
+        let is_revoked = |token: &IssuedToken| matches!(token.row.load().as_deref(), Some(CachedRow::Revoked));
+        let depends_on_grants = matches!(self.credential.kind, CredentialKind::Grant { .. } | CredentialKind::External(_));
+        match code {
+            Code::TenantForbidden | Code::ScopeMissing => !depends_on_grants,
+            Code::TokenInvalid | Code::TokenExpired => self.credential.check_current().is_err() || self.issued().is_some_and(is_revoked),
+            _ => false,
+        }
+    }
+
+    /// Returns the claimed tenant if it is active in `view`.
+    pub(super) fn tenant(&self, view: &View) -> Result<Arc<Tenant>, Failure> {
+        // Compare the id too: a recreated tenant of the same name is a different tenant.
+        let tenant = view.tenant(self.claimed_name());
+        let tenant = tenant.filter(|tenant| tenant.state == TenantState::Active && tenant.id == self.id);
+        tenant.ok_or_else(|| match self.credential.kind {
+            CredentialKind::External(_) => no_grant(),
+            CredentialKind::Issued(_) => revoked(),
+            CredentialKind::Own { .. } | CredentialKind::Grant { .. } => outdated(),
+        })
+    }
+
+    /// Returns the principal's permissions in `tenant`. `row` is the current row of an issued token. A refresh token has no permissions.
+    pub(super) fn rights<'a>(&'a self, tenant: &'a Tenant, row: Option<&'a CachedRow>) -> Result<Rights<'a>, Failure> {
+        let is_current =
+            |claims: &kvfleet_api::token::Claims| tenant.config.accepts_token(tenant.credential_issued_at, claims.r#gen, claims.iat);
+        let is_live = |grant: &&Grant| grant.expires_at.is_none_or(|expiry| unix_seconds() < expiry);
+        let fixed = |permissions| Rights {
+            permissions,
+            grants: Vec::new(),
+        };
+        let mut grants = tenant.access.grants.iter();
+        match (&self.credential.kind, row) {
+            (CredentialKind::Own { claims, permissions }, _) if is_current(claims) && tenant.access.accepts_own_token(claims.iat) => {
+                Ok(fixed(Cow::Borrowed(permissions)))
+            }
+            (CredentialKind::Grant { claims, name, revision }, _) if is_current(claims) => {
+                let grant = grants.find(|grant| grant.name == *name && grant.revision == *revision && grant.holder == Holder::Token);
+                let grant = Some(grant.ok_or_else(outdated)?).filter(is_live);
+                Rights::of(grant.into_iter().collect()).ok_or_else(|| Failure::new(Code::TokenExpired, "the token's grant has expired"))
+            }
+            (CredentialKind::Own { .. } | CredentialKind::Grant { .. }, _) => Err(outdated()),
+            (CredentialKind::Issued(_), _) if self.is_refresh_token() => Ok(fixed(Cow::Owned(Permissions::default()))),
+            (CredentialKind::Issued(_), Some(CachedRow::Present { permissions, .. })) => Ok(fixed(Cow::Borrowed(permissions))),
+            (CredentialKind::Issued(_), Some(CachedRow::Revoked) | None) => Err(revoked()),
+            (CredentialKind::External(identity), _) => {
+                Rights::of(grants.filter(|grant| identity.is(&grant.holder)).filter(is_live).collect()).ok_or_else(no_grant)
+            }
+        }
+    }
+
+    /// Returns the name under which `whoami` and the audit trail show the principal.
+    pub(super) fn subject(&self, rights: &Rights<'_>) -> String {
+        match &self.credential.kind {
+            CredentialKind::Own { .. } => "tenant".to_owned(),
+            CredentialKind::Issued(token) => match &token.id {
+                CredentialId::Token(id) => format!("token:{}", kvfleet_identity::ClusterId::from_bytes(id.to_be_bytes())),
+                CredentialId::Session { user, .. } => format!("user:{user}"),
+            },
+            CredentialKind::Grant { .. } | CredentialKind::External(_) => {
+                let names: Vec<_> = rights.grants.iter().map(|grant| grant.name.as_str()).collect();
+                format!("grant:{}", names.join(","))
+            }
+        }
+    }
+
+    /// Returns the condition that lets the state machine check that the credential, which `tenant` accepts, still holds.
+    pub(super) fn proof(&self, tenant: &Tenant) -> Proof {
+        let declared = Proof::Declared { revision: tenant.revision };
+        self.issued().map_or(declared, |token| Proof::Issued(token.id.clone()))
+    }
+}
+
+impl<'a> Rights<'a> {
+    /// Adds up the permissions of `grants`. Returns `None` if there are none.
+    fn of(grants: Vec<&'a Grant>) -> Option<Self> {
+        let permissions = match (grants.as_slice(), grants.iter().find(|grant| grant.permissions.admin)) {
+            ([], _) => return None,
+            ([only], _) | (_, Some(only)) => Cow::Borrowed(&only.permissions),
+            (several, None) => Cow::Owned(Permissions {
+                admin: false,
+                rules: several.iter().flat_map(|grant| grant.permissions.rules.clone()).collect(),
+            }),
+        };
+        Some(Rights { permissions, grants })
+    }
+
+    /// Returns the time at which the last of the grants expires, in Unix seconds.
+    pub(super) fn expires_at(&self) -> Option<u64> {
+        let expiries: Option<Vec<_>> = self.grants.iter().map(|grant| grant.expires_at).collect();
+        expiries?.into_iter().max()
+    }
+}
+
+fn outdated() -> Failure {
+    let detail = "the token is no longer accepted: its tenant was removed or has newer credentials; read the token from the Secret again";
+    Failure::new(Code::TokenInvalid, detail)
+}
+
+pub(super) fn revoked() -> Failure {
+    let detail = "the token has been revoked, or its session has ended; get a new token or log in again";
+    Failure::new(Code::TokenInvalid, detail)
+}
+
+/// The message must not reveal whether the tenant exists.
+pub(crate) fn no_grant() -> Failure {
+    let detail = "no grant gives this ServiceAccount or OIDC token access to the tenant; check the Tenant's spec.grants, and name the tenant \
+                  in the path (not `@me`) or in whoami's `tenant` parameter";
+    Failure::new(Code::TenantForbidden, detail)
+}

@@ -1,0 +1,225 @@
+//! Reads the files that authentication depends on, and reloads each when it changes: `jwks.json`, `token.key` and `access.json`.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::SystemTime,
+};
+
+use kvfleet_api::{
+    access::{AccessSettings, Issuer, TlsMode, check_name, file},
+    token::JwkSet,
+};
+use kvfleet_identity::{ExternalKeys, KeySet, KeySetError, Signer, fingerprint};
+use kvfleet_units::encoding::{self, EncodingError};
+
+/// Maximum number of shards of a cluster.
+const MAX_SHARDS: u32 = 16;
+/// Maximum number of OIDC issuers.
+const MAX_ISSUERS: usize = 32;
+
+/// An error while loading one of the files.
+#[derive(Debug, thiserror::Error)]
+pub enum KeysError {
+    #[error("cannot read the token keys at {}", path.display())]
+    Read { path: PathBuf, source: io::Error },
+    /// The file is neither UTF-8 nor UTF-16.
+    #[error("{} {problem}", path.display())]
+    Encoding {
+        path: PathBuf,
+        /// The encoding and the remedy.
+        problem: EncodingError,
+    },
+    /// The file is not a usable JWK set.
+    #[error("{}, which `kvnode certs` makes, cannot be used: {source}", path.display())]
+    Unusable { path: PathBuf, source: KeySetError },
+    /// `token.key` or `access.json` is unusable.
+    #[error("{} cannot be used: {reason}", path.display())]
+    Invalid { path: PathBuf, reason: String },
+}
+
+/// The content of `jwks.json`.
+pub(super) struct ClusterKeys {
+    pub(super) keys: KeySet,
+    pub(super) published: JwkSet,
+}
+
+/// The content of `access.json`.
+pub(super) struct Settings {
+    pub(super) tls: TlsMode,
+    pub(super) shards: u32,
+    pub(super) issuers: Vec<ExternalIssuer>,
+    /// `None` without the file.
+    pub(super) fingerprint: Option<String>,
+}
+
+pub(super) struct ExternalIssuer {
+    pub(super) issuer: Issuer,
+    pub(super) is_kubernetes: bool,
+    pub(super) keys: ExternalKeys,
+}
+
+/// The last usable content of each file.
+pub(super) struct Files {
+    pub(super) cluster_keys: Watched<ClusterKeys>,
+    pub(super) token_key: Watched<Option<Signer>>,
+    pub(super) settings: Watched<Settings>,
+}
+
+impl Files {
+    /// Loads the JWK set at `jwks`, and the optional files in `directory`.
+    pub(super) fn open(jwks: &Path, directory: &Path) -> Result<Self, KeysError> {
+        Ok(Files {
+            cluster_keys: Watched::open(jwks.to_owned(), read_cluster_keys)?,
+            token_key: Watched::open(directory.join(file::TOKEN_KEY), read_token_key)?,
+            settings: Watched::open(directory.join(file::SETTINGS), read_settings)?,
+        })
+    }
+
+    /// Reloads the files that have changed. Returns whether any new content is in use.
+    pub(super) fn reload(&mut self) -> bool {
+        [self.cluster_keys.reload(), self.token_key.reload(), self.settings.reload()].contains(&true)
+    }
+
+    /// Returns the reasons why changed files are not in use.
+    pub(super) fn errors(&self) -> Vec<String> {
+        let errors = [&self.cluster_keys.error, &self.token_key.error, &self.settings.error];
+        errors.into_iter().flatten().cloned().collect()
+    }
+}
+
+/// Modification time and length of a file, used to detect changes.
+type FileStamp = Option<(SystemTime, u64)>;
+
+pub(super) struct Watched<T> {
+    pub(super) content: Arc<T>,
+    path: PathBuf,
+    read: fn(&Path) -> Result<T, KeysError>,
+    stamp: FileStamp,
+    error: Option<String>,
+}
+
+impl<T> Watched<T> {
+    fn open(path: PathBuf, read: fn(&Path) -> Result<T, KeysError>) -> Result<Self, KeysError> {
+        let stamp = stamp(&path);
+        Ok(Watched {
+            content: Arc::new(read(&path)?),
+            path,
+            read,
+            stamp,
+            error: None,
+        })
+    }
+
+    /// Runs inline on the async thread: the files are small and almost always cached.
+    fn reload(&mut self) -> bool {
+        let stamp = stamp(&self.path);
+        // A failure may be transient, so read such a file again even if it has not changed.
+        if stamp == self.stamp && self.error.is_none() {
+            return false;
+        }
+        self.stamp = stamp;
+        match (self.read)(&self.path) {
+            Ok(content) => {
+                tracing::info!(path = %self.path.display(), "an access file has changed; the new content is in use");
+                (self.content, self.error) = (Arc::new(content), None);
+                true
+            }
+            Err(error) => {
+                if self.error.replace(error.to_string()) != self.error {
+                    tracing::error!(%error, "an access file has changed and cannot be used; the old content stays in use");
+                }
+                false
+            }
+        }
+    }
+}
+
+fn stamp(path: &Path) -> FileStamp {
+    let metadata = fs::metadata(path).ok()?;
+    Some((metadata.modified().ok()?, metadata.len()))
+}
+
+fn decode(path: &Path, bytes: &[u8]) -> Result<String, KeysError> {
+    encoding::decode(bytes).map_err(|problem| KeysError::Encoding {
+        path: path.to_owned(),
+        problem,
+    })
+}
+
+/// Parses a file with `parse`, or returns `None` if it does not exist.
+fn read_optional<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<Option<T>, KeysError> {
+    let parsed = match fs::read(path) {
+        Ok(bytes) => parse(&decode(path, &bytes)?).map(Some),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error.to_string()),
+    };
+    parsed.map_err(|reason| KeysError::Invalid {
+        path: path.to_owned(),
+        reason,
+    })
+}
+
+pub(super) fn read_cluster_keys(path: &Path) -> Result<ClusterKeys, KeysError> {
+    let bytes = fs::read(path).map_err(|source| KeysError::Read {
+        path: path.to_owned(),
+        source,
+    })?;
+    let text = decode(path, &bytes)?;
+    let unusable = |source| KeysError::Unusable {
+        path: path.to_owned(),
+        source,
+    };
+    Ok(ClusterKeys {
+        keys: KeySet::from_json(text.as_bytes()).map_err(unusable)?,
+        published: serde_json::from_str(&text).map_err(KeySetError::Parse).map_err(unusable)?,
+    })
+}
+
+fn read_token_key(path: &Path) -> Result<Option<Signer>, KeysError> {
+    read_optional(path, |text| Signer::from_pem(text).map_err(|error| error.to_string()))
+}
+
+fn read_settings(path: &Path) -> Result<Settings, KeysError> {
+    let defaults = AccessSettings::default();
+    Ok(read_optional(path, parse_settings)?.unwrap_or(Settings {
+        tls: defaults.tls,
+        shards: defaults.shards,
+        issuers: Vec::new(),
+        fingerprint: None,
+    }))
+}
+
+/// Parses `access.json`. The error names the field.
+pub(super) fn parse_settings(text: &str) -> Result<Settings, String> {
+    let mut deserializer = serde_json::Deserializer::from_str(text);
+    let settings: AccessSettings = serde_path_to_error::deserialize(&mut deserializer).map_err(|error| error.to_string())?;
+    deserializer.end().map_err(|error| error.to_string())?;
+    if !(1..=MAX_SHARDS).contains(&settings.shards) {
+        return Err(format!("shards: must be between 1 and {MAX_SHARDS}"));
+    }
+    if settings.issuers.len() > MAX_ISSUERS {
+        return Err(format!("issuers: at most {MAX_ISSUERS} are allowed"));
+    }
+    let kubernetes = settings.kubernetes.map(|issuer| ("kubernetes".to_owned(), issuer, true));
+    let oidc = settings.issuers.into_iter().enumerate();
+    let oidc = oidc.map(|(index, issuer)| (format!("issuers[{index}]"), issuer, false));
+    let load = |(field, issuer, is_kubernetes): (String, Issuer, bool)| {
+        check_name("/name", &issuer.name).map_err(|error| format!("{field}.{error}"))?;
+        if issuer.url.is_empty() || issuer.audience.is_empty() {
+            return Err(format!("{field}: url and audience must not be empty"));
+        }
+        Ok(ExternalIssuer {
+            keys: ExternalKeys::from_jwks(&issuer.jwks).map_err(|error| format!("{field}.jwks: {error}"))?,
+            issuer,
+            is_kubernetes,
+        })
+    };
+    Ok(Settings {
+        tls: settings.tls,
+        shards: settings.shards,
+        issuers: kubernetes.into_iter().chain(oidc).map(load).collect::<Result<_, String>>()?,
+        fingerprint: Some(fingerprint(text.as_bytes())),
+    })
+}

@@ -1,0 +1,205 @@
+//! The keys that a member trusts at one time. A token's `typ`, `kid` and `iss` select the one key that may verify it:
+//!
+//! | key | verifies |
+//! |---|---|
+//! | `jwks.json` | a tenant's own token, a grant's token and a join token |
+//! | `token.key` | the tokens that members issue, and nothing else |
+//! | an issuer in `access.json` | ServiceAccount and OIDC tokens |
+
+use std::{collections::HashMap, sync::Arc};
+
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use kvfleet_api::token::{Claims, JOIN_AUDIENCE, JoinClaims};
+use kvfleet_identity::{ExternalKeys, ExternalTokenError, KeySet, Signer};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{
+    credential::{AuthError, Credential, CredentialKind, ExternalIdentity, KeyStatus, Purpose, unix_seconds},
+    files::{ClusterKeys, ExternalIssuer, Files, Settings},
+    issued::{self, TokenSigner},
+};
+
+const WRONG_CLUSTER: &str = "it belongs to another cluster";
+const UNKNOWN_KEY: &str = "it is signed with a key that this cluster does not know";
+
+/// An immutable snapshot of the access files.
+pub struct Trust {
+    /// The required value of `iss` in the cluster's own tokens.
+    cluster: Arc<str>,
+    pub(super) cluster_keys: Arc<ClusterKeys>,
+    pub(super) token_key: Arc<Option<Signer>>,
+    pub(super) settings: Arc<Settings>,
+    token_keys: Option<KeySet>,
+    /// By a description of the key and its use, so that an unchanged key keeps its status across reloads.
+    statuses: HashMap<String, KeyStatus>,
+}
+
+/// The unverified header fields that select a key.
+#[derive(Default, Deserialize)]
+struct Selector {
+    typ: Option<String>,
+    kid: Option<String>,
+}
+
+/// The claims of a tenant's own token or of a grant's token.
+#[derive(Deserialize)]
+struct TenantClaims {
+    #[serde(flatten)]
+    claims: Claims,
+    grant: Option<String>,
+    rev: Option<u64>,
+}
+
+impl Trust {
+    /// Takes a snapshot of `files`, and marks the keys that only `previous` has as removed.
+    pub(super) fn new(cluster: Arc<str>, files: &Files, previous: Option<&Trust>) -> Self {
+        let mut trust = Trust {
+            cluster,
+            cluster_keys: Arc::clone(&files.cluster_keys.content),
+            token_key: Arc::clone(&files.token_key.content),
+            settings: Arc::clone(&files.settings.content),
+            token_keys: files.token_key.content.as_ref().as_ref().map(Signer::key_set),
+            statuses: HashMap::new(),
+        };
+        let mut old = previous.map(|previous| previous.statuses.clone()).unwrap_or_default();
+        let mut descriptions: Vec<_> = trust
+            .cluster_keys
+            .keys
+            .key_ids()
+            .filter_map(|kid| trust.describe_cluster_key(kid))
+            .collect();
+        descriptions.extend(trust.describe_token_key());
+        for issuer in &trust.settings.issuers {
+            descriptions.extend(external_keys(issuer).iter().map(|key| describe_external_key(issuer, key)));
+        }
+        for description in descriptions {
+            let status = old.remove(&description).unwrap_or_default();
+            trust.statuses.entry(description).or_insert(status);
+        }
+        old.values().for_each(KeyStatus::set_removed);
+        trust
+    }
+
+    /// Returns the signer for new tokens, or `None` without `token.key`.
+    pub fn signer(&self) -> Option<TokenSigner<'_>> {
+        let signer = self.token_key.as_ref().as_ref()?;
+        Some(TokenSigner {
+            signer,
+            cluster: &self.cluster,
+        })
+    }
+
+    /// Verifies a bearer token. The caller checks [`Credential::check_current`].
+    pub(super) fn verify(&self, token: &str) -> Result<Credential, AuthError> {
+        let header = URL_SAFE_NO_PAD.decode(token.split('.').next().unwrap_or_default());
+        let Selector { typ, kid } = serde_json::from_slice(&header.unwrap_or_default()).unwrap_or_default();
+        if let Some(purpose) = typ.as_deref().and_then(Purpose::from_typ) {
+            let key = self.token_keys.as_ref().zip(self.status(self.describe_token_key()));
+            let key = key.ok_or(AuthError::Invalid(UNKNOWN_KEY))?;
+            return issued::verify(token, purpose, key, &self.cluster).map_err(AuthError::Invalid);
+        }
+        let key = self.status(kid.as_deref().and_then(|kid| self.describe_cluster_key(kid)));
+        if key.is_none()
+            && let Some(issuer) = ExternalKeys::claimed_issuer(token).filter(|issuer| self.is_external(issuer))
+        {
+            return self.verify_external(token, &issuer, kid.as_deref());
+        }
+        let TenantClaims { claims, grant, rev } = self.cluster_keys.keys.verify(token).map_err(AuthError::Invalid)?;
+        let key = key.ok_or(AuthError::Invalid(UNKNOWN_KEY))?;
+        if *claims.iss != *self.cluster {
+            return Err(AuthError::Invalid(WRONG_CLUSTER));
+        }
+        let Some((name, revision)) = grant.zip(rev) else {
+            return Ok(Credential::own(claims, key));
+        };
+        Ok(Credential {
+            valid_until: claims.exp,
+            kind: CredentialKind::Grant { claims, name, revision },
+            key,
+        })
+    }
+
+    /// Verifies a join token, except for its expiry.
+    pub(super) fn verify_join(&self, token: &str) -> Result<JoinClaims, &'static str> {
+        let claims: JoinClaims = self.cluster_keys.keys.verify(token)?;
+        if claims.aud != JOIN_AUDIENCE {
+            return Err("it is not a join token");
+        }
+        if *claims.iss != *self.cluster {
+            return Err(WRONG_CLUSTER);
+        }
+        Ok(claims)
+    }
+
+    /// Whether `iss` is that of a known issuer, or at least a URL and so no cluster id.
+    fn is_external(&self, iss: &str) -> bool {
+        iss.contains('/') || self.settings.issuers.iter().any(|known| known.issuer.url == iss)
+    }
+
+    fn verify_external(&self, token: &str, iss: &str, kid: Option<&str>) -> Result<Credential, AuthError> {
+        let mut error = AuthError::Invalid("its issuer is not one that this cluster trusts");
+        // Several issuers may share a URL and differ in their audience.
+        for known in self.settings.issuers.iter().filter(|known| known.issuer.url == iss) {
+            let verified = match known.keys.verify(token, iss, &known.issuer.audience, unix_seconds()) {
+                Ok(verified) => verified,
+                Err(ExternalTokenError::Expired) => return Err(AuthError::Expired),
+                Err(rejection) => {
+                    error = AuthError::Invalid(match rejection {
+                        ExternalTokenError::Invalid(reason) => reason,
+                        _ if known.is_kubernetes => "project it with the audience kvfleet/<namespace of the KvCluster>/<its name>",
+                        _ => "its audience is not the one that is configured for its issuer",
+                    });
+                    continue;
+                }
+            };
+            let identity = if known.is_kubernetes {
+                ExternalIdentity::service_account(&verified.claims).ok_or(AuthError::Invalid("its subject is not a ServiceAccount"))?
+            } else {
+                ExternalIdentity::oidc(&known.issuer.name, &verified.claims)
+            };
+            let keys = external_keys(known);
+            let key = keys
+                .iter()
+                .find(|key| key.get("kid").and_then(Value::as_str) == kid)
+                .or(keys.first());
+            return Ok(Credential {
+                kind: CredentialKind::External(identity),
+                valid_until: Some(verified.valid_until),
+                key: self
+                    .status(key.map(|key| describe_external_key(known, key)))
+                    .ok_or(AuthError::Invalid(UNKNOWN_KEY))?,
+            });
+        }
+        Err(error)
+    }
+
+    fn status(&self, description: Option<String>) -> Option<KeyStatus> {
+        self.statuses.get(&description?).cloned()
+    }
+
+    fn describe_cluster_key(&self, kid: &str) -> Option<String> {
+        let key = self.cluster_keys.published.keys.iter().find(|key| key.kid == kid)?;
+        Some(format!("cluster {} {kid}", key.x))
+    }
+
+    fn describe_token_key(&self) -> Option<String> {
+        Some(format!("member {}", self.token_key.as_ref().as_ref()?.key_id()))
+    }
+}
+
+/// Returns an issuer's usable keys, in the order in which a token is matched against them.
+fn external_keys(issuer: &ExternalIssuer) -> Vec<Value> {
+    match issuer.keys.to_jwks().get_mut("keys").map(Value::take) {
+        Some(Value::Array(keys)) => keys,
+        _ => Vec::new(),
+    }
+}
+
+fn describe_external_key(known: &ExternalIssuer, key: &Value) -> String {
+    let issuer = &known.issuer;
+    format!(
+        "external {:?} {key}",
+        (known.is_kubernetes, &issuer.name, &issuer.url, &issuer.audience)
+    )
+}

@@ -184,6 +184,7 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
             );
             not_applied(with_limit(Code::Overloaded, limit, detail))
         }
+        Refusal::Account(_) => unexpected("a refusal of an account command"),
         // Only admin commands get these refusals.
         Refusal::TenantNameTaken { .. } | Refusal::StaleGeneration { .. } | Refusal::UidMismatch | Refusal::LevelSkipped { .. } => {
             unexpected("a refusal of a tenant's configuration")
@@ -211,6 +212,7 @@ pub(super) fn unexpected_response(response: &Response) -> Failure {
         Response::Tenant(_) | Response::TenantWithAccess { .. } | Response::TenantDeleted { .. } => "a tenant",
         Response::Settings(_) => "settings",
         Response::TokenSpent { .. } => "a join token",
+        Response::Account(_) => "the response of an account command",
         Response::Level(_) => "a feature level",
         Response::RangeDeleted(_) => "the response of a range delete",
     };

@@ -169,6 +169,12 @@ impl ChangeCache {
         self.wake_all();
     }
 
+    pub(super) fn wake(&self, tenant: TenantId) {
+        if let Some(queue) = self.queues.get(&tenant) {
+            queue.notify.send_replace(());
+        }
+    }
+
     fn wake_all(&self) {
         for queue in self.queues.values() {
             queue.notify.send_replace(());

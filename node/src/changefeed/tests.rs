@@ -389,6 +389,8 @@ async fn cache_isolates_tenants_and_reports_lag() {
         panic!("the quiet tenant has missed nothing")
     };
     assert_eq!((page.changes.len(), page.through), (0, 20));
+    fixture.writer().wake_subscribers(OTHER);
+    quiet.changed().await;
     // A snapshot is installed.
     fixture.writer().reset(50, 0);
     quiet.changed().await;

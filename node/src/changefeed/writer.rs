@@ -318,6 +318,10 @@ impl ChangeSink for HistoryWriter {
         self.remove_tenants(&deleted);
     }
 
+    fn wake_subscribers(&mut self, tenant: TenantId) {
+        self.shared.cache().wake(tenant);
+    }
+
     fn reset(&mut self, revision: u64, time_ms: u64) {
         self.prepared = None;
         self.applied = Position { revision, time_ms };

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use kvfleet_api::{admin::Settings, tenant::TenantConfig};
 use serde::Serialize;
 
+use super::account::ReadableAccount;
 use crate::state::{
     Add, Check, Command, Condition, Delete, Level, ListEnd, Operation, Pop, Push, Put, TenantId, Timed, Ttl, Update, WorkLimit, Write,
 };
@@ -45,6 +46,10 @@ pub(super) enum ReadableCommand {
         config: Box<TenantConfig>,
         #[serde(skip_serializing_if = "Option::is_none")]
         access: Option<kvfleet_api::access::TenantAccess>,
+    },
+    Account(ReadableAccount),
+    SweepAccounts {
+        tenant: u32,
     },
     ReleaseTenant {
         name: String,
@@ -351,6 +356,8 @@ impl ReadableCommand {
                 config: Box::new(config),
                 access: Some(access.as_ref().into()),
             },
+            Command::Account(command) => ReadableCommand::Account((*command).into()),
+            Command::SweepAccounts { tenant: TenantId(tenant) } => ReadableCommand::SweepAccounts { tenant },
             Command::ReleaseTenant { name, uid } => ReadableCommand::ReleaseTenant { name, uid },
             Command::DeleteTenant { name, uid } => ReadableCommand::DeleteTenant { name, uid },
             Command::PutSettings(settings) => ReadableCommand::PutSettings { settings },

@@ -1,6 +1,7 @@
 //! Tests of Raft groups whose members run in one process, with real mTLS sockets on loopback and real logs and state machines in temporary
 //! directories. Tests wait for conditions, with a timeout, instead of sleeping.
 
+mod accounts;
 mod append_batching;
 pub(super) mod assertions;
 pub(super) mod commands;

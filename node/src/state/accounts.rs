@@ -1,8 +1,21 @@
 //! A tenant's tokens, users, sessions and audit trail. The state holds only hashes of tokens and passwords.
 
+mod audit;
+mod codec;
+pub(super) mod commands;
+mod editor;
+pub(super) mod keys;
+pub(super) mod rows;
+#[cfg(test)]
+#[allow(clippy::indexing_slicing)]
+pub(crate) mod samples;
+mod sessions;
+pub(super) mod table;
+mod tokens;
 mod types;
+mod users;
 
 pub use types::{
     AccountChange, AccountCommand, AccountOutcome, AccountRefusal, Actor, AuditEntry, CredentialId, PasswordHash, Proof, SessionPair,
-    Token, TokenHash, User,
+    Token, TokenHash, User, format_id,
 };

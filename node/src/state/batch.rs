@@ -21,6 +21,7 @@ use bytes::Bytes;
 use write_state::{Victims, WriteCost};
 
 use super::{
+    accounts::AuditEntry,
     change::Change,
     keys,
     meta::{EntryId, encode_applied, encode_membership, encode_number},
@@ -47,10 +48,20 @@ pub(super) struct Batch {
     /// In revision order.
     changes: Vec<Change>,
     deleted_tenants: Vec<TenantId>,
+    access: AccessEvents,
     savepoints: Savepoints,
     victims: Victims,
     /// The cost of the current write so far.
     cost: WriteCost,
+}
+
+/// Events that the machine reports once the batch is stored.
+#[derive(Default)]
+pub(super) struct AccessEvents {
+    /// Tenants of which a credential may have lost access.
+    pub(super) changed: BTreeSet<TenantId>,
+    /// New audit entries, each with its tenant's name.
+    pub(super) audited: Vec<(String, AuditEntry)>,
 }
 
 /// An undo record for state other than rows.
@@ -73,6 +84,7 @@ pub(super) struct FinishedBatch {
     pub(super) writes: Vec<RowWrite>,
     pub(super) changes: Vec<Change>,
     pub(super) deleted_tenants: Vec<TenantId>,
+    pub(super) access: AccessEvents,
 }
 
 impl Batch {
@@ -85,6 +97,7 @@ impl Batch {
             touched: (0, 0),
             changes: Vec::new(),
             deleted_tenants: Vec::new(),
+            access: AccessEvents::default(),
             savepoints: Savepoints::default(),
             victims: Victims::default(),
             cost: WriteCost::default(),
@@ -109,6 +122,15 @@ impl Batch {
     pub(super) fn next_revision(&mut self) -> u64 {
         self.tables.revision += 1;
         self.tables.revision
+    }
+
+    pub(super) fn access_changed(&mut self, tenant: TenantId) {
+        self.access.changed.insert(tenant);
+    }
+
+    pub(super) fn audited(&mut self, tenant: TenantId, entry: AuditEntry) {
+        let name = self.tables.tenants.by_id(tenant).map(|tenant| tenant.name.clone());
+        self.access.audited.push((name.unwrap_or_default(), entry));
     }
 
     pub(super) fn usage(&self, tenant: TenantId) -> Usage {
@@ -143,6 +165,7 @@ impl Batch {
             writes: self.rows.into_batch(),
             changes: self.changes,
             deleted_tenants: self.deleted_tenants,
+            access: self.access,
         }
     }
 }

@@ -107,6 +107,9 @@ pub trait ChangeSink: Send {
     /// Commits the prepared changes up to `revision`, which the store has reached. Those prepared beyond it were not applied.
     fn commit(&mut self, revision: u64);
 
+    /// Wakes the tenant's subscribers, so that they check their access against the latest view.
+    fn wake_subscribers(&mut self, tenant: TenantId);
+
     /// Restarts at this revision and time after the whole state was replaced. The changes that led to the new state are unknown.
     fn reset(&mut self, revision: u64, time_ms: u64);
 

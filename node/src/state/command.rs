@@ -8,6 +8,7 @@ use kvfleet_api::{access as api, admin::Settings, tenant::TenantConfig};
 
 use super::{
     access::TenantAccess,
+    accounts::{self, AccountCommand},
     batch::Batch,
     codec::{
         DecodeError, fields,
@@ -114,6 +115,10 @@ pub enum Command {
         config: TenantConfig,
         access: Box<TenantAccess>,
     },
+    /// Changes a tenant's tokens, users or sessions.
+    Account(Box<AccountCommand>),
+    /// Removes a tenant's expired tokens and sessions. Proposed by the leader.
+    SweepAccounts { tenant: TenantId },
 }
 
 impl Command {
@@ -121,7 +126,7 @@ impl Command {
     pub fn level(&self) -> Level {
         match self {
             Command::Write(write) => write.level(),
-            Command::PutTenantAccess { .. } => Level::ACCESS,
+            Command::PutTenantAccess { .. } | Command::Account(_) | Command::SweepAccounts { .. } => Level::ACCESS,
             Command::DeleteRange { .. } | Command::ReapRange { .. } | Command::ReapTombstones { .. } => Level::FULL_API,
             Command::PutTenant { config, .. } if config.previous_credential_issued_at.is_some() => Level::SHARDS,
             Command::PutTenant { config, .. } => tenants::commands::level(&config.limits),
@@ -154,6 +159,8 @@ choice!("command", Command {
     13 = ReapTombstones { 1 = tenant, 2 = keys, 3 = until_ms, 4 = next_ms },
     14 = Converted(command),
     15 = PutTenantAccess { 1 = name, 2 = config, 3 = access },
+    16 = Account(command),
+    17 = SweepAccounts { 1 = tenant },
 });
 
 impl Command {
@@ -243,6 +250,8 @@ impl Command {
                 until_ms,
                 next_ms,
             } => maintenance::tombstones::reap(batch, tenant, keys, until_ms, next_ms)?,
+            Command::Account(command) => accounts::commands::apply(batch, *command)?,
+            Command::SweepAccounts { tenant } => accounts::commands::sweep(batch, tenant)?,
             Command::Converted(command) => {
                 batch.count_all_expired()?;
                 match *command {

@@ -1,5 +1,5 @@
-//! An incremental digest of records, tenants, idempotency records and tombstones. Members that have applied the same entries have the same
-//! digest; `checkpoint` describes where they compare it.
+//! An incremental digest of records, tenants, idempotency records, tombstones and accounts. Members that have applied the same entries have
+//! the same digest; `checkpoint` describes where they compare it.
 //!
 //! The digest is the sum of one hash per row. Replacing a row subtracts the old hash and adds the new one, so a batch costs two hashes per
 //! record and reads no other rows. A full scan must produce the same sum, which is how a member detects corrupted rows.
@@ -15,7 +15,13 @@ use super::codec::{DecodeError, fields};
 use crate::storage::{Direction, KeyRange, Keyspace, Reader, StoreError};
 
 /// All other state is derived from these keyspaces or is included in each checkpoint directly.
-const COVERED_KEYSPACES: [Keyspace; 4] = [Keyspace::Tenants, Keyspace::Records, Keyspace::Requests, Keyspace::Tombstones];
+const COVERED_KEYSPACES: [Keyspace; 5] = [
+    Keyspace::Tenants,
+    Keyspace::Records,
+    Keyspace::Requests,
+    Keyspace::Tombstones,
+    Keyspace::Accounts,
+];
 
 /// The sum of the hashes of all covered rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

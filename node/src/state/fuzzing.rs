@@ -6,6 +6,8 @@ use bytes::Bytes;
 use kvfleet_api::admin::SettingsStatus;
 use kvfleet_identity::ClusterId;
 
+use super::accounts::rows::{AccountSummary, UserRow};
+use super::accounts::{self, AuditEntry, Token};
 use super::codec::entry::{self, Proposals};
 use super::codec::fields::{self, Message};
 use super::command::Proposal;
@@ -44,6 +46,10 @@ fn row(bytes: &[u8]) {
     message::<Header>(&bytes);
     message::<Tenant>(&bytes);
     message::<RangeDelete>(&bytes);
+    message::<AccountSummary>(&bytes);
+    message::<Token>(&bytes);
+    message::<UserRow>(&bytes);
+    message::<AuditEntry>(&bytes);
     message::<Response>(&bytes);
     message::<SettingsStatus>(&bytes);
     message::<(EntryId, Bytes)>(&bytes);
@@ -72,6 +78,12 @@ fn row_key(bytes: &[u8]) {
     }
     if let Ok((clock, tenant, list)) = keys::parse_deleted_list(bytes) {
         assert_eq!(keys::deleted_list(clock, tenant, list), bytes);
+    }
+    if let Ok((tenant, expires, id)) = accounts::keys::parse_token_expiry(bytes) {
+        assert_eq!(accounts::keys::token_expiry(tenant, expires, id), bytes);
+    }
+    if let Ok(tenant) = accounts::keys::parse_summary(bytes) {
+        assert_eq!(accounts::keys::summary(tenant), bytes);
     }
     let _ = (
         keys::parse_tenant(bytes),

@@ -15,7 +15,7 @@
 //!           "level"                                    feature level; absent at the first level
 //!           "settings"                                 settings and their revision
 //!           "tokens"                                   join tokens: number, member, expiry
-//!           "digest"                                   sum of the row hashes of tenants, records, requests and tombstones
+//!           "digest"                                   sum of the row hashes of tenants, records, requests, tombstones and accounts
 //! tenants   'c' tenant:u32                             name, state, configuration
 //!           'g' tenant:u32                             raw: reap cursor of a deleted tenant. A key of keyspace records that no row
 //!                                                      precedes, or tenant, 0xff and a request id once only requests remain
@@ -31,6 +31,7 @@
 //! tombstones
 //!           'k' tenant:u32 key:UTF-8                   timestamp of a removed record, and creation time of the tombstone
 //!           'w' tenant:u32 since_ms:u64 key:UTF-8      empty: index of a tenant's tombstones by age
+//! accounts  see `accounts::keys`
 //! ```
 
 use std::ops::Bound;
@@ -82,7 +83,7 @@ pub fn range_delete(tenant: TenantId, revision: u64) -> Vec<u8> {
     [tagged(RANGE_DELETE, tenant).as_slice(), &revision.to_be_bytes()].concat()
 }
 
-fn tagged(tag: u8, tenant: TenantId) -> Vec<u8> {
+pub(super) fn tagged(tag: u8, tenant: TenantId) -> Vec<u8> {
     [&[tag], tenant.0.to_be_bytes().as_slice()].concat()
 }
 
@@ -96,11 +97,11 @@ pub enum TenantRow {
 }
 
 /// Converts a parse failure into a corruption error.
-fn or_damaged<T>(keyspace: Keyspace, parsed: Option<T>) -> Result<T, StoreError> {
+pub(super) fn or_damaged<T>(keyspace: Keyspace, parsed: Option<T>) -> Result<T, StoreError> {
     parsed.ok_or_else(|| StoreError::damaged(keyspace, "unknown key"))
 }
 
-fn tenant_id(key: &[u8]) -> Option<TenantId> {
+pub(super) fn tenant_id(key: &[u8]) -> Option<TenantId> {
     Some(TenantId(u32::from_be_bytes(key.try_into().ok()?)))
 }
 

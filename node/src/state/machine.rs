@@ -9,7 +9,7 @@ use std::{collections::VecDeque, sync::Arc};
 use bytes::Bytes;
 
 use super::{
-    batch::Batch,
+    batch::{AccessEvents, Batch},
     change::{ChangeBatch, ChangeSink},
     command::Proposal,
     committed::{CommittedEntry, EntryBody},
@@ -207,7 +207,26 @@ impl<S: Store> Machine<S> {
             reader: self.store.reader(),
         });
         self.commit_changes();
+        self.report(finished.access);
         Ok(responses)
+    }
+
+    /// Wakes the feeds whose access may have ended, and logs the new audit entries.
+    fn report(&mut self, events: AccessEvents) {
+        if let Some(sink) = &mut self.sink {
+            events.changed.into_iter().for_each(|tenant| sink.wake_subscribers(tenant));
+        }
+        for (tenant, entry) in events.audited {
+            tracing::info!(
+                tenant,
+                revision = entry.revision,
+                actor = entry.actor,
+                action = entry.action,
+                object = entry.target,
+                trace_id = entry.trace_id,
+                "audit"
+            );
+        }
     }
 
     fn publish(&mut self, view: View) {

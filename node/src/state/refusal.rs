@@ -1,6 +1,6 @@
 //! The reasons for refusing a command. Every member reaches the same decision, and the proposer receives it.
 
-use super::{codec::numbered::choice, level::Level, record::Kind};
+use super::{accounts::AccountRefusal, codec::numbered::choice, level::Level, record::Kind};
 use crate::storage::StoreError;
 
 /// The reason why a command was refused. A refused command changes nothing.
@@ -123,6 +123,8 @@ pub enum Refusal {
         /// In bytes.
         limit: u64,
     },
+    /// An account command was refused.
+    Account(AccountRefusal),
 }
 
 impl Refusal {
@@ -170,6 +172,7 @@ choice!("refusal", Refusal {
     27 = StaleTimestamp { 1 = stored_ms },
     28 = TimestampInFuture { 1 = now_ms },
     29 = TooManyTombstones { 1 = limit },
+    30 = Account(refusal),
 });
 
 /// An error that aborts a command.
@@ -184,6 +187,12 @@ pub(super) enum ApplyError {
 impl From<Refusal> for ApplyError {
     fn from(refusal: Refusal) -> Self {
         ApplyError::Refused(refusal)
+    }
+}
+
+impl From<AccountRefusal> for ApplyError {
+    fn from(refusal: AccountRefusal) -> Self {
+        ApplyError::Refused(Refusal::Account(refusal))
     }
 }
 

@@ -5,6 +5,7 @@ use kvfleet_api::{access::TenantReport, admin::SettingsStatus, tenant::TenantSta
 
 use super::{
     access::TenantAccess,
+    accounts::AccountOutcome,
     codec::{DecodeError, fields, numbered::choice},
     level::Level,
     operation::OpResponse,
@@ -59,6 +60,8 @@ pub enum Response {
         status: Box<TenantStatus>,
         access: Box<TenantAccess>,
     },
+    /// An account command was applied.
+    Account(AccountOutcome),
 }
 
 choice!("response", Response {
@@ -75,6 +78,7 @@ choice!("response", Response {
     11 = Otherwise { 1 = part, 2 = results },
     12 = RangeDeleted(deleted),
     13 = TenantWithAccess { 1 = status, 2 = access },
+    14 = Account(outcome),
 });
 
 /// A check or operation of a write, by zero-based index.

@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 use kvfleet_api::admin::{Settings, SettingsStatus};
 
 use super::{
+    accounts::table::AccountTable,
     change::ChangeCounts,
     checkpoint::{CHECKPOINT_INTERVAL, Checkpoint, Checkpoints},
     digest::Digest,
@@ -43,6 +44,7 @@ pub(super) struct Tables {
     /// Pending range deletes.
     pub(super) ranges: Arc<RangeDeletes>,
     pub(super) usage: UsageTable,
+    pub(super) accounts: AccountTable,
     /// No row of keyspace `ttl` precedes this key.
     pub(super) ttl_cursor: Vec<u8>,
     /// Number of rows of existing tenants that are counted as expired but not yet swept.
@@ -87,6 +89,7 @@ impl Tables {
             tenants: Arc::default(),
             ranges: Arc::default(),
             usage: UsageTable::default(),
+            accounts: AccountTable::load(reader)?,
             ttl_cursor: reader.get(Keyspace::Meta, keys::TTL_CURSOR)?.unwrap_or_default().to_vec(),
             expired: 0,
             ttl_counted: Vec::new(),

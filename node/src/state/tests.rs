@@ -1,5 +1,6 @@
 //! Tests of the state machine on a real fjall store, driven the way the Raft layer drives it.
 
+mod accounts;
 mod bounds;
 mod crash;
 mod disk_full;

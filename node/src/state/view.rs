@@ -4,6 +4,7 @@
 //! time could see a partial batch. A view prevents old rows from being freed, so hold it for one request only. Quorum checks belong to
 //! `raft`, and authorisation to `app`.
 
+mod accounts;
 pub(super) mod eviction;
 pub(super) mod expired;
 mod get_many;

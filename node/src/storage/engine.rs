@@ -131,6 +131,11 @@ impl Engine {
         self.keyspaces.get(keyspace).rotate_memtable().map(drop)
     }
 
+    /// Whether `keyspace` has ever had a table.
+    pub(super) fn has_flushed(&self, keyspace: Keyspace) -> bool {
+        self.keyspaces.get(keyspace).tree.current_version().id() > 0
+    }
+
     /// Whether a memtable of `keyspace` is queued or being flushed.
     pub(super) fn is_flushing(&self, keyspace: Keyspace) -> bool {
         self.keyspaces.get(keyspace).sealed_memtable_count() > 0

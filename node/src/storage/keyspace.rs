@@ -68,7 +68,7 @@ keyspaces! {
     /// Singleton rows such as the applied log id, the revision and the clock. Written in every batch.
     Meta, 0, "meta", DEFAULTS;
     /// Tenant configurations, and tombstones of deleted tenants. Rarely written.
-    Tenants, 1, "tenants", KeyspaceOptions { memtable_bytes: 4 << 20, ..DEFAULTS };
+    Tenants, 1, "tenants", KeyspaceOptions { memtable_bytes: 3 << 20, ..DEFAULTS };
     /// Counters per tenant.
     Usage, 2, "usage", KeyspaceOptions { memtable_bytes: 6 << 20, ..DEFAULTS };
     /// Records, except for their large values. Receives most of the writes.
@@ -83,6 +83,8 @@ keyspaces! {
     Requests, 7, "requests", KeyspaceOptions { memtable_bytes: 4 << 20, blob_threshold: Some(4 << 10), ..DEFAULTS };
     /// Tombstones of records that had a client timestamp. Empty in most stores.
     Tombstones, 8, "tombstones", KeyspaceOptions { memtable_bytes: 2 << 20, ..DEFAULTS };
+    /// Tokens, users with their sessions, and audit trails. Empty below feature level 5.
+    Accounts, 9, "accounts", KeyspaceOptions { memtable_bytes: 1 << 20, ..DEFAULTS };
 }
 
 impl Keyspace {
@@ -141,6 +143,7 @@ mod tests {
             (6, "elements"),
             (7, "requests"),
             (8, "tombstones"),
+            (9, "accounts"),
         ];
         assert_eq!(list, golden);
         assert!(list.is_sorted_by_key(|(code, _)| *code));
@@ -148,6 +151,6 @@ mod tests {
             assert_eq!(keyspace as usize, index);
             assert_eq!(Keyspace::from_code(keyspace.code()), Some(keyspace));
         }
-        assert_eq!(Keyspace::from_code(9), None);
+        assert_eq!(Keyspace::from_code(10), None);
     }
 }

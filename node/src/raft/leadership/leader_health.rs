@@ -33,7 +33,7 @@ use crate::{
         engine::{encoding::ProposeAttempt, state_machine::progress::ApplyProgress},
         error::ProposeError,
     },
-    state::{Command, Operation, View},
+    state::{Command, Operation, View, accounts::AccountChange},
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -289,7 +289,10 @@ fn grows(command: &Command, view: &View) -> bool {
     match command {
         Command::Write(write) => write.all_operations().any(Operation::may_grow),
         Command::PutTenant { name, .. } | Command::PutTenantAccess { name, .. } => view.tenant(name).is_none(),
+        // Sessions are bounded per user, and a user needs one to revoke a credential or to delete records.
+        Command::Account(account) => matches!(account.change, AccountChange::CreateToken(_) | AccountChange::CreateUser(_)),
         Command::Sweep { .. }
+        | Command::SweepAccounts { .. }
         | Command::SweepTenant { .. }
         | Command::Reap { .. }
         | Command::DeleteRange { .. }

@@ -1,5 +1,5 @@
-//! The leader's garbage collection. Sweeps expired records, reaps range deletes, old tombstones and deleted tenants, and shrinks caches
-//! whose quota was lowered.
+//! The leader's garbage collection. Sweeps expired records, tokens and sessions, reaps range deletes, old tombstones and deleted tenants,
+//! and shrinks caches whose quota was lowered.
 //!
 //! The work is proposed as ordinary commands: a bounded amount per log entry, one entry at a time, and idle for half of the time.
 
@@ -43,6 +43,8 @@ enum Task {
     ReapTombstones(TenantId),
     /// This cache's records above a lowered quota.
     Shrink(TenantId),
+    /// This tenant's expired tokens and sessions.
+    SweepAccounts(TenantId),
 }
 
 impl Task {
@@ -53,6 +55,7 @@ impl Task {
         match self {
             Task::Sweep => Some(Command::Sweep { limit }),
             Task::Reap => Some(Command::Reap { limit }),
+            Task::SweepAccounts(tenant) => Some(Command::SweepAccounts { tenant }),
             Task::ReapRange(tenant) => {
                 let view = Arc::clone(view);
                 let scan = runtime::blocking(move || view.hidden_keys(tenant, None, limit.rows as usize));
@@ -81,6 +84,8 @@ struct Scheduler {
     tombstones_last: (Option<TenantId>, bool),
     /// The cache that was shrunk last, and whether that was the most recent task other than a sweep.
     shrunk_last: (Option<TenantId>, bool),
+    /// Whether the most recent task other than a sweep of records was a sweep of accounts.
+    accounts_last: bool,
     /// The earliest time of the next sweep.
     sweep_at: Instant,
 }
@@ -92,6 +97,7 @@ impl Scheduler {
             reaped_last: None,
             tombstones_last: (None, false),
             shrunk_last: (None, false),
+            accounts_last: false,
             sweep_at: Instant::now(),
         }
     }
@@ -121,7 +127,13 @@ impl Scheduler {
         };
         let (last, was_last) = self.shrunk_last;
         let caches = || view.shrink_due(last).map(Task::Shrink);
-        if was_last { rows().or_else(caches) } else { caches().or_else(rows) }
+        let data = || if was_last { rows().or_else(caches) } else { caches().or_else(rows) };
+        let accounts = || view.sweep_accounts_due(now_ms).map(Task::SweepAccounts);
+        if self.accounts_last {
+            data().or_else(accounts)
+        } else {
+            accounts().or_else(data)
+        }
     }
 
     /// The time to sleep when there is nothing to do and no sweep is needed within `interval`.
@@ -137,12 +149,16 @@ impl Scheduler {
     fn done(&mut self, task: Task, more: bool) {
         self.swept_last = task == Task::Sweep;
         if task != Task::Sweep {
+            self.accounts_last = matches!(task, Task::SweepAccounts(_));
+        }
+        if !matches!(task, Task::Sweep | Task::SweepAccounts(_)) {
             self.shrunk_last.1 = matches!(task, Task::Shrink(_));
         }
-        if !matches!(task, Task::Sweep | Task::Shrink(_)) {
+        if !matches!(task, Task::Sweep | Task::SweepAccounts(_) | Task::Shrink(_)) {
             self.tombstones_last.1 = matches!(task, Task::ReapTombstones(_));
         }
         match task {
+            Task::SweepAccounts(_) => {}
             Task::Sweep if more => {}
             Task::Sweep => self.sweep_at = Instant::now() + MIN_INTERVAL,
             Task::Reap => self.reaped_last = None,

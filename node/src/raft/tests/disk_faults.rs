@@ -16,12 +16,12 @@ use crate::{
 };
 
 impl TestCluster {
-    fn set_free_space(&self, idx: usize, bytes: u64) {
+    pub(super) fn set_free_space(&self, idx: usize, bytes: u64) {
         self.transport(idx).disk_space().set_local_free(bytes);
     }
 
     /// Proposes until `accept` holds for the result. Members check their disks only ten times a second.
-    async fn propose_until(&self, idx: usize, command: Command, accept: impl Fn(&Result<Response, ProposeError>) -> bool) {
+    pub(super) async fn propose_until(&self, idx: usize, command: Command, accept: impl Fn(&Result<Response, ProposeError>) -> bool) {
         let limit = deadline();
         loop {
             let attempt_deadline = Instant::now() + Duration::from_secs(5);

@@ -68,7 +68,7 @@ impl ForwardBudget {
     }
 }
 
-/// The tenant to charge for a command.
+/// The tenant to charge for a command. Account commands have their own rate limit, so that data traffic cannot delay a revocation.
 pub(super) fn payer(command: &Command) -> Option<TenantId> {
     match command {
         Command::Write(write) => Some(write.tenant),
@@ -83,6 +83,8 @@ pub(super) fn payer(command: &Command) -> Option<TenantId> {
         | Command::RaiseLevel { .. }
         | Command::ReapTombstones { .. }
         | Command::Converted(_)
+        | Command::Account(_)
+        | Command::SweepAccounts { .. }
         | Command::SpendToken { .. } => None,
     }
 }

@@ -24,6 +24,19 @@ impl fmt::Debug for PasswordHash {
     }
 }
 
+/// Formats the id of a token, user or session as a hyphenated UUID.
+pub fn format_id(id: u128) -> String {
+    let part = |shift: u32, bits: u32| (id >> shift) & ((1 << bits) - 1);
+    format!(
+        "{:08x}-{:04x}-{:04x}-{:04x}-{:012x}",
+        part(96, 32),
+        part(80, 16),
+        part(64, 16),
+        part(48, 16),
+        part(0, 48)
+    )
+}
+
 /// Identifies the row of a token that a member issued.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CredentialId {

@@ -27,6 +27,7 @@ impl Batch {
     pub(crate) fn put_tenant(&mut self, tenant: Tenant) {
         let old = self.tables.tenants.by_id(tenant.id).map(|old| old.encode());
         self.replace_tenant_row(keys::tenant_config(tenant.id), old, Some(tenant.encode()));
+        self.access_changed(tenant.id);
         Arc::make_mut(&mut self.tables.tenants).insert(tenant);
     }
 
@@ -56,6 +57,7 @@ impl Batch {
         }
         Arc::make_mut(&mut self.tables.tenants).delete(id);
         self.deleted_tenants.push(id);
+        self.access_changed(id);
         self.tables.expired = self.tables.expired.saturating_sub(self.usage(id).expired);
         self.change_usage(id, |usage| {
             *usage = Usage {

@@ -70,7 +70,7 @@ impl Output<'_> {
         }
     }
 
-    fn put_slice(&mut self, slice: &[u8]) {
+    pub(crate) fn put_slice(&mut self, slice: &[u8]) {
         match &mut self.bytes {
             Some(bytes) => bytes.extend_from_slice(slice),
             None => self.len += slice.len(),

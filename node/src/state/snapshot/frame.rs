@@ -345,7 +345,7 @@ mod tests {
             (1, b"KVSN\0\x01", "snapshot format 1"),
             (1, b"KVSN\0\x03", "snapshot format 3"),
             (1, b"KVSN\0\x02", "is truncated"),
-            (2, b"\x09\0\0\0\0", "unknown section 9 from a newer release: upgrade this member"),
+            (2, b"\x63\0\0\0\0", "unknown section 99 from a newer release: upgrade this member"),
             (2, b"\x03\xff\xff\xff\xff", "is truncated"),
             (2, b"\x03\0\0\0\x01\0\x09\0\0\0\x09k", "longer than its frame"),
             (2, b"\x03\0\0\0\0left", "4 trailing bytes"),

@@ -3,9 +3,10 @@
 use kvfleet_api::tenant::{RateLimit, TenantConfig, TenantLimits, TenantState};
 
 use crate::state::access::TenantAccess;
+use crate::state::accounts;
 use crate::state::batch::Batch;
 use crate::state::level::Level;
-use crate::state::refusal::Refusal;
+use crate::state::refusal::{ApplyError, Refusal};
 use crate::state::response::Response;
 use crate::state::tenants::{Tenant, TenantId};
 
@@ -42,7 +43,13 @@ pub(crate) fn first_level_limits(limits: &TenantLimits) -> TenantLimits {
 }
 
 /// Creates the tenant or replaces its configuration, subject to [`check_supersedes`]. An identical configuration changes nothing.
-pub(crate) fn put(batch: &mut Batch, now_ms: u64, name: String, config: TenantConfig, access: TenantAccess) -> Result<Response, Refusal> {
+pub(crate) fn put(
+    batch: &mut Batch,
+    now_ms: u64,
+    name: String,
+    config: TenantConfig,
+    access: TenantAccess,
+) -> Result<Response, ApplyError> {
     let stored = batch.tables.tenants.by_name(&name).cloned();
     if let Some(stored) = &stored {
         check_supersedes(stored, &config)?;
@@ -65,9 +72,9 @@ pub(crate) fn put(batch: &mut Batch, now_ms: u64, name: String, config: TenantCo
     {
         return Ok(status_response(batch, stored.id));
     }
-    let id = stored.map_or_else(|| batch.next_tenant_id(), |stored| stored.id);
+    let id = stored.as_ref().map_or_else(|| batch.next_tenant_id(), |stored| stored.id);
     let revision = batch.next_revision();
-    batch.put_tenant(Tenant {
+    let tenant = Tenant {
         id,
         name,
         state: TenantState::Active,
@@ -75,7 +82,9 @@ pub(crate) fn put(batch: &mut Batch, now_ms: u64, name: String, config: TenantCo
         revision,
         credential_issued_at,
         access,
-    });
+    };
+    batch.put_tenant(tenant.clone());
+    accounts::commands::tenant_stored(batch, stored.as_deref(), &tenant)?;
     Ok(status_response(batch, id))
 }
 
@@ -123,15 +132,17 @@ pub(crate) fn release(batch: &mut Batch, name: &str, uid: &str) -> Result<Respon
     Ok(status_response(batch, stored.id))
 }
 
-/// Frees the name and hides the rows immediately; `Reap` removes them. The id is never reused, so the rows stay unreachable until then.
-pub(crate) fn delete(batch: &mut Batch, name: &str, uid: &str) -> Result<Response, Refusal> {
+/// Frees the name and removes the accounts. The other rows are hidden immediately; `Reap` removes them. The id is never reused, so they
+/// stay unreachable until then.
+pub(crate) fn delete(batch: &mut Batch, name: &str, uid: &str) -> Result<Response, ApplyError> {
     let Some(stored) = batch.tables.tenants.by_name(name).cloned() else {
         return Ok(Response::TenantDeleted { existed: false });
     };
     if stored.config.uid != uid {
-        return Err(Refusal::UidMismatch);
+        return Err(Refusal::UidMismatch.into());
     }
     batch.next_revision();
+    accounts::commands::tenant_deleted(batch, stored.id)?;
     batch.delete_tenant(stored.id);
     Ok(Response::TenantDeleted { existed: true })
 }

@@ -1,6 +1,8 @@
 //! Golden tests for the encoding of commands, responses, refusals and rows. These bytes are stored on disk and exchanged between members of
 //! different versions, so changing one requires a new format byte and a decoder for the old format.
 
+mod access;
+
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},
     tenant::{Access, TenantState, TenantStatus},
@@ -92,7 +94,7 @@ fn commands() -> Vec<(&'static str, Command)> {
         member: u64::MAX,
         expires_at_ms: TIME,
     };
-    vec![
+    let mut commands = vec![
         ("put", full_put(Ttl::Default, Condition::None, Kind::String)),
         ("put", full_put(Ttl::Never, Condition::Present, Kind::Json)),
         ("put", full_put(Ttl::For(1_000), Condition::Absent, Kind::Bytes)),
@@ -108,7 +110,9 @@ fn commands() -> Vec<(&'static str, Command)> {
         ("sweep tenant", sweep_tenant(TenantId(1), ["k", "é"], 300)),
         ("spend token", token),
         ("raise level", Command::RaiseLevel { level: Level(300) }),
-    ]
+    ];
+    commands.extend(access::commands());
+    commands
 }
 
 fn responses() -> Vec<(&'static str, Response)> {
@@ -129,7 +133,7 @@ fn responses() -> Vec<(&'static str, Response)> {
         field: "generation".to_owned(),
         stored: 38,
     };
-    vec![
+    let mut responses = vec![
         ("none", Response::None),
         ("put", written(300, true, Some(TIME))),
         ("put", written(1, false, None)),
@@ -142,7 +146,7 @@ fn responses() -> Vec<(&'static str, Response)> {
         ),
         ("not written", not_written(WritePart::Operation(0), Refusal::TtlTooShort)),
         ("swept", swept(1_000, true)),
-        ("tenant", Response::Tenant(Box::new(tenant))),
+        ("tenant", Response::Tenant(Box::new(tenant.clone()))),
         ("tenant gone", Response::TenantDeleted { existed: true }),
         ("settings", Response::Settings(Box::new(full_status()))),
         ("token spent", Response::TokenSpent { member: u64::MAX }),
@@ -163,7 +167,9 @@ fn responses() -> Vec<(&'static str, Response)> {
         ("refused", refused(Refusal::UidMismatch)),
         ("refused", refused(Refusal::LevelSkipped { level: Level(2) })),
         ("refused", refused(Refusal::TooManyOperations { limit: 39 })),
-    ]
+    ];
+    responses.extend(access::responses(Box::new(tenant)));
+    responses
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -294,7 +300,9 @@ fn unknown_field_is_skipped() {
 fn unknown_command_is_an_error() {
     let newer = |what| Err(DecodeError::Newer { what });
     let proposal = |command: &[u8]| Proposal::decode(&[&[2], field(2, command).as_slice()].concat().into());
-    assert_eq!(proposal(&field(15, b"later")), newer("command"));
+    // Field 99, empty.
+    let unknown = [0x9a, 0x06, 0];
+    assert_eq!(proposal(&unknown), newer("command"));
     assert_eq!(proposal(b""), newer("command"));
     // An unknown operation or condition fails the whole write: applying the rest would be a different write.
     let write = |operation: &[u8]| field(1, &[&[1 << 3, 1], field(4, operation).as_slice()].concat());
@@ -302,7 +310,7 @@ fn unknown_command_is_an_error() {
     let condition = [field(1, b"k"), field(2, &field(15, b""))].concat();
     assert_eq!(proposal(&write(&field(2, &condition))), newer("condition"));
     assert_eq!(
-        proposal(&field(15, b"later")).unwrap_err().to_string(),
+        proposal(&unknown).unwrap_err().to_string(),
         "unknown command from a newer release: upgrade this member"
     );
     assert_eq!(

@@ -76,7 +76,9 @@ impl Flusher {
         if now.saturating_duration_since(*self.evicting_since.get_or_insert(now)) >= JOURNAL_STUCK_AFTER {
             // fjall keeps a journal until each keyspace in it has a table with a sequence number at least as high. A compaction that
             // drops the newest rows of a keyspace lowers that number, and only another flush raises it.
-            engine.touch(&Keyspace::ALL)?;
+            // A keyspace that was never flushed is left alone: after a rollback, a release that does not know it would never flush it.
+            let flushed = Keyspace::ALL.into_iter().filter(|keyspace| engine.has_flushed(*keyspace));
+            engine.touch(&flushed.collect::<Vec<_>>())?;
             self.evicting_since = None;
         }
         Keyspace::ALL.into_iter().try_for_each(|keyspace| engine.flush(keyspace))

@@ -91,7 +91,7 @@ impl Namespace {
     pub fn await_settled(&self, cluster: &str, tenants: u32) -> Result<Duration> {
         wait::until_true("the level and the tenants in status", TIMEOUT, || {
             let object = self.json(&["get", "kvcluster", cluster])?;
-            Ok(object.pointer("/status/shards/0/level") == Some(&4.into()) && object.pointer("/status/tenants") == Some(&tenants.into()))
+            Ok(object.pointer("/status/shards/0/level") == Some(&5.into()) && object.pointer("/status/tenants") == Some(&tenants.into()))
         })
     }
 

@@ -5,14 +5,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use kvfleet_local_cluster::wait;
 use kvfleet_proof::{
-    fleet::{Binary, Disks, Fleet, FleetSpec},
+    fleet::{Binary, Disks, Fleet, FleetSpec, TENANT},
     harness,
     history::{KeyMode, Load, OpMix, Recorder, Workload},
     nemesis::Fault,
     rng::SeededRng,
 };
+
+/// Timeout for a change of the tenant's limits, including retries during an election.
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A fleet under load, and the state of its rolling upgrade.
 pub struct RollingGroup {
@@ -89,6 +93,7 @@ impl RollingGroup {
     pub async fn roll(&mut self, binary: &Binary, level: u32) -> Result<()> {
         for index in self.shuffled_members() {
             self.replace(index, binary).await?;
+            self.change_limits(index).await?;
             self.run_faults().await?;
             for member in 0..self.fleet.size() {
                 let found = self.fleet.report(member).await?.level;
@@ -99,6 +104,19 @@ impl RollingGroup {
             }
         }
         Ok(())
+    }
+
+    /// Changes a limit of the tenant through a member. From level 5 on that writes an audit entry. Below it both versions must write the
+    /// same rows, or their digests differ.
+    async fn change_limits(&self, index: usize) -> Result<()> {
+        let (admin, address) = (self.fleet.admin()?, self.fleet.admin_port(index));
+        wait::until(ADMIN_TIMEOUT, async || {
+            let mut config = admin.tenant(address, TENANT).await?.context("the tenant is missing")?.config;
+            config.limits.quota_keys -= 1;
+            admin.put_tenant(address, TENANT, &config).await?;
+            Ok(())
+        })
+        .await
     }
 
     /// Injects faults for a while, with a burst of writes to unique keys. Returns once all members are ready and have served requests.

@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use crate::state::{access::Permissions, tenants::TenantId};
+use crate::state::access::Permissions;
+use crate::state::tenants::TenantId;
 
 /// The SHA-256 of a token.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

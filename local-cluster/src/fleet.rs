@@ -200,6 +200,11 @@ impl Fleet {
         self.members.len()
     }
 
+    /// Returns the members' shared certificates, access settings and tokens.
+    pub fn group(&self) -> &GroupConfig {
+        &self.group
+    }
+
     pub fn log_dir(&self) -> String {
         self.directory.display().to_string()
     }

@@ -5,6 +5,7 @@
 //! route gives access to a tenant's records.
 
 mod access;
+mod access_report;
 mod context;
 mod epoch;
 mod failure;

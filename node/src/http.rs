@@ -1,4 +1,4 @@
-//! The data port: the REST API over HTTP/1.1.
+//! The data port: the REST API over HTTP/1.1, and with TLS also over HTTP/2.
 //!
 //! A handler parses strictly, has the caller authenticated by `auth` and admitted by `app`, calls `app` and maps the result. Storage,
 //! consensus and the rules about limits stay out of this layer.
@@ -23,4 +23,4 @@ pub use port::DataPort;
 #[cfg(any(test, fuzzing))]
 pub(crate) use request::fuzzing;
 pub(crate) use server::watchdog;
-pub use server::{Server, ServerAborter, serve, serve_with_members};
+pub use server::{PortTls, Server, ServerAborter, serve, serve_with_tls};

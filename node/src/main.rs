@@ -72,13 +72,17 @@ fn generate_certs(arguments: &CertificateArguments) -> ExitCode {
             eprintln!("kvnode: --cluster-id: {error}");
             return ExitCode::from(USAGE_EXIT_CODE);
         }
-        None => match data_dir::new_cluster_id() {
-            Ok(cluster) => cluster,
+        None => match certificates::existing_cluster(out).map(|found| found.map_or_else(data_dir::new_cluster_id, Ok)) {
+            Ok(Ok(cluster)) => cluster,
+            Ok(Err(error)) => return fail(&error),
             Err(error) => return fail(&error),
         },
     };
     match certificates::write(out, cluster, hosts) {
-        Ok(()) => {
+        Ok(written) => {
+            if !written.contains(&"ca.crt") {
+                eprintln!("kvnode: added {} to {}", written.join(", "), out.display());
+            }
             println!("{cluster}");
             ExitCode::SUCCESS
         }

@@ -5,6 +5,7 @@ pub mod banner;
 pub mod certificates;
 pub mod discovery;
 pub mod formation;
+mod grants;
 pub mod join_token;
 pub mod provision;
 pub mod signing;

@@ -7,9 +7,10 @@ use prometheus_client::registry::Registry;
 use tokio::{sync::Notify, time::Instant};
 
 use crate::{
+    auth::Authenticator,
     data_dir::{DataDir, MemberIdentity},
     log::Wal,
-    net::tls::TlsDirectory,
+    net::{data_tls::DataTls, tls::TlsDirectory},
     raft::Group,
     state::Views,
     telemetry::health::Health,
@@ -22,6 +23,8 @@ pub struct AdminContext {
     pub views: Views,
     pub log: Wal,
     pub tls: TlsDirectory,
+    pub auth: Authenticator,
+    pub data_tls: Arc<DataTls>,
     /// Notified when a rebuild request is on disk. The process then exits, and the next start performs the rebuild.
     pub rebuild_requested: Arc<Notify>,
     pub identity: MemberIdentity,

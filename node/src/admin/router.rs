@@ -11,7 +11,7 @@ use axum::{
 use kvfleet_api::path::admin as path;
 
 use super::{
-    access,
+    access, access_report,
     context::AdminContext,
     epoch::{self, EpochFence},
     failure, fenced, formation, members, membership, rebuild, settings, shard, stats, tenants,
@@ -40,6 +40,7 @@ pub fn router(member: AdminContext) -> Router {
         .route(path::TENANTS, get(tenants::list))
         .route(path::TENANT, get(tenants::read).put(tenants::put).delete(tenants::delete))
         .route(path::SETTINGS, get(settings::read).put(settings::put))
+        .route(path::ACCESS, get(access_report::read))
         .route(path::STATS, get(stats::read))
         .route(path::METRICS, get(scrape))
         .fallback(problem::route_not_found)

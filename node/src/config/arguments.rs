@@ -92,7 +92,7 @@ pub(super) struct SettingSpec {
 
 settings! {
     dev: "dev", "KVNODE_DEV", "dev", "BOOL", Some("false"), Some("false"),
-        "Run a single node with a tenant `demo`, and print an example curl command";
+        "Run a single node with a tenant `demo`, and print an example curl command and an admin token";
     cluster_id: "cluster-id", "KVNODE_CLUSTER_ID", "clusterId", "UUID", None, None,
         "ID of the cluster that this member belongs to. Required except in single-node mode";
     shard: "shard", "KVNODE_SHARD", "shard", "INDEX", Some("0"), Some("0"),
@@ -119,7 +119,11 @@ settings! {
         "Address at which other members reach the peer port. Defaults to this member's entry in --members, or else NAME with the port \
          of --peer-listen";
     tls_dir: "tls-dir", "KVNODE_TLS_DIR", "tlsDir", "DIR", None, None,
-        "Directory with ca.crt, tls.crt and tls.key for the peer and admin ports. Required in a cluster";
+        "Directory with ca.crt, tls.crt and tls.key for the peer and admin ports, and optionally access.json, data.crt, data.key and \
+         token.key for the data port. Required in a cluster";
+    tls_mode: "tls-mode", "KVNODE_TLS_MODE", "tlsMode", "MODE", None, None,
+        "Single-node mode only: TLS on the data port, Off, Optional or Required. It is stored in certs/access.json in the data directory, \
+         which starts with Off";
     token_keys: "token-keys", "KVNODE_TOKEN_KEYS", "tokenKeys", "FILE", None, None,
         "JWK set with the public keys that verify tokens. Required in a cluster";
     heartbeat_interval: "heartbeat-interval", "KVNODE_HEARTBEAT_INTERVAL", "heartbeatInterval", "DURATION", Some("75ms"), Some("75ms"),
@@ -177,7 +181,7 @@ settings! {
     signing_key: "signing-key", "KVNODE_SIGNING_KEY", "signingKey", "FILE", None, None,
         "Without Kubernetes: private key (Ed25519, PKCS #8 PEM) that signs the tokens for --tenants";
     credentials_dir: "credentials-dir", "KVNODE_CREDENTIALS_DIR", "credentialsDir", "DIR", None, None,
-        "Without Kubernetes: directory in which TENANT.token is written for each tenant of --tenants";
+        "Without Kubernetes: directory in which TENANT.token and TENANT.GRANT.token are written for the tenants of --tenants";
 }
 
 /// Appends a setting's defaults to its help text.
@@ -249,7 +253,7 @@ pub struct Arguments {
 /// Commands other than running a member.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub enum Subcommand {
-    /// Generate a certificate authority, certificates and a token signing key for a cluster without Kubernetes.
+    /// Generate the certificates and keys of a cluster without Kubernetes, or add the missing ones to its directory.
     Certs(CertificateArguments),
     /// Generate a single-use token that lets a new member join a group.
     JoinToken(JoinTokenArguments),
@@ -288,13 +292,13 @@ pub struct DumpLogArguments {
 
 #[derive(Args, Clone, Debug)]
 pub struct CertificateArguments {
-    /// Output directory, created if missing. The command fails if one of the files already exists.
+    /// Output directory, created if missing. No file is overwritten, and the command fails if none is missing.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
-    /// ID of the cluster. If not set, a new one is generated and printed.
+    /// ID of the cluster. If not set, the one in the directory or a new one is used. It is printed.
     #[arg(long, value_name = "UUID")]
     pub cluster_id: Option<String>,
-    /// Host name or IP address to include in the member certificate, for tools that verify it. May be repeated.
+    /// Host name or IP address to include in the certificates of the members and of the data port. May be repeated.
     #[arg(long = "host", value_name = "HOST", default_values = ["localhost", "127.0.0.1"])]
     pub hosts: Vec<String>,
 }

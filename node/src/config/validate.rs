@@ -4,6 +4,8 @@ mod network;
 mod storage;
 mod timing;
 
+use kvfleet_api::access::TlsMode;
+
 use self::{
     network::{addresses, check_ports, otlp},
     storage::{data_in_memory, is_memory, single_node_data},
@@ -36,6 +38,7 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
         peer_listen,
         peer_advertise,
         tls_dir,
+        tls_mode,
         token_keys,
         heartbeat_interval,
         election_timeout,
@@ -118,8 +121,12 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
             true => data_in_memory(data_dir)?,
             false => single_node_data(data_dir, dev, &name)?,
         };
-        (Mode::SingleNode { data }, None)
+        let tls = tls_mode.map(|raw| raw.parse(parse_tls_mode)).transpose()?;
+        (Mode::SingleNode { data, tls }, None)
     } else {
+        if let Some(raw) = tls_mode {
+            return Err(raw.invalid("requires single-node mode (`kvnode --dev`): in a cluster, set `tls` in the access.json of --tls-dir"));
+        }
         if in_memory {
             return Err(engine.invalid(
                 "requires single-node mode (`kvnode --dev`, or --name without cluster settings): in a cluster, use a directory in \
@@ -156,6 +163,15 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
         logging,
         otlp: otlp(otlp_endpoint, otlp_ca_file, otlp_headers_file)?,
     })
+}
+
+fn parse_tls_mode(text: &str) -> Result<TlsMode, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "off" => Ok(TlsMode::Off),
+        "optional" => Ok(TlsMode::Optional),
+        "required" => Ok(TlsMode::Required),
+        _ => Err("must be Off, Optional or Required".to_owned()),
+    }
 }
 
 fn parse_shard(text: &str) -> Result<u32, String> {

@@ -3,7 +3,10 @@
 use std::{path::PathBuf, time::Duration};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use kvfleet_api::token::{JOIN_AUDIENCE, JoinClaims};
+use kvfleet_api::{
+    access::TlsMode,
+    token::{JOIN_AUDIENCE, JoinClaims},
+};
 use kvfleet_identity::ClusterId;
 
 use crate::{logging::LoggingConfig, state::LevelSupport};
@@ -72,7 +75,11 @@ pub enum Mode {
         standalone: StandaloneConfig,
     },
     /// A single member that generates its own cluster id, certificates, signing key and demo tenant.
-    SingleNode { data: DataLocation },
+    SingleNode {
+        data: DataLocation,
+        /// The mode to store in its `access.json`. `None` keeps the stored one.
+        tls: Option<TlsMode>,
+    },
 }
 
 /// The location of a single node's data.

@@ -24,7 +24,7 @@ use super::{
     },
     response,
     route::{Resource, Route},
-    server::check_size,
+    server::{check_size, check_tls},
 };
 use crate::{
     protocol::problem::Failure,
@@ -147,6 +147,7 @@ fn strip_body(response: &mut Response) {
 
 /// Runs the checks that apply to every request head.
 fn check_head(ctx: &RequestContext) -> Result<(), Failure> {
+    check_tls(&ctx.head)?;
     check_size(&ctx.head)?;
     headers::check_write(&ctx.head.method, ctx.headers())
 }

@@ -1,15 +1,18 @@
-//! HTTP/1.1 server: accepts connections, passes their requests to a handler, and shuts down gracefully. `connections` decides which
-//! connection is shed when the port is full.
+//! HTTP server: accepts connections, passes their requests to a handler, and shuts down gracefully. `connections` decides which
+//! connection is shed when the port is full. This file serves HTTP/1; the data port also has `tls` and, over TLS, `http2`.
 //!
 //! It uses hyper directly instead of `axum::serve` for two reasons. A slow or silent client must not hold a connection indefinitely. And a
 //! draining member sends `Connection: close` with every response for some time before it closes the listener.
 
 mod head;
+mod http2;
 mod idle;
-mod member_tls;
+mod plain;
 mod request_body;
+mod shutdown;
 mod socket;
 mod streamed;
+mod tls;
 
 use std::{
     convert::Infallible,
@@ -25,7 +28,7 @@ use axum::{
     http::{HeaderValue, Request, StatusCode, Version, header},
     response::Response,
 };
-use futures::future::Either;
+use futures::future::{BoxFuture, Either};
 use hyper::{
     body::{Body as _, Incoming},
     server::conn::http1,
@@ -39,26 +42,22 @@ use tokio::{
 };
 
 pub(super) use head::check_size;
+use head::{HEAD_TIMEOUT, MAX_HEAD_BYTES};
 use idle::IdleTimer;
 pub(crate) use idle::watchdog;
+pub(super) use plain::check_tls;
 use request_body::BodyState;
+use shutdown::Shutdown;
 use socket::Socket;
 use streamed::StreamedBody;
+pub use tls::PortTls;
+use tls::{Peer, Protocols};
 
 use crate::{
     http::relay::Forwarded,
-    net::{
-        connections::{ConnectionActivity, ConnectionLimiter, ConnectionSlot, TrackedStream},
-        tls::TlsDirectory,
-    },
+    net::connections::{ConnectionActivity, ConnectionLimiter, ConnectionSlot, TrackedStream},
+    protocol::problem::Failure,
 };
-
-/// Time limit for a request head and for an idle connection: hyper has one timer for both. It exceeds the usual 60 s idle timeout of load
-/// balancers, so that they close first and the server does not race with a request.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
-
-/// The limit at which hyper itself stops reading a head: far above the limits that the handler checks.
-const MAX_HEAD_BYTES: usize = 128 << 10;
 
 /// Time for which a server that shuts down still drains a rejected body.
 const SHUTDOWN_DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -68,15 +67,6 @@ pub struct Server {
     closing: Arc<AtomicBool>,
     stop: Arc<watch::Sender<Shutdown>>,
     accept_task: tokio::task::JoinHandle<()>,
-}
-
-/// The requested kind of shutdown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Shutdown {
-    None,
-    /// Connections close after their current response.
-    Graceful,
-    Immediate,
 }
 
 /// Aborts a server's connections from a thread that must not block.
@@ -96,11 +86,11 @@ where
     A: Fn(Request<Body>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
-    serve_with_members(listener, limiter, None, handler)
+    serve_with_tls(listener, limiter, None, handler)
 }
 
-/// Like `serve`. With `tls`, a connection that starts with a TLS handshake comes from a member, and its requests are [`Forwarded`].
-pub fn serve_with_members<A, F>(listener: TcpListener, limiter: Arc<ConnectionLimiter>, tls: Option<TlsDirectory>, handler: A) -> Server
+/// Like `serve`. With `tls`, the port also accepts TLS: from clients as its mode allows, and from members, whose requests are [`Forwarded`].
+pub fn serve_with_tls<A, F>(listener: TcpListener, limiter: Arc<ConnectionLimiter>, tls: Option<Arc<PortTls>>, handler: A) -> Server
 where
     A: Fn(Request<Body>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
@@ -112,7 +102,7 @@ where
         loop {
             let (stream, _, slot) = tokio::select! {
                 biased;
-                _ = stopped.changed() => return,
+                () = Shutdown::Graceful.reached(&mut stopped) => return,
                 accepted = limiter.accept(&listener) => accepted,
             };
             let id = slot.id();
@@ -135,9 +125,10 @@ where
 }
 
 impl Server {
-    /// Makes every further response tell its client to reconnect. New connections are still accepted.
+    /// Makes every further response tell its client to reconnect, and sends GOAWAY on HTTP/2. New connections are still accepted.
     pub fn close_connections(&self) {
         self.closing.store(true, Ordering::Relaxed);
+        Shutdown::Announced.request(&self.stop);
     }
 
     /// Returns a handle for an emergency stop.
@@ -149,7 +140,7 @@ impl Server {
     pub async fn close(self) {
         self.close_connections();
         // The accept task and every connection hold a receiver.
-        self.stop.send_replace(Shutdown::Graceful);
+        Shutdown::Graceful.request(&self.stop);
         self.stop.closed().await;
     }
 }
@@ -157,13 +148,7 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         self.accept_task.abort();
-        self.stop.send_if_modified(|stop| {
-            let was_running = *stop == Shutdown::None;
-            if was_running {
-                *stop = Shutdown::Graceful;
-            }
-            was_running
-        });
+        Shutdown::Graceful.request(&self.stop);
     }
 }
 
@@ -219,7 +204,7 @@ impl ConnectionState {
 
 async fn serve_connection<A, F>(
     stream: TcpStream,
-    tls: Option<TlsDirectory>,
+    tls: Option<Arc<PortTls>>,
     handler: A,
     closing: Arc<AtomicBool>,
     mut stopped: watch::Receiver<Shutdown>,
@@ -232,32 +217,68 @@ async fn serve_connection<A, F>(
     if stream.set_nodelay(true).is_err() {
         return;
     }
-    let tls = match tls {
-        None => None,
-        Some(tls) => tokio::select! {
+    let is_tls = tls.is_some()
+        && tokio::select! {
             biased;
-            is_member = member_tls::starts_with_tls(&stream) => is_member.then_some(tls),
+            is_tls = tls::starts_with_tls(&stream) => is_tls,
             () = tokio::time::sleep(HEAD_TIMEOUT) => return,
-            () = wait_until(&mut stopped, |stop| stop != Shutdown::None) => return,
-        },
-    };
-    let stream = TrackedStream::new(stream, Arc::clone(slot.activity()));
-    let Some(tls) = tls else {
-        // A forwarded request was checked by the member that received it.
-        let checked = move |request: Request<Body>| match head::check(&request) {
-            Ok(()) => Either::Left(handler(request)),
-            Err(failure) => Either::Right(Box::pin(std::future::ready(head::error_response(failure)))),
+            () = Shutdown::Graceful.reached(&mut stopped) => return,
         };
-        return serve_requests(stream, checked, closing, stopped, slot).await;
+    let stream = TrackedStream::new(stream, Arc::clone(slot.activity()));
+    let plain = match tls {
+        // Boxed, so that the TLS state does not enlarge the future of every plain connection.
+        Some(tls) if is_tls => return Box::pin(serve_tls(stream, tls, handler, closing, stopped, slot)).await,
+        tls => tls.map(|tls| Arc::clone(&tls.plain)),
     };
-    let forwarded = move |mut request: Request<Body>| {
-        request.extensions_mut().insert(Forwarded);
-        handler(request)
+    let checked = move |request: Request<Body>| match (head::check(&request), &plain) {
+        (Ok(()), Some(plain)) => plain.handle(request, &handler),
+        (Ok(()), None) => Either::Left(handler(request)),
+        (Err(failure), _) => Either::Right(reject(failure)),
     };
-    // Boxed, so that the TLS state does not enlarge the future of every client connection.
-    if let Some(stream) = Box::pin(member_tls::accept(stream, &tls)).await {
-        Box::pin(serve_requests(stream, forwarded, closing, stopped, slot)).await;
-    }
+    serve_requests(stream, checked, closing, stopped, slot).await;
+}
+
+async fn serve_tls<A, F>(
+    stream: TrackedStream<TcpStream>,
+    tls: Arc<PortTls>,
+    handler: A,
+    closing: Arc<AtomicBool>,
+    mut stopped: watch::Receiver<Shutdown>,
+    slot: ConnectionSlot,
+) where
+    A: Fn(Request<Body>) -> F + Send + Sync + 'static,
+    F: Future<Output = Response> + Send + 'static,
+{
+    // A draining member would send GOAWAY before the first request, whereas HTTP/1.1 serves one.
+    let protocols = if closing.load(Ordering::Relaxed) {
+        Protocols::Http1
+    } else {
+        Protocols::Http1AndHttp2
+    };
+    let accepted = tokio::select! {
+        accepted = tls.accept(stream, protocols) => accepted,
+        () = Shutdown::Graceful.reached(&mut stopped) => return,
+    };
+    let (stream, is_member) = match accepted {
+        None => return,
+        Some((stream, Peer::Http2Client(_permit))) => return http2::serve(stream, handler, stopped, Arc::clone(slot.activity())).await,
+        Some((stream, Peer::Http1Client)) => (stream, false),
+        Some((stream, Peer::Member)) => (stream, true),
+    };
+    let checked = move |mut request: Request<Body>| {
+        if is_member {
+            // The member that received the request has checked its head.
+            request.extensions_mut().insert(Forwarded);
+        } else if let Err(failure) = head::check(&request) {
+            return Either::Right(reject(failure));
+        }
+        Either::Left(handler(request))
+    };
+    serve_requests(stream, checked, closing, stopped, slot).await;
+}
+
+fn reject(failure: Failure) -> BoxFuture<'static, Response> {
+    Box::pin(std::future::ready(head::error_response(failure)))
 }
 
 async fn serve_requests<S, A, F>(
@@ -304,11 +325,11 @@ async fn serve_requests<S, A, F>(
     tokio::select! {
         _ = &mut conn => {}
         () = watchdog(slot.activity()) => return,
-        () = wait_until(&mut stopped, |stop| stop != Shutdown::None) => {
+        () = Shutdown::Graceful.reached(&mut stopped) => {
             std::pin::Pin::new(&mut conn).graceful_shutdown();
             tokio::select! {
                 _ = &mut conn => {}
-                () = wait_aborted(&mut stopped) => return,
+                () = Shutdown::Immediate.reached(&mut stopped) => return,
             }
         }
     }
@@ -317,23 +338,12 @@ async fn serve_requests<S, A, F>(
         Box::pin(parts.io.into_inner().close(parts.read_buf))
     };
     let shutdown = async {
-        wait_until(&mut stopped, |stop| stop != Shutdown::None).await;
-        let _ = tokio::time::timeout(SHUTDOWN_DRAIN_TIMEOUT, wait_aborted(&mut stopped)).await;
+        Shutdown::Graceful.reached(&mut stopped).await;
+        let _ = tokio::time::timeout(SHUTDOWN_DRAIN_TIMEOUT, Shutdown::Immediate.reached(&mut stopped)).await;
     };
     tokio::select! {
         biased;
         () = closing => {}
         () = shutdown => {}
     }
-}
-
-async fn wait_aborted(stopped: &mut watch::Receiver<Shutdown>) {
-    if stopped.wait_for(|stop| *stop == Shutdown::Immediate).await.is_err() {
-        std::future::pending().await
-    }
-}
-
-/// Also returns if the server was dropped.
-async fn wait_until(stopped: &mut watch::Receiver<Shutdown>, predicate: impl Fn(Shutdown) -> bool) {
-    let _ = stopped.wait_for(|stop| predicate(*stop)).await;
 }

@@ -29,6 +29,7 @@ mod scans;
 mod server;
 mod shards;
 mod timestamps;
+mod tls_client;
 mod updates;
 
 use std::sync::Arc;

@@ -7,32 +7,47 @@ use kvfleet_identity::ClusterId;
 
 use super::{error::LifecycleError, process::Process};
 use crate::{
+    admin::AdminContext,
     app::App,
     auth::Authenticator,
     changefeed::Feeds,
     http::{
-        self, DataPort, Server,
+        self, DataPort, PortTls, Server,
         relay::{self, Relay},
     },
-    net::tls::TlsDirectory,
-    raft::Group,
+    net::data_tls::DataTls,
     runtime::descriptors::FdBudget,
-    state::Views,
 };
 
-/// Starts serving. The listener, its connections and all requests run on the tenant runtime.
-pub(super) fn open(
+/// Loads the files that control access to the data port. The tenant runtime keeps reloading them.
+pub(super) fn load_access(
     process: &Process,
     cluster: ClusterId,
     token_keys: &Path,
-    tls: TlsDirectory,
-    group: Group,
-    views: Views,
-    feeds: Feeds,
-) -> Result<(Server, Arc<Relay>), LifecycleError> {
+    tls_dir: &Path,
+) -> Result<(Authenticator, Arc<DataTls>), LifecycleError> {
+    let _entered = process.tenant_runtime.enter();
+    let auth = Authenticator::open(token_keys, tls_dir, cluster)?;
+    let settings = auth.clone();
+    let tls = DataTls::open(tls_dir, move || settings.tls_mode());
+    Ok((
+        auth,
+        tls.map_err(|error| LifecycleError::Failed(format!("cannot set up TLS: {error}")))?,
+    ))
+}
+
+/// Starts serving. The listener, its connections and all requests run on the tenant runtime.
+pub(super) fn open(process: &Process, member: &AdminContext, feeds: Feeds) -> Result<(Server, Arc<Relay>, Arc<PortTls>), LifecycleError> {
     let _entered = process.tenant_runtime.enter();
     let (listener, limiter) = (process.ports.data.listen()?, Arc::clone(&process.ports.data.limiter));
-    let auth = Authenticator::open(token_keys, tls.directory(), cluster)?;
+    let AdminContext {
+        group,
+        views,
+        tls,
+        auth,
+        data_tls,
+        ..
+    } = member.clone();
     let keys = auth.clone();
     group.set_token_verifier(Box::new(move |token| keys.verify_join_token(token)));
     let (shard, peer) = (process.config.shard, process.config.addresses.peer.as_ref());
@@ -48,5 +63,6 @@ pub(super) fn open(
         spans: process.spans.clone(),
     });
     let handler = move |request| Arc::clone(&port).handle(request);
-    Ok((http::serve_with_members(listener, limiter, tls, handler), relay))
+    let tls = PortTls::new(tls, data_tls);
+    Ok((http::serve_with_tls(listener, limiter, Some(Arc::clone(&tls)), handler), relay, tls))
 }

@@ -2,7 +2,7 @@
 //!
 //! 1. Transfer leadership to an up-to-date voter. Writes pause for one round trip instead of an election.
 //! 2. Fail `/readyz`, so that load balancers stop sending requests. Close the change feeds, so that clients resume on another member.
-//! 3. Keep serving for `drainDelay` as a forwarding follower, with `Connection: close` on every response.
+//! 3. Keep serving for `drainDelay` as a forwarding follower, with `Connection: close` on every response and GOAWAY on HTTP/2.
 //! 4. Close the data port and wait for in-flight requests.
 //! 5. Close the group, the log and the store, and release the data directory.
 //!

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{disk_monitor::DiskSpace, disk_usage::DiskUsage};
 use crate::{
     admin::AdminContext,
-    http::relay::Relay,
+    http::{PortTls, relay::Relay},
     peer::Transport,
     storage::FlushMonitor,
     telemetry::metrics::{MemberMetrics, MetricSample, components},
@@ -18,7 +18,7 @@ pub(super) fn register(
     disk: DiskSpace,
     usage: DiskUsage,
     flushes: FlushMonitor,
-    relay: Arc<Relay>,
+    (relay, port_tls): (Arc<Relay>, Arc<PortTls>),
 ) {
     // Capture only parts of the member. It holds the registry, so capturing all of it would create a reference cycle.
     let (health, group, views, log) = (
@@ -37,6 +37,7 @@ pub(super) fn register(
         metrics.extend(components::storage(flushes.stats()));
         metrics.extend(components::peers(transport.traffic(), transport.refused_hellos()));
         metrics.extend(relay.metrics());
+        metrics.extend(port_tls.metrics());
         metrics
     });
 }

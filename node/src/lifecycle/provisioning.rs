@@ -17,7 +17,7 @@ use crate::{
 /// Tenants to configure, and the means to issue their tokens.
 pub(super) struct Provisioning {
     pub(super) tenants: Vec<TenantSpec>,
-    /// The signing key and the directory for tokens. Without a directory, the token is printed in the welcome message.
+    /// The signing key and the directory for tokens. Without a directory, the tokens are printed in the welcome message.
     pub(super) credentials: Option<(Signer, Option<PathBuf>)>,
 }
 
@@ -38,10 +38,13 @@ pub(super) fn load(mode: &Mode, data_dir: &DataDir) -> Result<(PathBuf, PathBuf,
             };
             Ok((tls_dir.clone(), token_keys.clone(), Provisioning { tenants, credentials }))
         }
-        Mode::SingleNode { .. } => {
+        Mode::SingleNode { tls, .. } => {
             let certificates = certificates::ensure_in_data_dir(data_dir.path(), data_dir.identity().cluster)?;
+            if let Some(mode) = tls {
+                certificates::set_tls_mode(&certificates, *mode)?;
+            }
             let provisioning = Provisioning {
-                tenants: vec![TenantSpec::with_defaults(banner::DEMO_TENANT)],
+                tenants: vec![banner::demo_tenant()],
                 credentials: Some((signing::read(&certificates.join("jwt.pem"))?, None)),
             };
             Ok((certificates.clone(), certificates.join("jwks.json"), provisioning))

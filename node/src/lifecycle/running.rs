@@ -8,8 +8,13 @@ use super::{error::LifecycleError, open_member::OpenMember, removed, signals::Si
 use crate::{
     config::{LogLevel, Mode},
     logging::LevelHandle,
-    standalone::{banner::Banner, provision},
-    state::Views,
+    standalone::{
+        banner::Banner,
+        certificates,
+        provision::{self, Credential},
+        tenants::TenantSpec,
+    },
+    state::{Level, Views},
 };
 
 /// Maximum wait for this member to apply the tenant configurations that it proposed.
@@ -61,74 +66,104 @@ async fn sync_log_level(views: &Views, level: &LevelHandle, configured: LogLevel
 
 /// Waits for the feature level, configures the tenants, writes their tokens and then allows readiness. Never resolves.
 async fn provision_tenants(open: &OpenMember<'_>) -> std::convert::Infallible {
-    let (cluster, group) = (open.data_dir.identity().cluster, &open.member.group);
+    let (group, views) = (&open.member.group, &open.member.views);
     let may_have_operator = matches!(&open.process.config.mode, Mode::Cluster { standalone, .. } if standalone.members.is_empty());
     if !may_have_operator {
         group.expect_no_settings();
     }
     group.level_settled().await;
-    let (mut incomplete, mut revision, mut printed_token) = (Vec::new(), 0, None);
-    for tenant in &open.provisioning.tenants {
-        let status = match provision::put(group, tenant).await {
-            Ok(status) => status,
-            Err(error) => {
-                tracing::error!(
-                    tenant = tenant.name,
-                    error = &error as &dyn std::error::Error,
-                    "failed to configure the tenant"
-                );
-                continue;
-            }
-        };
-        tracing::info!(tenant = status.name, revision = status.revision, "configured the tenant");
-        revision = status.revision.max(revision);
-        if status.config != tenant.config {
-            incomplete.push(tenant);
-        }
-        let Some((key, directory)) = &open.provisioning.credentials else {
-            continue;
-        };
-        let token = provision::token(key, cluster, open.process.config.shard, &status);
-        match directory {
-            Some(directory) => {
-                if let Err(error) = provision::write_token(directory, &status.name, &token) {
-                    tracing::error!(
-                        tenant = status.name,
-                        error = &error as &dyn std::error::Error,
-                        "failed to write the tenant's token"
-                    );
-                }
-            }
-            None => printed_token = Some(token),
-        }
-    }
+    let mut level = views.peek().level();
+    let mut outcome = apply_tenants(open, open.provisioning.tenants.iter().collect()).await;
     // A follower applies the entry after the leader has responded. A timeout is harmless: a lagging member is not ready anyway.
-    let _ = group.wait_revision(revision, tokio::time::Instant::now() + APPLY_TIMEOUT).await;
+    let _ = group
+        .wait_revision(outcome.revision, tokio::time::Instant::now() + APPLY_TIMEOUT)
+        .await;
     open.process.health.set_provisioned();
-    if let Some(token) = printed_token {
-        print_welcome(open, &token);
-    }
-    // These tenants have limits that need a higher feature level than the group is held at.
-    for tenant in incomplete {
-        if let Err(error) = provision::put_with_all_limits(group, &open.member.views, tenant).await {
-            tracing::error!(
-                tenant = tenant.name,
-                error = &error as &dyn std::error::Error,
-                "failed to apply all limits of the tenant"
-            );
+    print_welcome(open, &outcome.unwritten);
+    let mut applied = views.subscribe();
+    while !outcome.incomplete.is_empty() {
+        if views.peek().level() > level {
+            level = views.peek().level();
+            outcome = apply_tenants(open, outcome.incomplete).await;
+        } else if applied.changed().await.is_err() {
+            // The member is shutting down.
+            break;
         }
     }
     std::future::pending().await
 }
 
-fn print_welcome(open: &OpenMember<'_>, token: &str) {
+#[derive(Default)]
+struct Provisioned<'a> {
+    /// The tenants with limits or grants that need a higher feature level.
+    incomplete: Vec<&'a TenantSpec>,
+    /// The newest revision of a configuration.
+    revision: u64,
+    /// The tokens of a single node, which has no directory for them.
+    unwritten: Vec<Credential>,
+}
+
+/// Configures the tenants as far as the feature level allows, and writes their tokens.
+async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) -> Provisioned<'a> {
+    let (cluster, shard) = (open.data_dir.identity().cluster, open.process.config.shard);
+    let mut outcome = Provisioned::default();
+    for spec in tenants {
+        let tenant = spec.name.as_str();
+        let report = match provision::put(&open.member.group, &open.member.views, spec).await {
+            Ok(report) => report,
+            Err(error) => {
+                tracing::error!(tenant, error = &error as &dyn std::error::Error, "failed to configure the tenant");
+                continue;
+            }
+        };
+        tracing::info!(tenant, revision = report.status.revision, "configured the tenant");
+        outcome.revision = report.status.revision.max(outcome.revision);
+        if report.access != spec.access {
+            tracing::warn!(
+                tenant,
+                needed = Level::ACCESS.0,
+                "the tenant's grants and credentials.token wait for a higher feature level; upgrade every member, and remove \
+                 --hold-level and --max-level"
+            );
+        }
+        if report.status.config != spec.config || report.access != spec.access {
+            outcome.incomplete.push(spec);
+        }
+        let Some((key, directory)) = &open.provisioning.credentials else {
+            continue;
+        };
+        let credentials = provision::credentials(key, cluster, shard, spec, &report);
+        let Some(directory) = directory else {
+            outcome.unwritten = credentials;
+            continue;
+        };
+        for credential in &credentials {
+            if let Err(error) = provision::write_token(directory, tenant, credential) {
+                tracing::error!(
+                    tenant,
+                    error = &error as &dyn std::error::Error,
+                    "failed to write the tenant's token"
+                );
+            }
+        }
+    }
+    outcome
+}
+
+/// Prints the banner of a single node. `credentials` are the demo tenant's own token and its admin token.
+fn print_welcome(open: &OpenMember<'_>, credentials: &[Credential]) {
     use std::io::Write;
+    let Some((own, grants)) = credentials.split_first() else { return };
     let ports = &open.process.ports;
+    let data_ca = open.data_dir.path().join("certs").join(certificates::DATA_CA);
     let welcome = Banner {
         data: ports.data.local,
         health: ports.health.local,
         metrics: ports.metrics.local,
-        token,
+        token: &own.token,
+        admin_token: grants.first().map(|admin| admin.token.as_str()),
+        tls: open.member.auth.tls_mode(),
+        data_ca: &std::path::absolute(&data_ca).unwrap_or(data_ca),
         data_dir: open.data_dir.path(),
         temporary: open.temp_dir.is_some(),
     };

@@ -49,9 +49,11 @@ pub(super) async fn open(process: &Process) -> Result<StartOutcome<'_>, Lifecycl
         Mode::Cluster { data_dir, cluster_id, .. } => (data_dir.clone(), Some(*cluster_id), None),
         Mode::SingleNode {
             data: DataLocation::Persistent(path),
+            ..
         } => (path.clone(), None, None),
         Mode::SingleNode {
             data: data @ (DataLocation::Temporary | DataLocation::InMemory),
+            ..
         } => {
             let created = if *data == DataLocation::InMemory {
                 TempDataDir::in_memory()
@@ -110,6 +112,7 @@ async fn open_locked(
     };
     rebuild::apply_pending(&data_dir, &log, &views, &self_address).await?;
     rebuild::check_fence(&tls_dir, &data_dir, &log)?;
+    let (auth, data_tls) = data_port::load_access(process, identity.cluster, &token_keys, &tls_dir)?;
     let transport = process.transport(identity.cluster, identity.member, &tls).await?;
     let settings = GroupSettings {
         cluster_id: identity.cluster,
@@ -132,9 +135,11 @@ async fn open_locked(
     group.set_fenced(crate::data_dir::load_fenced(data_dir.path()));
     let member = admin::AdminContext {
         group: group.clone(),
-        views: views.clone(),
+        views,
         log,
         tls: tls.clone(),
+        auth,
+        data_tls,
         rebuild_requested: Arc::default(),
         identity,
         name: config.name.as_str().into(),
@@ -151,8 +156,8 @@ async fn open_locked(
         transport.clone(),
     );
     let usage = DiskUsage::start(data_dir.path().to_owned()).map_err(LifecycleError::spawn_failed("the disk"))?;
-    let admin_port = admin_port::open(&ports.admin, tls.clone(), admin::router(member.clone()))?;
-    let (data_port, relay) = data_port::open(process, identity.cluster, &token_keys, tls, group.clone(), views, feeds.clone())?;
+    let admin_port = admin_port::open(&ports.admin, tls, admin::router(member.clone()))?;
+    let (data_port, relay, port_tls) = data_port::open(process, &member, feeds.clone())?;
     metrics::register(
         &process.member_metrics,
         &member,
@@ -160,7 +165,7 @@ async fn open_locked(
         disk.clone(),
         usage,
         flushes.clone(),
-        Arc::clone(&relay),
+        (Arc::clone(&relay), port_tls),
     );
     let disk_monitor = DiskMonitor::start(disk, group.clone(), config.disk_timeout, data_port.aborter());
     let disk_monitor = disk_monitor.map_err(LifecycleError::spawn_failed("the disk"))?;

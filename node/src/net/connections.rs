@@ -15,6 +15,7 @@ mod tracked_stream;
 use std::{io, os::fd::AsFd, time::Duration};
 
 pub use activity::ConnectionActivity;
+pub(crate) use activity::WRITE_TIMEOUT;
 pub(crate) use bind::bind;
 pub use limiter::{ConnectionLimiter, ConnectionSlot, ConnectionStats};
 pub(crate) use tracked_stream::TrackedStream;

@@ -15,6 +15,9 @@ use kvfleet_identity::{ClusterId, MaterialError, Role, TlsMaterial, fingerprint}
 use kvfleet_units::encoding::{self, EncodingError};
 use rustls::{ClientConfig, ServerConfig};
 
+/// The server name that a member sends in a handshake. The data port requires a member's certificate for it. No certificate has this name.
+pub const MEMBER_SERVER_NAME: &str = "member.kvfleet.invalid";
+
 const FILES: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
 
 /// An error loading a TLS directory.
@@ -75,10 +78,6 @@ impl TlsDirectory {
                 current,
             }),
         })
-    }
-
-    pub fn directory(&self) -> &Path {
-        &self.inner.directory
     }
 
     /// Returns the client configuration for a member's peer or admin port.

@@ -2,8 +2,19 @@
 
 use std::{net::SocketAddr, path::Path};
 
+use kvfleet_api::access::{Grant, Holder, Permissions, TlsMode};
+
+use super::tenants::TenantSpec;
+
 /// The name of a single node's only tenant.
-pub const DEMO_TENANT: &str = "demo";
+const DEMO_TENANT: &str = "demo";
+
+/// Returns a single node's only tenant. Its only grant is for the admin token.
+pub fn demo_tenant() -> TenantSpec {
+    let mut tenant = TenantSpec::with_defaults(DEMO_TENANT);
+    tenant.access.grants.push(Grant::new("admin", Holder::Token, Permissions::admin()));
+    tenant
+}
 
 pub struct Banner<'a> {
     /// The address of the data port.
@@ -12,22 +23,40 @@ pub struct Banner<'a> {
     pub metrics: SocketAddr,
     /// The demo tenant's token.
     pub token: &'a str,
+    /// `None` while the feature level is held.
+    pub admin_token: Option<&'a str>,
+    pub tls: TlsMode,
+    /// The file with which clients verify the data port.
+    pub data_ca: &'a Path,
     pub data_dir: &'a Path,
     /// Whether the data is deleted on exit.
     pub temporary: bool,
 }
 
 impl Banner<'_> {
-    /// Renders the banner. Exactly one line starts with `curl `.
+    /// Renders the banner. Programs parse it: exactly one line starts with `curl `, only that line contains `Bearer`, and the last line
+    /// ends with `Ctrl-C`.
     pub fn text(&self) -> String {
         let Banner { token, .. } = self;
-        let url = format!("http://{}/api/v1/tenants/{DEMO_TENANT}/keys/greeting", reachable(self.data));
+        let (address, data_ca) = (reachable(self.data), self.data_ca.display().to_string());
+        let trust = format!("--cacert '{}'", data_ca.replace('\'', r"'\''"));
+        let (scheme, options, tls) = match self.tls {
+            TlsMode::Off => ("http", String::new(), String::new()),
+            TlsMode::Optional => ("http", String::new(), format!("For TLS, use https://{address} with {trust}.\n")),
+            _ => ("https", format!("{trust} "), String::new()),
+        };
+        let url = format!("{scheme}://{address}/api/v1/tenants/{DEMO_TENANT}/keys/greeting");
+        let admin = self
+            .admin_token
+            .map(|token| format!("Admin token, which also manages tokens and users: {token}\n"));
+        let admin = admin.unwrap_or_default();
         let lifetime = if self.temporary { "gone when this process ends" } else { "kept" };
         format!(
             "kvnode is ready. Tenant `{DEMO_TENANT}`, data in {} ({lifetime}).\n\
              Write a key (paste this line into another terminal):\n\
-             curl -X PUT -H 'Authorization: Bearer {token}' -H 'Content-Type: text/plain' --data-binary 'hello' '{url}'\n\
+             curl -X PUT -H 'Authorization: Bearer {token}' -H 'Content-Type: text/plain' --data-binary 'hello' {options}'{url}'\n\
              Read it back with the same line, but without `-X PUT` and `--data-binary 'hello'`.\n\
+             {tls}{admin}\
              Health: http://{}/readyz   metrics: http://{}/metrics   end: Ctrl-C\n",
             self.data_dir.display(),
             reachable(self.health),
@@ -57,12 +86,17 @@ mod tests {
             health: address,
             metrics: address,
             token: "t.o.k",
+            admin_token: Some("a.d.m"),
+            tls: TlsMode::Off,
+            data_ca: Path::new("/tmp/x/certs/data-ca.crt"),
             data_dir: Path::new("/tmp/x"),
             temporary: true,
         };
         let text = banner.text();
         let lines: Vec<&str> = text.lines().filter(|line| line.starts_with("curl ")).collect();
         assert_eq!(lines.len(), 1, "{text}");
+        assert_eq!(text.matches("Bearer").count(), 1, "{text}");
+        assert!(text.contains(": a.d.m\n") && text.ends_with("Ctrl-C\n"), "{text}");
         assert!(
             lines[0].contains("Authorization: Bearer t.o.k") && lines[0].contains("'http://127.0.0.1:8080/"),
             "{text}"

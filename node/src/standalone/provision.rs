@@ -8,17 +8,19 @@ use std::{
     time::Duration,
 };
 
-use kvfleet_api::{tenant::TenantStatus, token::Claims};
+use kvfleet_api::access::{TenantAccess, TenantReport};
 use kvfleet_identity::{ClusterId, Signer};
 
 use super::tenants::TenantSpec;
 use crate::{
     raft::{Group, ProposeError},
-    state::{Command, Level, Response, Views, first_level_limits},
+    state::{Command, Views, first_level_limits},
 };
 
 /// Timeout of one proposal. It is retried while the group has no leader.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Avoids a busy loop when a group that is shutting down rejects requests immediately.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, thiserror::Error)]
 pub enum ProvisionError {
@@ -40,26 +42,28 @@ pub enum ProvisionError {
     },
 }
 
-/// Proposes the tenant until the group responds. A configuration that is already in effect changes nothing. If the group's feature level
-/// does not support all limits yet, those keep their defaults; see [`put_with_all_limits`].
+/// Proposes the tenant until the group responds. A configuration that is already in effect changes nothing. Grants and limits that the
+/// group's feature level does not support yet keep their defaults, which the returned report shows.
 ///
 /// # Errors
 /// Fails if the group rejects the tenant or this member stops.
-pub async fn put(group: &Group, spec: &TenantSpec) -> Result<TenantStatus, ProvisionError> {
-    let TenantSpec { name, config } = spec;
-    let mut config = config.clone();
+pub async fn put(group: &Group, views: &Views, spec: &TenantSpec) -> Result<TenantReport, ProvisionError> {
+    let (name, mut config, mut access) = (&spec.name, spec.config.clone(), spec.access.clone());
     loop {
-        let command = Command::PutTenant {
-            name: name.clone(),
-            config: config.clone(),
-        };
+        let command = Command::put_tenant(name.clone(), config.clone(), &access);
         match group.propose(command, tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await {
-            Ok(Response::Tenant(status)) => return Ok(*status),
-            Ok(other) => {
-                return Err(ProvisionError::Refused {
-                    name: name.clone(),
-                    reason: format!("{other:?}"),
-                });
+            Ok(response) => {
+                let reason = format!("{response:?}");
+                let name = name.clone();
+                return response.tenant_report().ok_or(ProvisionError::Refused { name, reason });
+            }
+            Err(ProposeError::NotYetSupported { level, .. }) if !access.is_default() => {
+                // A member that lags sees an old level, and must not remove grants that are in effect.
+                let barrier = group.read_barrier(tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await;
+                match barrier {
+                    Ok(_) if views.latest().level() == level => access = TenantAccess::default(),
+                    _ => tokio::time::sleep(RETRY_DELAY).await,
+                }
             }
             Err(ProposeError::NotYetSupported { .. }) if config.limits != first_level_limits(&config.limits) => {
                 config.limits = first_level_limits(&config.limits);
@@ -67,8 +71,7 @@ pub async fn put(group: &Group, spec: &TenantSpec) -> Result<TenantStatus, Provi
             // Retrying is safe, because the command is idempotent. `propose` has already waited for a leader.
             Err(error @ (ProposeError::NoLeader { .. } | ProposeError::Deadline { .. })) => {
                 tracing::info!(tenant = name, %error, "the tenant's configuration has not been accepted yet; trying again");
-                // Avoid a busy loop when a group that is shutting down rejects proposals immediately.
-                tokio::time::sleep(Duration::from_millis(100)).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             Err(source) => {
                 return Err(ProvisionError::Stopped {
@@ -80,37 +83,38 @@ pub async fn put(group: &Group, spec: &TenantSpec) -> Result<TenantStatus, Provi
     }
 }
 
-/// Waits until the feature level supports all limits, then applies the tenant. Rate limits are not enforced before that. Fails like
-/// [`put`].
-pub async fn put_with_all_limits(group: &Group, views: &Views, spec: &TenantSpec) -> Result<(), ProvisionError> {
-    let mut applied = views.subscribe();
-    while views.peek().level() < Level::FULL_API {
-        // The state machine has stopped, so the member is shutting down.
-        if applied.changed().await.is_err() {
-            return Ok(());
-        }
-    }
-    put(group, spec).await.map(drop)
+/// A signed token of a provisioned tenant.
+pub struct Credential {
+    /// The name of the grant, or `None` for the tenant's own token.
+    pub grant: Option<String>,
+    pub token: String,
 }
 
-/// Signs a read-write token for a provisioned tenant.
-pub fn token(signer: &Signer, cluster: ClusterId, shard: u32, status: &TenantStatus) -> String {
-    signer.sign(&Claims {
-        iss: cluster.to_string(),
-        sub: status.name.clone(),
-        tid: status.id,
-        scope: "read write".to_owned(),
-        r#gen: status.config.credential_generation,
-        iat: status.credential_issued_at,
-        exp: None,
-        shard,
-    })
+/// Signs the tokens that `spec` declares and that are in effect according to `report`.
+pub fn credentials(signer: &Signer, cluster: ClusterId, shard: u32, spec: &TenantSpec, report: &TenantReport) -> Vec<Credential> {
+    let cluster = cluster.to_string();
+    let own = report.own_claims(&cluster, shard).filter(|_| spec.access.own_token);
+    let own = own.map(|claims| Credential {
+        grant: None,
+        token: signer.sign(&claims),
+    });
+    let grants = spec.access.grants.iter().filter_map(|grant| {
+        Some(Credential {
+            token: signer.sign(&report.grant_claims(&cluster, shard, &grant.name)?),
+            grant: Some(grant.name.clone()),
+        })
+    });
+    own.into_iter().chain(grants).collect()
 }
 
-/// Writes `<tenant>.token` atomically, readable by the owner only.
-pub fn write_token(directory: &Path, name: &str, token: &str) -> Result<(), ProvisionError> {
-    let path = directory.join(format!("{name}.token"));
-    let temporary = directory.join(format!(".{name}.token.{}.tmp", std::process::id()));
+/// Writes `<tenant>.token` or `<tenant>.<grant>.token` atomically, readable by the owner only. A tenant's name has no dot, so the names
+/// cannot collide.
+pub fn write_token(directory: &Path, name: &str, Credential { grant, token }: &Credential) -> Result<(), ProvisionError> {
+    let file = match grant {
+        Some(grant) => format!("{name}.{grant}.token"),
+        None => format!("{name}.token"),
+    };
+    let (path, temporary) = (directory.join(&file), directory.join(format!(".{file}.{}.tmp", std::process::id())));
     let write = || -> std::io::Result<()> {
         fs::create_dir_all(directory)?;
         let mut file = OpenOptions::new()

@@ -10,14 +10,19 @@
 //!   ttl: {default: 24h, max: 720h}
 //!   access: ReadWrite
 //!   eviction: Reject
+//!   grants: [{name: ops, admin: true}]
 //! ```
 
 use std::path::{Path, PathBuf};
 
-use kvfleet_api::tenant::{Access, Eviction, RateLimit, TenantConfig, TenantLimits, bounds};
+use kvfleet_api::{
+    access::TenantAccess,
+    tenant::{Access, Eviction, RateLimit, TenantConfig, TenantLimits, bounds},
+};
 use kvfleet_units::{duration, encoding, quantity};
 use serde::Deserialize;
 
+use super::grants::{self, Credentials, GrantEntry};
 use crate::config::{Scalar, is_dns_label};
 
 /// The uid of all tenants from this file. It differs from that of any Tenant resource, so neither kind can take over the other's name.
@@ -45,6 +50,7 @@ pub struct TenantSpec {
     /// The name in URLs.
     pub name: String,
     pub config: TenantConfig,
+    pub access: TenantAccess,
 }
 
 impl TenantSpec {
@@ -62,6 +68,7 @@ impl TenantSpec {
         TenantSpec {
             name: name.to_owned(),
             config,
+            access: TenantAccess::default(),
         }
     }
 }
@@ -88,6 +95,10 @@ struct TenantEntry {
     access: Access,
     #[serde(default)]
     eviction: Eviction,
+    #[serde(default)]
+    credentials: Credentials,
+    #[serde(default)]
+    grants: Vec<GrantEntry>,
 }
 
 #[derive(Default, Deserialize)]
@@ -216,6 +227,7 @@ fn resolve(tenant: TenantEntry) -> Result<TenantSpec, String> {
     }
     let mut spec = TenantSpec::with_defaults(&name);
     spec.config.limits = limits;
+    spec.access = grants::resolve(&tenant.credentials, tenant.grants).map_err(|error| error.to_string())?;
     Ok(spec)
 }
 
@@ -255,6 +267,8 @@ fn parse_ttl(field: &str, raw: Option<Scalar>) -> Result<Option<u64>, String> {
 
 #[cfg(test)]
 mod tests {
+    use kvfleet_api::access::{Grant, Holder, Permissions, Rule};
+
     use super::*;
 
     #[test]
@@ -292,6 +306,53 @@ mod tests {
             eviction: Eviction::LeastRecentlyUsed,
         };
         assert_eq!(parse(text).expect("good")[0].config.limits, expected);
+    }
+
+    #[test]
+    fn grants_are_read_with_their_holders() {
+        let text = "tenants:\n- name: acme\n  credentials: {token: false}\n  grants:\n  \
+                    - {name: ops, admin: true, expiresAt: 1970-01-02T01:00:00+01:00}\n  \
+                    - {name: web, serviceAccount: shop/web, rules: [{scopes: [read, write], prefix: carts/}]}\n  \
+                    - {name: devs, oidc: {issuer: corp, claim: team, value: 7}, rules: [{scopes: [read]}]}\n";
+        let account = Holder::ServiceAccount {
+            namespace: "shop".to_owned(),
+            name: "web".to_owned(),
+        };
+        let [issuer, claim, value] = ["corp", "team", "7"].map(str::to_owned);
+        let mut expected = TenantAccess::new(vec![
+            Grant::new("ops", Holder::Token, Permissions::admin()),
+            Grant::new("web", account, Permissions::rules([Rule::read_write("carts/")])),
+            Grant::new("devs", Holder::Oidc { issuer, claim, value }, Permissions::rules([Rule::read("")])),
+        ]);
+        expected.own_token = false;
+        expected.grants[0].expires_at = Some(86_400);
+        assert_eq!(parse(text).expect("good")[0].access, expected);
+        assert!(parse("tenants: [{name: acme}]").expect("good")[0].access.is_default());
+    }
+
+    #[test]
+    fn invalid_grant_is_named_in_the_error() {
+        for (fields, expected) in [
+            ("name: b", "grants[1].rules: give 1 to 16 rules"),
+            ("name: a, admin: true", "grants[1].name: an earlier grant"),
+            ("name: ../b, admin: true", "grants[1].name: must have"),
+            ("name: b, admin: true, secretName: s", "grants[1].secretName: needs Kubernetes"),
+            (
+                "name: b, admin: true, serviceAccount: web",
+                "grants[1].serviceAccount: must have the form",
+            ),
+            ("name: b, admin: true, serviceAccount: /web", "grants[1].serviceAccount"),
+            (
+                "name: b, admin: true, serviceAccount: a/b, oidc: {issuer: i, claim: c, value: v}",
+                "grants[1].oidc: set either",
+            ),
+            ("name: b, admin: true, expiresAt: tomorrow", "grants[1].expiresAt"),
+            ("name: b, rules: [{scopes: [delete]}]", "grants[1].rules[0].scopes"),
+        ] {
+            let text = format!("tenants: [{{name: acme, grants: [{{name: a, admin: true}}, {{{fields}}}]}}]");
+            let message = parse(&text).expect_err(fields);
+            assert!(message.contains(expected), "{fields}: {message}");
+        }
     }
 
     #[test]

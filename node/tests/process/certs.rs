@@ -1,6 +1,8 @@
 //! Tests `kvnode certs`.
 
-use std::{os::unix::fs::PermissionsExt, path::Path, process::Output};
+use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt, path::Path, process::Output};
+
+use kvfleet_identity::{Certificate, Signer};
 
 use crate::member::kvnode;
 
@@ -26,6 +28,12 @@ fn certs_are_generated_once_with_private_key_files() {
         ("operator.key", 0o600),
         ("jwt.pem", 0o600),
         ("jwks.json", 0o644),
+        ("data-ca.crt", 0o644),
+        ("data-ca.key", 0o600),
+        ("data.crt", 0o644),
+        ("data.key", 0o600),
+        ("token.key", 0o600),
+        ("access.json", 0o644),
     ] {
         let found = std::fs::metadata(out.join(name)).unwrap_or_else(|error| panic!("{name}: {error}"));
         let found = found.permissions().mode() & 0o777;
@@ -36,6 +44,58 @@ fn certs_are_generated_once_with_private_key_files() {
     assert_eq!(repeated.status.code(), Some(1));
     assert!(String::from_utf8_lossy(&repeated.stderr).contains("already exists"), "{repeated:?}");
     assert_eq!(std::fs::read(out.join("ca.crt")).expect("kept"), before);
+}
+
+fn read_all(directory: &Path) -> BTreeMap<String, String> {
+    let entries = fs::read_dir(directory).unwrap().map(Result::unwrap);
+    let read = |entry: fs::DirEntry| (entry.file_name().into_string().unwrap(), fs::read_to_string(entry.path()).unwrap());
+    entries.map(read).collect()
+}
+
+fn remove(directory: &Path, names: &[&str]) {
+    names.iter().for_each(|name| fs::remove_file(directory.join(name)).unwrap());
+}
+
+#[test]
+fn missing_access_files_are_added_and_no_file_is_overwritten() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let out = directory.path();
+    let id = certs(out, &[]).stdout;
+    // The directory of a member of release 0.2.0, which has no authority's key.
+    remove(
+        out,
+        &[
+            "ca.key",
+            "data-ca.crt",
+            "data-ca.key",
+            "data.crt",
+            "data.key",
+            "token.key",
+            "access.json",
+        ],
+    );
+    let before = read_all(out);
+    let other = certs(out, &["--cluster-id", "00000000-0000-4000-8000-00000000000f"]);
+    assert!(String::from_utf8_lossy(&other.stderr).contains("belongs to cluster"), "{other:?}");
+    assert_eq!(read_all(out), before);
+
+    assert_eq!(certs(out, &[]).stdout, id);
+    let added = read_all(out);
+    assert_eq!(added.len(), before.len() + 6);
+    assert!(before.iter().all(|(name, content)| added[name] == *content));
+    let certificate = |text: &str| Certificate::all_in(text).next().unwrap();
+    assert!(certificate(&added["data.crt"]).is_signed_by(&certificate(&added["data-ca.crt"])));
+    assert!(!certificate(&added["data.crt"]).is_signed_by(&certificate(&added["ca.crt"])));
+    assert!(!added["jwks.json"].contains(Signer::from_pem(&added["token.key"]).unwrap().key_id()));
+
+    remove(out, &["data.crt"]);
+    let half = certs(out, &[]);
+    assert!(String::from_utf8_lossy(&half.stderr).contains("data.crt is missing"), "{half:?}");
+    remove(out, &["data.key"]);
+    assert!(certs(out, &["--host", "kv.example"]).status.success());
+    let renewed = read_all(out);
+    assert!(certificate(&renewed["data.crt"]).is_signed_by(&certificate(&added["data-ca.crt"])));
+    assert_eq!(renewed["token.key"], added["token.key"]);
 }
 
 #[test]

@@ -12,6 +12,7 @@ mod cluster;
 mod compatibility;
 mod dump_log;
 mod feeds;
+mod grants_file;
 mod http;
 mod joining;
 mod levels;
@@ -29,4 +30,7 @@ mod stored_data;
 mod tenant_isolation;
 #[path = "../../../proof/src/time_limit.rs"]
 mod time_limit;
+mod tls;
+#[path = "../../src/http/tests/tls_client.rs"]
+mod tls_client;
 mod unauthenticated;

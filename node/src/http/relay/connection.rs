@@ -12,7 +12,7 @@ use tokio::{
 };
 use tokio_rustls::TlsConnector;
 
-use crate::net::tls::TlsDirectory;
+use crate::net::tls::{MEMBER_SERVER_NAME, TlsDirectory};
 
 /// Buffer size in each direction; large enough for a response head.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -37,8 +37,8 @@ impl Connection {
         let tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
         let address = tcp.peer_addr()?;
-        // The verifier checks the URI in the certificate and ignores this name.
-        let name = ServerName::try_from("member.kvfleet.invalid").map_err(io::Error::other)?;
+        // The name selects mutual TLS on the server. The verifier ignores it, and checks the URI in the certificate.
+        let name = ServerName::try_from(MEMBER_SERVER_NAME).map_err(io::Error::other)?;
         let mut stream = TlsConnector::from(tls.client()).connect(name, tcp).await?;
         stream.get_mut().1.set_buffer_limit(Some(TLS_RECORD_BYTES));
         let mut builder = Builder::new();

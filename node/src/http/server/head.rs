@@ -1,5 +1,7 @@
 //! Rejects request heads that violate RFC 9112 or exceed a size limit.
 
+use std::time::Duration;
+
 use axum::{
     http::{HeaderMap, HeaderValue, Request, StatusCode, Version, header, request::Parts},
     response::Response,
@@ -11,10 +13,17 @@ use crate::protocol::{
     trace_id,
 };
 
+/// Time limit for a request head and for an idle connection: hyper has one timer for both. It exceeds the usual 60 s idle timeout of load
+/// balancers, so that they close first and the server does not race with a request.
+pub(super) const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
+
+/// The limit at which hyper itself stops reading a head: far above the limits that the handler checks.
+pub(super) const MAX_HEAD_BYTES: usize = 128 << 10;
+
 /// Limit on path and query. A key has at most 2,048 bytes, tripled by percent-encoding; a scan has four keys and a cursor.
 const MAX_TARGET_BYTES: usize = 32 << 10;
 
-/// Limit on all headers together: metadata (8 KiB), a token (4 KiB), and the headers that proxies add.
+/// Limit on all headers together: metadata (8 KiB), a token (16 KiB), and the headers that proxies add.
 const MAX_HEADER_BYTES: usize = 32 << 10;
 
 /// hyper's default limit on header lines. A higher one would cost two heap allocations per request.
@@ -72,6 +81,10 @@ pub(crate) fn check_size(head: &Parts) -> Result<(), Failure> {
     if bytes > MAX_HEADER_BYTES {
         return Err(too_large("all headers together", MAX_HEADER_BYTES, 431));
     }
+    // hyper checks this only for HTTP/1.
+    if head.version == Version::HTTP_2 && head.headers.len() > MAX_HEADERS {
+        return Err(too_many_headers());
+    }
     Ok(())
 }
 
@@ -123,6 +136,10 @@ fn diagnose(status: StatusCode, unparsed: &[u8]) -> Failure {
     if lines.count() <= MAX_HEADERS {
         return too_large("all headers together", MAX_HEADER_BYTES, 431);
     }
+    too_many_headers()
+}
+
+fn too_many_headers() -> Failure {
     let detail = format!("a request may have at most {MAX_HEADERS} headers; send many metadata entries as one JSON object in KV-Metadata");
     let mut failure = Failure::new(Code::RequestTooLarge, detail).limit(MAX_HEADERS as u64);
     failure.0.status = 431;

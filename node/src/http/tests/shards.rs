@@ -9,18 +9,18 @@ use std::sync::{
 use axum::{body::Body, extract::Request, response::Response};
 use futures::{FutureExt, future::BoxFuture};
 use http_body_util::BodyExt;
-use kvfleet_api::{Code, error::Outcome};
+use kvfleet_api::{Code, access::TlsMode, error::Outcome};
 use tokio::{net::TcpListener, time::timeout};
 
-use super::{Client, DataPort, Relay, RequestMetrics, TEST_TIMEOUT, protocol, representations, server::TestServer};
+use super::{Client, DataPort, Relay, RequestMetrics, TEST_TIMEOUT, protocol, representations, server::TestServer, tls_client};
 use crate::{
     auth::tests::CLUSTER,
     http::{
-        Server,
+        PortTls, Server,
         relay::{Forwarded, ShardAddresses},
-        serve_with_members,
+        serve_with_tls,
     },
-    net::{connections::ConnectionLimiter, tls::TlsDirectory},
+    net::{connections::ConnectionLimiter, data_tls::DataTls, tls::TlsDirectory},
     standalone::certificates,
 };
 
@@ -58,16 +58,18 @@ impl Shards {
             })
         };
         let remote_port = port(&remote, Relay::new(1, None, 0));
+        // Forwarded requests are not plain, so they pass.
+        let port_tls = PortTls::new(Some(tls.clone()), DataTls::open(&directory, || TlsMode::Required).unwrap());
         let (mut servers, mut addresses) = (Vec::new(), Vec::new());
         for _ in 0..2 {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             addresses.push(listener.local_addr().unwrap().to_string());
             let (port, handler) = (Arc::clone(&remote_port), handler.clone());
             let handler = move |request| handler(Arc::clone(&port), request);
-            servers.push(serve_with_members(
+            servers.push(serve_with_tls(
                 listener,
                 ConnectionLimiter::new("data", 64),
-                Some(tls.clone()),
+                Some(Arc::clone(&port_tls)),
                 handler,
             ));
         }
@@ -321,4 +323,34 @@ async fn slow_relayed_upload_receives_its_refusal() {
         .local
         .with_claims(|claims| (claims.shard, claims.r#gen) = (1, claims.r#gen - 1));
     protocol::check_slow_refused_upload(&TestServer::for_client(revoked).await, "").await;
+}
+
+#[tokio::test]
+async fn http2_request_with_a_large_head_is_forwarded() {
+    let shards = Shards::start().await;
+    let (directory, port) = (shards.local.member.data_dir().join("tls"), Arc::clone(&shards.local.port));
+    let tls = PortTls::new(None, DataTls::open(&directory, || TlsMode::Required).unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let handler = move |request| Arc::clone(&port).handle(request);
+    let _server = serve_with_tls(listener, ConnectionLimiter::new("data", 64), Some(tls), handler);
+    let config = tls_client::config(&std::fs::read(directory.join("data-ca.crt")).unwrap(), &["h2"]);
+    let mut connection = tls_client::Connection::tls(address, "localhost", config).await.unwrap();
+
+    // As large as the longest token together with the largest metadata.
+    let (token, padding) = (&shards.relayed.token, "x".repeat(24 << 10));
+    let chunks = futures::stream::iter(["f", "ar"].map(Ok::<_, std::io::Error>));
+    let put = tls_client::request("PUT", "/api/v1/tenants/acme/keys/a", token).header("x-padding", padding);
+    assert_eq!(connection.fetch(put, Body::from_stream(chunks)).await.unwrap().status(), 201);
+    assert_eq!(shards.remote.get("a").await.body, "far");
+    for (method, expected) in [("GET", "far"), ("HEAD", "")] {
+        let response = connection
+            .fetch(tls_client::request(method, "/api/v1/tenants/acme/keys/a", token), "")
+            .await
+            .unwrap();
+        assert!(
+            response.body() == expected && response.headers()["content-length"] == "3",
+            "{response:?}"
+        );
+    }
 }

@@ -19,7 +19,7 @@ const SLOW_AFTER: Duration = Duration::from_secs(1);
 /// A client that has not drained its responses within this time is slow, perhaps on purpose.
 const DRIP_AFTER: Duration = Duration::from_secs(10);
 /// A client that reads nothing for this long is disconnected, even if the port is not full.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The low bits of the state hold the phase. The remaining bits hold its start time in milliseconds.
 const PHASE_BITS: u32 = 3;
@@ -59,6 +59,8 @@ pub struct ConnectionActivity {
     blocked: AtomicU64,
     /// The time since which response data has been pending, plus one; 0 if all is sent.
     unsent: AtomicU64,
+    /// The time since which an HTTP/2 stream has waited for the client to read, plus one; 0 if none waits.
+    stalled: AtomicU64,
 }
 
 impl ConnectionActivity {
@@ -68,6 +70,7 @@ impl ConnectionActivity {
             state: AtomicU64::new(0),
             blocked: AtomicU64::new(0),
             unsent: AtomicU64::new(0),
+            stalled: AtomicU64::new(0),
         };
         let state = activity.now() << PHASE_BITS | NEW;
         activity.state.store(state, Ordering::Relaxed);
@@ -86,6 +89,19 @@ impl ConnectionActivity {
     /// Records that the response was passed to the connection.
     pub fn response_ready(&self) {
         self.transition(|phase| (phase == BUSY).then_some(RESPONDING));
+    }
+
+    /// Records that the last of the concurrent requests of an HTTP/2 connection has ended. The caller counts them.
+    pub(crate) fn all_responses_sent(&self) {
+        let idle = self.now() << PHASE_BITS | IDLE;
+        self.transition(|phase| (phase == BUSY).then_some(idle));
+        self.set_stalled(None);
+    }
+
+    /// Records for how long flow control has stalled a stream, which ranks the connection like a blocked write.
+    pub(crate) fn set_stalled(&self, duration: Option<Duration>) {
+        let since = |duration: Duration| self.now().saturating_sub(duration.as_millis().try_into().unwrap_or(u64::MAX)) + 1;
+        self.stalled.store(duration.map_or(0, since), Ordering::Relaxed);
     }
 
     /// Tests whether no request is being served and no response is being sent.
@@ -142,7 +158,8 @@ impl ConnectionActivity {
         if phase == SHED {
             return None;
         }
-        if let Some(blocked) = self.elapsed(&self.blocked, now)
+        let waiting = std::cmp::max_by_key(&self.blocked, &self.stalled, |since| self.elapsed(since, now));
+        if let Some(blocked) = self.elapsed(waiting, now)
             && blocked >= SLOW_AFTER
         {
             let class = if blocked >= STUCK_AFTER {
@@ -150,7 +167,7 @@ impl ConnectionActivity {
             } else {
                 ShedClass::Slow
             };
-            return Some((class, self.blocked.load(Ordering::Relaxed)));
+            return Some((class, waiting.load(Ordering::Relaxed)));
         }
         if self.elapsed(&self.unsent, now).is_some_and(|unsent| unsent >= DRIP_AFTER) {
             return Some((ShedClass::Slow, self.unsent.load(Ordering::Relaxed)));
@@ -235,6 +252,18 @@ mod tests {
         activity.on_flush();
         assert_eq!(class(&activity), Some(ShedClass::Idle));
         assert!(!activity.is_write_timed_out());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_stream_ranks_like_a_blocked_write() {
+        let activity = ConnectionActivity::new(Instant::now());
+        assert!(activity.begin_request());
+        advance(STUCK_AFTER).await;
+        activity.set_stalled(Some(STUCK_AFTER));
+        activity.on_flush();
+        assert_eq!(class(&activity), Some(ShedClass::Stuck));
+        activity.all_responses_sent();
+        assert_eq!(class(&activity), Some(ShedClass::Idle));
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,0 +1,158 @@
+//! Applies the TLS mode to requests that arrive without TLS. The mode is read for each request, so a change also affects open connections.
+
+use std::{
+    collections::HashSet,
+    io,
+    pin::Pin,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use axum::{
+    body::Body,
+    http::{HeaderMap, Request, StatusCode, header, request::Parts},
+    response::Response,
+};
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use bytes::Bytes;
+use futures::future::{BoxFuture, Either};
+use hyper::body::{Body as _, Frame};
+use kvfleet_api::{access::TlsMode, error::ExtendedCode, token::Claims};
+use tokio::time::Instant;
+
+use crate::{
+    http::route::{Resource, Route},
+    net::data_tls::DataTls,
+    protocol::problem::Failure,
+};
+
+/// A tenant is logged at most once in this time.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// Limit on the tenants that are logged in one interval.
+const MAX_LOGGED_TENANTS: usize = 1_024;
+
+/// Request extension that marks a plain request while TLS is required. The handler rejects it, so that it is counted and logged like any
+/// other failure.
+#[derive(Clone, Copy, Debug)]
+struct LacksTls;
+
+/// Rejects a request that arrived without TLS while TLS is required.
+pub(crate) fn check_tls(head: &Parts) -> Result<(), Failure> {
+    if head.extensions.get::<LacksTls>().is_some() {
+        let detail = "this cluster requires TLS: use https:// with the same host and port, and trust the cluster's data CA";
+        return Err(Failure::extended(ExtendedCode::TLS_REQUIRED, detail));
+    }
+    Ok(())
+}
+
+pub(super) struct PlainRequests {
+    tls: Arc<DataTls>,
+    count: AtomicU64,
+    /// The start of the log interval, and the tenants that were logged since.
+    logged: Mutex<(Instant, HashSet<String>)>,
+}
+
+impl PlainRequests {
+    pub(super) fn new(tls: Arc<DataTls>) -> Arc<Self> {
+        Arc::new(PlainRequests {
+            tls,
+            count: AtomicU64::new(0),
+            logged: Mutex::new((Instant::now(), HashSet::new())),
+        })
+    }
+
+    pub(super) fn count(&self) -> u64 {
+        self.count.load(Ordering::Relaxed)
+    }
+
+    /// Passes a plain request to `handler`. While TLS is off, only a feed costs an allocation.
+    pub(super) fn handle<F>(
+        self: &Arc<Self>,
+        mut request: Request<Body>,
+        handler: impl FnOnce(Request<Body>) -> F,
+    ) -> Either<F, BoxFuture<'static, Response>>
+    where
+        F: Future<Output = Response> + Send + 'static,
+    {
+        self.count.fetch_add(1, Ordering::Relaxed);
+        let route = match self.tls.mode() {
+            TlsMode::Off if !request.uri().path().ends_with("/changes") => None,
+            TlsMode::Off | TlsMode::Optional => Route::parse(request.uri().path()).ok(),
+            _ => {
+                request.extensions_mut().insert(LacksTls);
+                None
+            }
+        };
+        let Some(Route { resource, tenant }) = route else {
+            return Either::Left(handler(request));
+        };
+        let tenant = if tenant == "@me" {
+            subject(request.headers()).unwrap_or(tenant)
+        } else {
+            tenant
+        };
+        let (this, responding) = (Arc::clone(self), handler(request));
+        Either::Right(Box::pin(async move {
+            let response = responding.await;
+            // These statuses prove that the caller belongs to the tenant, so nobody else can put a name in the log.
+            let is_admitted = response.status().as_u16() < 400 || response.status() == StatusCode::NOT_FOUND;
+            if is_admitted && !tenant.is_empty() && this.tls.mode() == TlsMode::Optional {
+                this.log(tenant);
+            }
+            let has_length = response.body().size_hint().exact().is_some() || response.headers().contains_key(header::CONTENT_LENGTH);
+            if resource != Resource::Changes || has_length {
+                return response;
+            }
+            let tls = Arc::clone(&this.tls);
+            response.map(|body| Body::new(PlainFeed { body, tls }))
+        }))
+    }
+
+    fn log(&self, tenant: String) {
+        let (since, logged) = &mut *self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if since.elapsed() >= LOG_INTERVAL {
+            *since = Instant::now();
+            logged.clear();
+        }
+        if logged.len() < MAX_LOGGED_TENANTS && !logged.contains(&tenant) {
+            tracing::info!(
+                tenant,
+                "a client of the tenant uses plain HTTP, and would be rejected if TLS were required"
+            );
+            logged.insert(tenant);
+        }
+    }
+}
+
+/// Returns the tenant that the request's token names, without verifying the token.
+fn subject(headers: &HeaderMap) -> Option<String> {
+    let payload = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split('.').nth(1)?;
+    let claims: Claims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()?;
+    Some(claims.sub)
+}
+
+/// A feed on a plain connection. Once TLS is required, it aborts the connection instead of sending its next chunk.
+struct PlainFeed {
+    body: Body,
+    tls: Arc<DataTls>,
+}
+
+impl hyper::body::Body for PlainFeed {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        if self.tls.mode() > TlsMode::Optional {
+            return Poll::Ready(Some(Err(axum::Error::new(io::Error::from(io::ErrorKind::ConnectionAborted)))));
+        }
+        Pin::new(&mut self.body).poll_frame(context)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+}

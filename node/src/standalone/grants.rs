@@ -1,0 +1,88 @@
+//! Parses a tenant's `credentials` and `grants` in the file of `--tenants`.
+//!
+//! ```yaml
+//! credentials: {token: false}
+//! grants:
+//! - {name: ops, admin: true}
+//! - {name: report, rules: [{scopes: [read], prefix: orders/}], expiresAt: "2030-01-01T00:00:00Z"}
+//! - {name: web, serviceAccount: shop/web, rules: [{scopes: [read, write]}]}
+//! - {name: devs, oidc: {issuer: corp, claim: groups, value: shop}, rules: [{scopes: [read]}]}
+//! ```
+
+use kvfleet_api::access::{Grant, Holder, InvalidField, Permissions, Rule, TenantAccess};
+use serde::Deserialize;
+use time::{OffsetDateTime, format_description::well_known::Rfc3339};
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Credentials {
+    token: Option<bool>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct GrantEntry {
+    name: String,
+    /// A field of the Tenant resource, which is rejected with a remedy.
+    secret_name: Option<String>,
+    service_account: Option<String>,
+    oidc: Option<Oidc>,
+    #[serde(default)]
+    admin: bool,
+    #[serde(default)]
+    rules: Vec<Rule>,
+    expires_at: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Oidc {
+    issuer: String,
+    claim: String,
+    value: String,
+}
+
+pub(super) fn resolve(credentials: &Credentials, entries: Vec<GrantEntry>) -> Result<TenantAccess, InvalidField> {
+    let resolve_at = |(index, entry)| resolve_grant(entry).map_err(|error| error.within(&format!("/grants/{index}")));
+    let mut access = TenantAccess::new(entries.into_iter().enumerate().map(resolve_at).collect::<Result<_, _>>()?);
+    access.own_token = credentials.token.unwrap_or(true);
+    access.validate()?;
+    Ok(access)
+}
+
+fn resolve_grant(entry: GrantEntry) -> Result<Grant, InvalidField> {
+    if entry.secret_name.is_some() {
+        let detail = "needs Kubernetes; remove it, and the token is written to TENANT.GRANT.token in --credentials-dir";
+        return Err(InvalidField::new("/secretName", detail));
+    }
+    let holder = match (entry.service_account, entry.oidc) {
+        (None, None) => Holder::Token,
+        (Some(account), None) => service_account(&account)?,
+        (None, Some(Oidc { issuer, claim, value })) => Holder::Oidc { issuer, claim, value },
+        (Some(_), Some(_)) => {
+            return Err(InvalidField::new(
+                "/oidc",
+                "set either `serviceAccount` or `oidc`, or use two grants",
+            ));
+        }
+    };
+    let mut grant = Grant::new(entry.name, holder, Permissions::new(entry.admin, entry.rules));
+    grant.expires_at = entry.expires_at.as_deref().map(unix_seconds).transpose()?;
+    Ok(grant)
+}
+
+fn service_account(text: &str) -> Result<Holder, InvalidField> {
+    match text.split('/').map(str::trim).collect::<Vec<_>>().as_slice() {
+        [namespace, name] => Ok(Holder::ServiceAccount {
+            namespace: (*namespace).to_owned(),
+            name: (*name).to_owned(),
+        }),
+        _ => Err(InvalidField::new("/serviceAccount", "must have the form NAMESPACE/NAME")),
+    }
+}
+
+fn unix_seconds(text: &str) -> Result<u64, InvalidField> {
+    let time = OffsetDateTime::parse(text.trim(), &Rfc3339).ok();
+    let seconds = time.and_then(|time| u64::try_from(time.unix_timestamp()).ok());
+    seconds.ok_or_else(|| InvalidField::new("/expiresAt", "must be an RFC 3339 time such as 2030-01-01T00:00:00Z"))
+}

@@ -111,7 +111,7 @@ spec:
                     type: integer
                   rotateEvery:
                     description: |-
-                      The token rotation interval, from 10s to 87600h. Default: never.
+                      The rotation interval of the Tenant's own token and its grants' tokens, from 10s to 87600h. Default: never.
 
                       The previous token stays valid for half of this time, at most 24h. Clients must read the Secret again within that overlap.
                     maxLength: 32
@@ -127,6 +127,12 @@ spec:
                     x-kubernetes-validations:
                     - message: 'credentials.secretName must be the name of a Secret: lower-case letters, digits, `-` and `.`, beginning and ending with a letter or digit'
                       rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  token:
+                    description: |-
+                      Whether the Tenant has its own token, which may read and write every key. Default true.
+
+                      False revokes that token and leaves it out of the Secret, so that only grants give access. It needs feature level 5.
+                    type: boolean
                 type: object
               deletionPolicy:
                 default: Retain
@@ -148,6 +154,119 @@ spec:
                 - Reject
                 - LeastRecentlyUsed
                 type: string
+              grants:
+                description: |-
+                  Further credentials with their own permissions: at most 32, and 32 KiB in total. They need feature level 5.
+
+                  An edit also applies to tokens that were issued before. Removing a grant revokes its token permanently.
+                items:
+                  description: 'Permissions for one holder: the readers of a Secret, a ServiceAccount, or users of an OIDC issuer.'
+                  properties:
+                    admin:
+                      description: Allows everything in the tenant, including the management of tokens and users. Default false.
+                      type: boolean
+                    expiresAt:
+                      description: 'The time at which the grant stops applying, such as `2027-06-01T00:00:00Z`. Default: never.'
+                      format: date-time
+                      maxLength: 64
+                      type: string
+                      x-kubernetes-validations:
+                      - message: 'grants[].expiresAt must be before the year 9999: leave it out for a grant that does not expire'
+                        rule: self < timestamp('9999-01-01T00:00:00Z')
+                    name:
+                      description: The grant's name, unique in the Tenant. Renaming a grant revokes its token.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: grants[].name must consist of lower-case letters, digits and `._@-`, and begin with a letter or digit
+                        rule: self.matches('^[a-z0-9][a-z0-9._@-]*$')
+                    oidc:
+                      description: The OIDC tokens that get the permissions.
+                      properties:
+                        claim:
+                          description: The name of a top-level claim, such as `sub` or `groups`.
+                          maxLength: 256
+                          minLength: 1
+                          type: string
+                        issuer:
+                          description: The name of an entry in the KvCluster's `auth.issuers`.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: grants[].oidc.issuer must be the name of an entry in the KvCluster's auth.issuers, such as corp, and not its URL
+                            rule: self.matches('^[a-z0-9][a-z0-9._@-]*$')
+                        value:
+                          description: The value that the claim must have, or contain if it is an array.
+                          maxLength: 256
+                          minLength: 1
+                          type: string
+                      required:
+                      - claim
+                      - issuer
+                      - value
+                      type: object
+                    rules:
+                      description: 'The keys that the holder may read and write: 1 to 16 rules, which add up. Required unless `admin` is true.'
+                      items:
+                        description: Allows access to the keys that start with a prefix.
+                        properties:
+                          prefix:
+                            description: 'The start of the allowed keys, at most 256 bytes. It has no wildcards. Default: all keys.'
+                            maxLength: 256
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'grants[].rules[].prefix must have at most 256 bytes of UTF-8 and no NUL character: use a shorter prefix'
+                              rule: bytes(self).size() <= 256 && !self.contains('\x00')
+                          scopes:
+                            description: 'The allowed access: `read`, `write` or both.'
+                            items:
+                              description: A kind of access to records.
+                              enum:
+                              - read
+                              - write
+                              type: string
+                            maxItems: 2
+                            minItems: 1
+                            type: array
+                        required:
+                        - scopes
+                        type: object
+                      maxItems: 16
+                      type: array
+                    secretName:
+                      description: The Secret that receives a token for this grant, in the Tenant's namespace. A Secret with another owner is not changed.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: 'grants[].secretName must be the name of a Secret: lower-case letters, digits, `-` and `.`, beginning and ending with a letter or digit'
+                        rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                    serviceAccount:
+                      description: 'The ServiceAccount whose pods get the permissions: `name` in the Tenant''s namespace, or `namespace/name`.'
+                      maxLength: 317
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: grants[].serviceAccount must be `name` or `namespace/name` in lower case, such as web or shop/web, without `system:serviceaccount:`
+                        rule: self.matches(r'^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?/)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: 'a grant needs exactly one of secretName, serviceAccount and oidc: write one grant for each holder'
+                    rule: '[has(self.secretName), has(self.serviceAccount), has(self.oidc)].exists_one(holder, holder)'
+                  - message: 'a grant needs either `admin: true` or 1 to 16 rules, such as `rules: [{scopes: [read]}]`, but not both'
+                    rule: (has(self.admin) && self.admin) != (has(self.rules) && self.rules.size() > 0)
+                maxItems: 32
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
+                x-kubernetes-validations:
+                - message: 'two grants have the same secretName: give each grant a Secret of its own'
+                  rule: self.all(a, !has(a.secretName) || self.exists_one(b, has(b.secretName) && b.secretName == a.secretName))
               limits:
                 description: Per-record and per-batch limits.
                 properties:
@@ -372,6 +491,45 @@ spec:
               endpoint:
                 description: The tenant's URL inside the Kubernetes cluster.
                 type: string
+              grants:
+                description: The state of each grant.
+                items:
+                  description: The observed state of a grant.
+                  properties:
+                    expiresAt:
+                      description: The expiry that is stored in the cluster.
+                      format: date-time
+                      type: string
+                    generation:
+                      description: The generation of the token in that Secret.
+                      format: int64
+                      minimum: 0
+                      type: integer
+                    message:
+                      description: The problem and its remedy. Absent if the grant is Active or Expired.
+                      type: string
+                    name:
+                      description: The grant's name.
+                      type: string
+                    secretName:
+                      description: The Secret to which the grant's token was last written.
+                      type: string
+                    state:
+                      description: The grant's state. The Tenant is Ready only if every grant is Active or Expired.
+                      enum:
+                      - Active
+                      - Expired
+                      - Pending
+                      - Invalid
+                      - IssuerNotFound
+                      - SecretNotOwned
+                      - ApplyFailed
+                      type: string
+                  required:
+                  - name
+                  - state
+                  type: object
+                type: array
               observedGeneration:
                 description: The generation of the spec that this status describes; -1 until the operator has seen the object.
                 format: int64
@@ -434,6 +592,9 @@ spec:
           rule: self.metadata.name.size() <= 200
         - message: 'tenantName is required, because metadata.name is not a DNS label and cannot be used in URLs: set spec.tenantName, or rename the Tenant to at most 63 lower-case letters, digits and `-`'
           rule: has(self.spec.tenantName) || self.metadata.name.matches('^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$')
+        - fieldPath: .spec.grants
+          message: 'a grant''s secretName is the Tenant''s own Secret (credentials.secretName, or the Tenant''s name plus -kv-credentials): choose another name'
+          rule: '!has(self.spec.grants) || !((has(self.spec.credentials) && has(self.spec.credentials.secretName) ? self.spec.credentials.secretName : self.metadata.name + ''-kv-credentials'') in self.spec.grants.map(grant, has(grant.secretName), grant.secretName))'
     served: true
     storage: true
     subresources:

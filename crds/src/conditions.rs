@@ -16,12 +16,12 @@ impl ConditionType {
     pub const PROGRESSING: Self = Self("Progressing");
     /// KvCluster: something is missing, stuck, or cannot work.
     pub const DEGRADED: Self = Self("Degraded");
-    /// KvCluster: Available, and neither Progressing nor Degraded. Tenant: Accepted, CredentialsReady, and every member enforces this
-    /// generation.
+    /// KvCluster: Available, and neither Progressing nor Degraded. Tenant: Accepted, CredentialsReady, no grant has a problem, and every
+    /// member enforces this generation.
     pub const READY: Self = Self("Ready");
     /// Tenant: the cluster exists and allows the namespace, and the values are within its ceilings.
     pub const ACCEPTED: Self = Self("Accepted");
-    /// Tenant: the credentials Secret is up to date.
+    /// Tenant: its own Secret is up to date.
     pub const CREDENTIALS_READY: Self = Self("CredentialsReady");
     /// Both: not Ready, but expected to recover without user action. Present only while true, as kstatus expects.
     pub const RECONCILING: Self = Self("Reconciling");
@@ -165,6 +165,10 @@ impl Reason {
     pub const CREDENTIALS_PENDING: Self = Self("CredentialsPending");
     /// Not CredentialsReady: a Secret with that name has another owner.
     pub const SECRET_NOT_OWNED: Self = Self("SecretNotOwned");
+    /// Not Ready: the shard's feature level does not support grants or `credentials.token: false` yet.
+    pub const FEATURE_LEVEL_TOO_LOW: Self = Self("FeatureLevelTooLow");
+    /// Not Ready: a grant names an OIDC issuer that the KvCluster does not have.
+    pub const ISSUER_NOT_FOUND: Self = Self("IssuerNotFound");
     /// Not Ready: the Tenant is being deleted, with its data.
     pub const DELETING: Self = Self("Deleting");
 }
@@ -184,6 +188,7 @@ const STALLING: &[Reason] = &[
     Reason::FOREIGN_VOLUMES,
     Reason::FORMATION_LOST,
     Reason::INVALID_SPEC,
+    Reason::ISSUER_NOT_FOUND,
     Reason::MEMBER_FENCED,
     Reason::NAMESPACE_NOT_ALLOWED,
     Reason::OBJECT_NOT_OWNED,
@@ -210,6 +215,7 @@ const STALLING_AFTER_DEADLINE: &[Reason] = &[
     Reason::CERTIFICATE_UNUSABLE,
     Reason::CLOCK_SKEW,
     Reason::ISSUER_UNREACHABLE,
+    Reason::FEATURE_LEVEL_TOO_LOW,
     Reason::POD_BLOCKED,
     Reason::QUARANTINED,
     Reason::QUORUM_LOST,

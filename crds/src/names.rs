@@ -17,6 +17,10 @@ pub const LABEL_ROLE: &str = "kvfleet.dev/role";
 pub const LABEL_CLUSTER_ID: &str = "kvfleet.dev/cluster-id";
 /// The label of a credentials Secret with the name of its Tenant's KvCluster.
 pub const LABEL_CLUSTER: &str = "kvfleet.dev/cluster";
+/// The label of a grant's Secret with the uid of its Tenant.
+pub const LABEL_GRANT_OF: &str = "kvfleet.dev/grant-of";
+/// The annotation of a grant's Secret with the grant's name.
+pub const ANNOTATION_GRANT: &str = "kvfleet.dev/grant";
 /// The label that the operator adds to a RoleBinding or StatefulSet after creating it. The chart's policies admit a restored object with this
 /// label before its KvCluster or Tenant exists, and forbid the operator to create one.
 pub const LABEL_ADMITTED: &str = "kvfleet.dev/admitted";

@@ -139,6 +139,9 @@ fn write_rules(page: &mut String, path: &str, schema: &Value) -> std::fmt::Resul
     for (name, field) in properties.into_iter().flatten() {
         write_rules(page, &format!("{path}.{name}"), field)?;
     }
+    if let Some(item) = schema.get("items") {
+        write_rules(page, &format!("{path}[]"), item)?;
+    }
     Ok(())
 }
 

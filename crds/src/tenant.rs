@@ -6,6 +6,7 @@
     reason = "the lint mistakes the arguments of two printer columns for a duplicated attribute"
 )]
 
+mod grant;
 mod policy;
 mod status;
 
@@ -13,6 +14,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use grant::{Grant, GrantRule, GrantState, GrantStatus, OidcHolder, Scope};
 pub use policy::{TenantLimits, TenantPolicy, TenantQuota, TenantRateLimit, TenantTtl};
 pub use status::{CredentialsStatus, ResolvedClusterRef, ResolvedQuota, TenantStatus, TenantUsage};
 
@@ -139,6 +141,17 @@ pub struct TenantSpec {
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub credentials: Credentials,
 
+    /// Further credentials with their own permissions: at most 32, and 32 KiB in total. They need feature level 5.
+    ///
+    /// An edit also applies to tokens that were issued before. Removing a grant revokes its token permanently.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32), extend(
+        "x-kubernetes-list-type" = "map",
+        "x-kubernetes-list-map-keys" = ["name"],
+        "x-kubernetes-validations" = grant::list_rules(),
+    ))]
+    pub grants: Vec<Grant>,
+
     /// The policy for the data when the Tenant is deleted. Default Retain.
     ///
     /// Retain keeps it, inaccessible, for a new Tenant of the same namespace and name. Delete destroys it before the Tenant is removed.
@@ -202,7 +215,13 @@ pub struct Credentials {
     )))]
     pub secret_name: Option<String>,
 
-    /// The token rotation interval, from 10s to 87600h. Default: never.
+    /// Whether the Tenant has its own token, which may read and write every key. Default true.
+    ///
+    /// False revokes that token and leaves it out of the Secret, so that only grants give access. It needs feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<bool>,
+
+    /// The rotation interval of the Tenant's own token and its grants' tokens, from 10s to 87600h. Default: never.
     ///
     /// The previous token stays valid for half of this time, at most 24h. Clients must read the Secret again within that overlap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -215,6 +234,13 @@ pub struct Credentials {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000_000_u64))]
     pub min_generation: Option<u64>,
+}
+
+impl Credentials {
+    /// Returns `token`, or its default.
+    pub fn has_token(&self) -> bool {
+        self.token.unwrap_or(true)
+    }
 }
 
 /// The policy for a tenant's data when the Tenant is deleted.
@@ -239,6 +265,7 @@ pub(crate) fn object_rules() -> Rules {
             "tenantName is required, because metadata.name is not a DNS label and cannot be used in URLs: set spec.tenantName, or \
              rename the Tenant to at most 63 lower-case letters, digits and `-`",
         ),
+        grant::object_rules(),
     ]
     .concat()
 }

@@ -1,6 +1,6 @@
 //! The Tenant controller: observe, validate, place, apply, status.
 //!
-//! It stores each Tenant's configuration in the log of its cluster, writes the credentials Secret, and reports status. It is not on the
+//! It stores each Tenant's configuration in the log of its cluster, writes the credentials Secrets, and reports status. It is not on the
 //! data path: members serve a placed tenant without the operator.
 
 mod apply;
@@ -22,7 +22,7 @@ use std::{
 
 use futures::{channel::mpsc::UnboundedReceiver, future};
 use k8s_openapi::jiff::Timestamp;
-use kvfleet_crds::Tenant;
+use kvfleet_crds::{Tenant, conditions::Reason};
 
 use self::{
     apply::{apply, placement::place},
@@ -51,7 +51,7 @@ use crate::{
     },
 };
 
-/// Caps the wait for a rotation, which is due by the wall clock while timers are monotonic.
+/// Caps the wait for a rotation or an expiry, which is due by the wall clock while timers are monotonic.
 const MAX_ROTATION_DELAY: Duration = Duration::from_secs(3_600);
 /// Requeue delay while the signing key is missing, and after a step that the next reconcile continues.
 const SIGNING_KEY_RETRY: Duration = Duration::from_millis(500);
@@ -147,7 +147,7 @@ async fn reconcile_input(input: &ReconcileInput<'_>, state: &mut ObjectState<Rec
     let Some(mut outcome) = Box::pin(place(&observed, verdict)).await else {
         return Ok(observed.lookup.requeue());
     };
-    Box::pin(apply(&observed, &mut outcome, &mut state.data.secret)).await;
+    Box::pin(apply(&observed, &mut outcome, &mut state.data)).await;
     if input.is_stale() {
         return Err(Error::Stale);
     }
@@ -171,8 +171,14 @@ fn requeue_after(tenant: &Tenant, report: &StatusReport) -> Option<Duration> {
         (Acceptance::Rejected(_), _, CredentialsState::Pending(_)) => report.stored.as_ref().map(|_| USER_ACTION_RETRY),
         (_, _, CredentialsState::Written) => None,
     };
-    let token = report.token.as_ref().filter(|_| report.credentials == CredentialsState::Written);
+    let grants_retry = report.grants_problem().map(|(reason, _)| match *reason {
+        Reason::CREDENTIALS_PENDING => SIGNING_KEY_RETRY,
+        _ => USER_ACTION_RETRY,
+    });
+    // A grant's Secret that cannot be written holds the overlap open, so its end may be in the past.
+    let is_delivered = report.credentials == CredentialsState::Written && grants_retry.is_none();
+    let token = report.token.as_ref().filter(|_| is_delivered);
     let rotation = token.and_then(|token| apply::rotation::next_change(tenant, token, Timestamp::now()));
-    let rotation = rotation.map(|wait| wait.clamp(CLUSTER_RETRY, MAX_ROTATION_DELAY));
-    [retry, rotation, report.requeue].into_iter().flatten().min()
+    let timers = [rotation, report.next_expiry].map(|wait| wait.map(|wait| wait.clamp(CLUSTER_RETRY, MAX_ROTATION_DELAY)));
+    [retry, grants_retry, report.requeue].into_iter().chain(timers).flatten().min()
 }

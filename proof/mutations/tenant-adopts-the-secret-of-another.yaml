@@ -1,5 +1,5 @@
 proves: a Tenant adopts only a Secret with its own endpoint
 file: operator/src/tenant/apply/adoption.rs
-find: '== Some(names.endpoint.as_bytes())'
-replace: '!= Some(names.owner.as_bytes())'
+find: 'endpoint == names.endpoint'
+replace: 'endpoint != names.owner'
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::apply::adoption::"]

@@ -4,6 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::grant::GrantStatus;
 use crate::quantity::Quantity;
 
 /// The observed state of the tenant. It holds no values that change with traffic.
@@ -58,6 +59,10 @@ pub struct TenantStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "CredentialsStatus")]
     pub credentials: Option<CredentialsStatus>,
+
+    /// The state of each grant.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub grants: Vec<GrantStatus>,
 
     /// The uid of an earlier Tenant of this namespace and name whose tokens stay valid. It is set after a restore, or after a deletion
     /// that left the Secret.

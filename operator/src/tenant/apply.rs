@@ -1,194 +1,194 @@
-//! Applies a Tenant's Kubernetes objects in order: the RoleBinding for Secrets in its namespace, the credentials Secret, and the deletion
-//! of a Secret that the spec no longer names. A Secret of another owner is never overwritten or deleted.
+//! Applies a Tenant's Kubernetes objects in order: the RoleBinding for Secrets in its namespace, its own Secret, and the Secrets of its
+//! grants. Secrets that the spec no longer names are deleted.
 
 pub mod adoption;
 pub mod balancer;
 pub mod binding;
+mod grant_secrets;
 pub mod objects;
+mod owned_secret;
 pub mod placement;
 pub mod rotation;
 pub mod route;
 pub mod signers;
 pub mod unsupported;
 
-use k8s_openapi::{api::core::v1::Secret, jiff::Timestamp};
-use kube::{
-    Api, Resource, ResourceExt,
-    api::{DeleteParams, Preconditions},
+use k8s_openapi::jiff::Timestamp;
+use kvfleet_api::access::TenantReport;
+use kvfleet_crds::{
+    KvCluster, Tenant,
+    conditions::{ConditionType, Reason, find},
 };
-use kvfleet_api::tenant::TenantStatus;
-use kvfleet_crds::{KvCluster, Tenant};
 use serde_json::json;
 
 use super::{
-    names::TenantNames,
     observe::{fetch::TenantObservation, input::ReconcileInput},
-    shared::SharedState,
-    state::CachedSecret,
-    status::outcome::{Acceptance, ApplyOutcome, CredentialsState},
+    state::{CachedSecret, ReconcileState},
+    status::{
+        grants,
+        outcome::{Acceptance, ApplyOutcome, CredentialsState, GrantSecrets},
+    },
 };
 use crate::{
     error::{Error, chain},
-    runtime::{
-        apply::{apply_after, controller_of},
-        context::Context,
-        key::key,
-    },
+    runtime::{apply::controller_of, key::key},
 };
-use adoption::adopt_secret;
-use objects::{SecretInput, secret};
+use grant_secrets::SecretNames;
+use objects::{Connection, SecretBuilder};
 
 /// Writes the credentials of a placed tenant, even if only an earlier generation was accepted. Writes nothing while the cluster is paused.
-pub async fn apply(observed: &TenantObservation<'_>, outcome: &mut ApplyOutcome, cached: &mut CachedSecret) {
+pub async fn apply(observed: &TenantObservation<'_>, outcome: &mut ApplyOutcome, state: &mut ReconcileState) {
     let ReconcileInput { shared, tenant, names, .. } = observed.input;
     if shared.dirty_secrets.lock().remove(&key(&**tenant)) {
-        *cached = CachedSecret::Unknown;
+        (state.secret, state.grant_secrets) = (CachedSecret::Unknown, None);
     }
-    let report = &mut outcome.report;
-    let result = match (&observed.cluster, &report.stored) {
-        (Some(cluster), Some(stored)) if report.acceptance != Acceptance::Paused => {
-            let work = write(observed.input, cluster, report.shard, stored, cached);
-            let result = shared.bindings.with(&names.namespace, work).await;
-            if matches!(result, Ok(CredentialsState::Written)) {
-                report.token = Some(rotation::delivered_status(tenant, stored, Timestamp::now()));
-            }
-            result
+    outcome.report.endpoint = observed.cluster.as_ref().map(|cluster| Connection::of(names, cluster).endpoint);
+    match (&observed.cluster, outcome.report.stored.clone()) {
+        (Some(cluster), Some(stored)) if outcome.report.acceptance != Acceptance::Paused => {
+            Box::pin(write_all(observed, cluster, &stored, outcome, state)).await;
         }
-        _ if report.credentials == CredentialsState::Written && *cached == CachedSecret::Unknown => {
-            shared
-                .bindings
-                .with(&names.namespace, check_exists(&shared.context, tenant, names, cached))
-                .await
+        _ if outcome.report.credentials == CredentialsState::Written && state.secret == CachedSecret::Unknown => {
+            let check = check_exists(observed.input, &mut state.secret);
+            record_own(outcome, shared.bindings.with(&names.namespace, check).await);
         }
-        _ => return,
-    };
-    match result {
-        Ok(CredentialsState::Written) if outcome.is_rotation_postponed => report.credentials = CredentialsState::Overdue,
-        Ok(credentials) => report.credentials = credentials,
-        Err(error) => {
-            report.credentials = CredentialsState::Failed(chain(&error));
-            outcome.failure = Some(error);
-        }
+        _ => {}
     }
 }
 
+async fn write_all(
+    observed: &TenantObservation<'_>,
+    cluster: &KvCluster,
+    stored: &TenantReport,
+    outcome: &mut ApplyOutcome,
+    state: &mut ReconcileState,
+) {
+    let input @ ReconcileInput { shared, tenant, names, .. } = observed.input;
+    let wanted = grant_secrets::secret_names(tenant, names, stored);
+    let (own, builder) = match secret_builder(input, cluster, stored, outcome.report.shard).await {
+        Ok(builder) => {
+            let write = Box::pin(write_own(input, &builder, &wanted, &mut state.secret));
+            (shared.bindings.with(&names.namespace, write).await, Some(builder))
+        }
+        Err(error @ (Error::Pending(_) | Error::Signer(_))) => (Ok(CredentialsState::Pending(chain(&error))), None),
+        Err(error) => (Err(error), None),
+    };
+    let is_own_written = matches!(own, Ok(CredentialsState::Written));
+    record_own(outcome, own);
+
+    let mut secrets = GrantSecrets::default();
+    if may_have_grant_secrets(observed) {
+        let failure;
+        (secrets, failure) = grant_secrets::apply(input, builder.as_ref(), &wanted, &mut state.grant_secrets).await;
+        outcome.failure = outcome.failure.take().or(failure);
+    }
+    let grants = grants::report(tenant, cluster, stored, &secrets, outcome);
+    if is_own_written && (delivers_own_token(tenant) || !wanted.is_empty()) {
+        outcome.report.token = Some(rotation::delivered_status(
+            tenant,
+            &stored.status,
+            &grants.statuses,
+            Timestamp::now(),
+        ));
+    }
+    outcome.report.grants = Some(grants);
+}
+
+fn record_own(outcome: &mut ApplyOutcome, result: Result<CredentialsState, Error>) {
+    outcome.report.credentials = match result {
+        Ok(CredentialsState::Written) if outcome.is_rotation_postponed => CredentialsState::Overdue,
+        Ok(credentials) => credentials,
+        Err(error) => CredentialsState::Failed(chain(outcome.failure.insert(error))),
+    };
+}
+
+/// Returns false for a Tenant that shows no sign of grants, so that its reconcile lists no Secrets. `ApplyFailed` may stand for the Secret
+/// of its last grant that could not be deleted.
+fn may_have_grant_secrets(observed: &TenantObservation<'_>) -> bool {
+    let tenant = &observed.input.tenant;
+    let in_status = tenant.status.as_ref().is_some_and(|status| {
+        let ready = find(&status.conditions, ConditionType::READY);
+        !status.grants.is_empty() || ready.is_some_and(|ready| ready.reason == Reason::APPLY_FAILED.as_str())
+    });
+    let was_stored = observed.lookup.report_for(tenant).is_some_and(|own| !own.access.grants.is_empty());
+    !tenant.spec.grants.is_empty() || in_status || was_stored
+}
+
+/// Below the feature level for grants, members accept the own token regardless of `credentials.token`. It then stays in the Secret if it
+/// was delivered before, because its clients have no other credential yet.
+fn delivers_own_token(tenant: &Tenant) -> bool {
+    tenant.spec.credentials.has_token() || tenant.status.as_ref().is_some_and(|status| status.credentials.is_some())
+}
+
 /// Checks that the Secret still exists when no token can be issued, so that status does not report a deleted Secret.
-async fn check_exists(
-    context: &Context,
-    tenant: &Tenant,
-    names: &TenantNames,
-    cached: &mut CachedSecret,
-) -> Result<CredentialsState, Error> {
-    if owned_uid(context, tenant, &names.secret).await?.is_none() {
-        let message = format!(
-            "the Secret {} was deleted: it is recreated once the Tenant is accepted",
-            names.secret
-        );
+async fn check_exists(input: &ReconcileInput<'_>, cached: &mut CachedSecret) -> Result<CredentialsState, Error> {
+    let name = &input.names.secret;
+    if owned_secret::find(&input.shared.context, &input.tenant, name).await?.is_none() {
+        let message = format!("the Secret {name} was deleted: it is recreated once the Tenant is accepted");
         return Ok(CredentialsState::Pending(message));
     }
     *cached = CachedSecret::Exists;
     Ok(CredentialsState::Written)
 }
 
-async fn write(
-    input: &ReconcileInput<'_>,
-    cluster: &KvCluster,
+/// Fails with [`Error::Pending`] while the cluster has no id or no signing key.
+async fn secret_builder<'a>(
+    input: &'a ReconcileInput<'_>,
+    cluster: &'a KvCluster,
+    stored: &'a TenantReport,
     shard: u32,
-    stored: &TenantStatus,
+) -> Result<SecretBuilder<'a>, Error> {
+    let cluster_id = cluster.status.as_ref().and_then(|status| status.cluster_id.as_deref());
+    Ok(SecretBuilder {
+        names: &input.names,
+        owner: controller_of(&*input.tenant)?,
+        connection: Connection::of(&input.names, cluster),
+        cluster_id: cluster_id.ok_or_else(|| Error::Pending("the cluster has no id yet".to_owned()))?,
+        stored,
+        shard,
+        signer: input.shared.signers.get(cluster).await?,
+    })
+}
+
+async fn write_own(
+    input: &ReconcileInput<'_>,
+    builder: &SecretBuilder<'_>,
+    grant_secrets: &SecretNames,
     cached: &mut CachedSecret,
 ) -> Result<CredentialsState, Error> {
     let ReconcileInput { shared, tenant, names, .. } = input;
-    let name = names.secret.as_str();
-    let Some(cluster_id) = cluster.status.as_ref().and_then(|status| status.cluster_id.as_deref()) else {
-        return Ok(CredentialsState::Pending("the cluster has no id yet".to_owned()));
+    let desired = match delivers_own_token(tenant) {
+        true => builder.own(),
+        false => builder.own_without_token(),
     };
-    let signer = match shared.signers.get(cluster).await {
-        Ok(signer) => signer,
-        Err(error @ (Error::Pending(_) | Error::Signer(_))) => return Ok(CredentialsState::Pending(chain(&error))),
-        Err(error) => return Err(error),
-    };
-    let desired = secret(
-        SecretInput {
-            name,
-            namespace: &names.namespace,
-            owner: controller_of(&**tenant)?,
-            cluster: &names.cluster.1,
-            cluster_id,
-            endpoint: &names.endpoint,
-            stored,
-            shard,
-        },
-        &signer,
-    );
     let desired_hash = CachedSecret::Hash(crate::hash::short(json!(desired).to_string().as_bytes()));
     if *cached == desired_hash {
         return Ok(CredentialsState::Written);
     }
     *cached = CachedSecret::Unknown;
-    let mut applied = apply_after(&shared.context, desired.clone(), input.confirm()).await;
-    if matches!(applied, Err(Error::NotOwned { .. })) && Box::pin(adopt_secret(input)).await? {
-        applied = Box::pin(apply_after(&shared.context, desired, input.confirm())).await;
-    }
-    match applied {
-        Ok(()) => {}
-        Err(Error::NotOwned { .. }) => {
-            return Ok(CredentialsState::NotOwned(format!(
-                "the Secret {name} exists and is not owned by this Tenant: delete or rename it, or set credentials.secretName to \
-                 another name"
-            )));
-        }
-        // The Secret belongs to a recently deleted Tenant of the same name.
-        Err(error @ Error::BeingCollected { .. }) => return Ok(CredentialsState::Pending(chain(&error))),
-        Err(error) => return Err(error),
+    let written = owned_secret::write(input, desired, "credentials.secretName").await?;
+    if written != CredentialsState::Written {
+        return Ok(written);
     }
     // Status still holds the Secret name of an earlier spec.
-    let previous = tenant.status.as_ref().and_then(|status| status.credentials_secret.as_deref());
-    if let Some(previous) = previous.filter(|previous| *previous != name) {
+    let previous = tenant.status.as_ref().and_then(|status| status.credentials_secret.as_ref());
+    let is_obsolete = |previous: &&String| **previous != names.secret && grant_secrets.values().all(|name| name != *previous);
+    if let Some(previous) = previous.filter(is_obsolete) {
         input.confirm().await?;
-        remove(&shared.context, tenant, previous).await?;
+        owned_secret::remove(&shared.context, tenant, previous).await?;
     }
     *cached = desired_hash;
     Ok(CredentialsState::Written)
 }
 
-pub async fn remove_secret(shared: &SharedState, tenant: &Tenant, names: &TenantNames) -> Result<(), Error> {
-    let work = remove(&shared.context, tenant, &names.secret);
-    shared.bindings.with(&names.namespace, work).await
-}
-
-/// Returns the uid of the Secret, if this Tenant controls it.
-async fn owned_uid(context: &Context, tenant: &Tenant, name: &str) -> Result<Option<String>, Error> {
-    let (namespace, _) = key(tenant);
-    let api: Api<Secret> = Api::namespaced(context.client.clone(), &namespace);
-    let live = api
-        .get_metadata_opt(name)
-        .await
-        .map_err(Error::kubernetes(format!("read Secret {namespace}/{name}")))?;
-    let Some(live) = live else { return Ok(None) };
-    let is_owned = live
-        .owner_references()
-        .iter()
-        .any(|owner| owner.controller == Some(true) && Some(&owner.uid) == tenant.meta().uid.as_ref());
-    Ok(live.uid().filter(|_| is_owned))
-}
-
-/// Deletes the Secret, if this Tenant controls it.
-async fn remove(context: &Context, tenant: &Tenant, name: &str) -> Result<(), Error> {
-    let Some(uid) = owned_uid(context, tenant, name).await? else {
-        return Ok(());
-    };
-    let (namespace, _) = key(tenant);
-    let api: Api<Secret> = Api::namespaced(context.client.clone(), &namespace);
-    let parameters = DeleteParams::default().preconditions(Preconditions {
-        uid: Some(uid),
-        resource_version: None,
-    });
-    match api.delete(name, &parameters).await {
-        Ok(_) => {
-            tracing::info!(namespace, name, "deleted an obsolete Secret");
-            Ok(())
+/// Deletes all Secrets of a deleted Tenant.
+pub async fn remove_secrets(observed: &TenantObservation<'_>) -> Result<(), Error> {
+    let ReconcileInput { shared, tenant, names, .. } = observed.input;
+    let work = async {
+        owned_secret::remove(&shared.context, tenant, &names.secret).await?;
+        if may_have_grant_secrets(observed) {
+            grant_secrets::remove_unless(observed.input, |_, _| false).await?;
         }
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
-        Err(error) => Err(Error::kubernetes(format!("delete Secret {namespace}/{name}"))(error)),
-    }
+        Ok(())
+    };
+    shared.bindings.with(&names.namespace, Box::pin(work)).await
 }

@@ -13,7 +13,7 @@ use kvfleet_api::tenant::TenantStatus;
 use kvfleet_crds::{KvCluster, Tenant, cluster::Formation, tenant::DeletionPolicy};
 
 use super::{
-    apply::remove_secret,
+    apply::remove_secrets,
     names::TenantNames,
     observe::{
         fetch::{Lookup, fetch},
@@ -72,10 +72,10 @@ pub async fn clean_up(input: &ReconcileInput<'_>) -> Result<Option<Duration>, Er
     let context = &shared.context;
     // A terminating namespace deletes the RoleBinding first, and later the Secret itself. Waiting for the permission would block the
     // finalizer, and thus the namespace, forever. With `watchNamespaces` the chart owns the binding, so a denial is the only sign. With
-    // `--cascade=orphan` the Secret is kept.
+    // `--cascade=orphan` the Secrets are kept.
     let is_orphaning = tenant.finalizers().iter().any(|finalizer| finalizer == "orphan");
     if !context.terminating.contains(tenant) && !is_orphaning {
-        match remove_secret(shared, tenant, names).await {
+        match remove_secrets(&observed).await {
             Ok(()) => {}
             Err(error) if error.is_namespace_terminating() => context.terminating.record(tenant, &context.caches, Instant::now()),
             Err(error) if error.is_rbac_denied() && !context.config.watch_namespaces.is_empty() => {}

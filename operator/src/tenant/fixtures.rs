@@ -1,10 +1,26 @@
 //! Fixtures for the Tenant controller's unit tests.
 
 use kvfleet_api::{
+    access::{TenantAccess, TenantReport},
     tenant::{TenantConfig, TenantLimits, TenantState, TenantStatus},
     usage::Used,
 };
-use kvfleet_crds::Tenant;
+use kvfleet_crds::{KvCluster, Tenant};
+
+use super::validate::grants::resolve;
+
+/// Returns the KvCluster `prod`, with extra spec fields.
+pub(super) fn cluster(spec: &str) -> KvCluster {
+    serde_yaml::from_str(&format!("{{metadata: {{name: prod}}, spec: {{storage: {{size: 1Gi}}, {spec}}}}}")).unwrap()
+}
+
+/// Returns [`stored_tenant`] with the valid ones of these grants, which are written as in a Tenant's spec.
+pub(super) fn stored_with_grants(grants: &str) -> TenantReport {
+    let mut stored = TenantReport::from(stored_tenant());
+    stored.access = resolve(&tenant("name: acme", &format!("grants: [{grants}]")), &TenantAccess::default()).access;
+    stored.grant_revisions = stored.access.grants.iter().map(|grant| (grant.name.clone(), 815)).collect();
+    stored
+}
 
 /// Returns a Tenant of the KvCluster `prod`, with extra metadata and spec fields.
 pub(super) fn tenant(metadata: &str, spec: &str) -> Tenant {

@@ -21,7 +21,7 @@ pub struct TenantNames {
     pub owner: String,
     /// The tenant's name in URLs and in the log.
     pub tenant: String,
-    /// The tenant's URL inside the Kubernetes cluster.
+    /// The tenant's plain HTTP URL inside the Kubernetes cluster.
     pub endpoint: String,
     pub secret: String,
 }

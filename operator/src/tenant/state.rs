@@ -16,6 +16,8 @@ pub struct ReconcileState {
     pub status_written: Option<(u64, Instant)>,
     /// State of the Secret, reset whenever its watch reports a change.
     pub secret: CachedSecret,
+    /// Hash of the grants' Secrets while all are up to date. Reset together with `secret`.
+    pub grant_secrets: Option<String>,
     /// Whether the caches differed from the API server in the last reconcile.
     pub caches_lag: bool,
 }

@@ -3,6 +3,7 @@
 //! Each condition is a pure function of the reconcile's report, and status is written only if it differs. Usage is rounded to steps, so
 //! that traffic does not cause constant writes. An event is emitted when the Tenant becomes ready or needs user action.
 
+pub mod grants;
 pub mod metrics;
 pub mod outcome;
 pub mod stats;
@@ -56,6 +57,7 @@ pub async fn report(
         mut report,
         over_quota,
         is_rotation_postponed: _,
+        is_access_postponed: _,
         failure,
     } = outcome;
     if over_quota {
@@ -86,7 +88,9 @@ async fn write(
     state: &mut ReconcileState,
 ) -> Result<(), Error> {
     let old = tenant.status.clone().unwrap_or_default();
-    let mut new = status(tenant, names, report, &Time(Timestamp::now()));
+    let now = Time(Timestamp::now());
+    let mut new = status(tenant, names, report, &now);
+    report.next_expiry = grants::next_expiry(&new.grants, &now);
     report.requeue = [report.requeue, throttle_usage(&old, &mut new, state, Instant::now())]
         .into_iter()
         .flatten()
@@ -99,8 +103,10 @@ async fn write(
     if new.usage != old.usage {
         state.usage_written = Some(Instant::now());
     }
+    let own = tenant.spec.credentials.has_token().then_some(&names.secret);
     if let (Some(before), Some(after)) = (&old.credentials, &new.credentials)
-        && let Some((reason, note)) = token_events::event(before, after, &names.secret)
+        && let Some(secret) = own.or_else(|| new.grants.iter().find_map(|grant| grant.secret_name.as_ref()))
+        && let Some((reason, note)) = token_events::event(before, after, secret)
     {
         context.event(tenant, EventType::Normal, reason, "RotateToken", note).await;
     }
@@ -151,10 +157,11 @@ async fn store(context: &Context, tenant: &Tenant, status: &TenantStatus) -> Res
 
 fn status(tenant: &Tenant, names: &TenantNames, report: &StatusReport, now: &Time) -> TenantStatus {
     let old = tenant.status.clone().unwrap_or_default();
-    let observations = vec![ready(report), accepted(report), credentials_ready(report)];
+    let observations = vec![ready(tenant, report), accepted(report), credentials_ready(tenant, report)];
     let mut conditions = transition(&old.conditions, observations, tenant.metadata.generation, now);
     keep_first_unavailable_message(&old.conditions, &mut conditions);
-    let stored = report.stored.as_deref();
+    let stored = report.stored.as_deref().map(|stored| &stored.status);
+    let grants = report.grants.as_ref().map_or(old.grants, |grants| grants.statuses.clone());
     let has_cluster = !matches!(
         &report.acceptance,
         Acceptance::Rejected(TenantRejection { reason, .. }) if *reason == Reason::CLUSTER_NOT_FOUND || *reason == Reason::NAMESPACE_NOT_ALLOWED
@@ -168,13 +175,14 @@ fn status(tenant: &Tenant, names: &TenantNames, report: &StatusReport, now: &Tim
             namespace: names.cluster.0.clone(),
         }),
         shard: stored.map(|_| report.shard).or(old.shard),
-        endpoint: has_cluster.then(|| names.endpoint.clone()),
+        endpoint: has_cluster.then(|| report.endpoint.clone().or(old.endpoint).unwrap_or_else(|| names.endpoint.clone())),
         applied_revision: match (&report.progress, stored) {
             (ConfigProgress::Enforced, Some(stored)) => Some(stored.revision),
             _ => None,
         },
         quota: stored.map(quota).or(old.quota).filter(|_| has_cluster),
         usage: stored.map(usage).or(old.usage).filter(|_| has_cluster),
+        grants: grants::mark_expired(grants, now),
         predecessor_uid: old.predecessor_uid,
         credentials: report.token.clone().or(old.credentials),
         credentials_secret: match &report.credentials {
@@ -207,12 +215,15 @@ fn accepted(report: &StatusReport) -> Observation {
     Observation::new(ConditionType::ACCEPTED, status, reason, message)
 }
 
-fn credentials_ready(report: &StatusReport) -> Observation {
+fn credentials_ready(tenant: &Tenant, report: &StatusReport) -> Observation {
     let (status, reason, message) = match &report.credentials {
         CredentialsState::Written => (
             ConditionStatus::True,
             Reason::CREDENTIALS_WRITTEN,
-            "the Secret holds the tenant's name, endpoint and token".to_owned(),
+            match tenant.spec.credentials.has_token() {
+                true => "the Secret holds the tenant's name, endpoint and token".to_owned(),
+                false => "the Secret holds the tenant's name and endpoint".to_owned(),
+            },
         ),
         CredentialsState::Overdue => (
             ConditionStatus::False,
@@ -228,13 +239,16 @@ fn credentials_ready(report: &StatusReport) -> Observation {
     Observation::new(ConditionType::CREDENTIALS_READY, status, reason, message)
 }
 
-fn ready(report: &StatusReport) -> Observation {
+fn ready(tenant: &Tenant, report: &StatusReport) -> Observation {
     let (status, reason, message) = match (&report.acceptance, &report.progress, &report.credentials) {
-        (Acceptance::Accepted, ConfigProgress::Enforced, CredentialsState::Written) => (
-            ConditionStatus::True,
-            Reason::READY,
-            "this configuration is in force on every member".to_owned(),
-        ),
+        (Acceptance::Accepted, ConfigProgress::Enforced, CredentialsState::Written) => match report.grants_problem() {
+            Some((reason, message)) => (ConditionStatus::False, *reason, message.clone()),
+            None => (
+                ConditionStatus::True,
+                Reason::READY,
+                "this configuration is in force on every member".to_owned(),
+            ),
+        },
         (Acceptance::Accepted, ConfigProgress::Lagging(members), _) => (
             ConditionStatus::False,
             Reason::APPLYING,
@@ -246,7 +260,7 @@ fn ready(report: &StatusReport) -> Observation {
             "this configuration is not yet stored in the cluster".to_owned(),
         ),
         (Acceptance::Accepted, ConfigProgress::Enforced, _) => {
-            let credentials = credentials_ready(report);
+            let credentials = credentials_ready(tenant, report);
             (ConditionStatus::False, credentials.reason, credentials.message)
         }
         (Acceptance::Rejected(rejection), _, _) => (ConditionStatus::False, rejection.reason, rejection.message.clone()),

@@ -3,6 +3,7 @@
 //! The result is a [`ValidatedTenant`] for the placement step, or a [`TenantRejection`]. Only the cluster's log can finally decide whether
 //! a name is free.
 
+pub mod grants;
 pub mod rejection;
 pub mod resolve;
 

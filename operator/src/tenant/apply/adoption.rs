@@ -1,8 +1,8 @@
-//! Adopts the tokens and the Secret of an earlier Tenant with the same namespace and name.
+//! Adopts the tokens and the Secrets of an earlier Tenant with the same namespace and name.
 //!
 //! Members bind tokens to the uid in the tenant's configuration. A restored Tenant has a new uid, so it records the stored one in
-//! `status.predecessorUid` and keeps using that. The proof is a Secret without a controller that holds a valid token. A normal deletion
-//! removes the Secret, so it still revokes all tokens.
+//! `status.predecessorUid` and keeps using that. The proof is a Secret without a controller that holds a valid token: its own or a
+//! grant's. A normal deletion removes the Secrets, so it still revokes all tokens.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
@@ -10,15 +10,14 @@ use kube::{
     api::{Patch, PatchParams},
     runtime::events::EventType,
 };
-use kvfleet_api::{tenant::TenantStatus, token::Claims};
+use kvfleet_api::access::TenantReport;
 use kvfleet_crds::{
     Tenant,
-    names::{LABEL_CLUSTER, LABEL_MANAGED_BY, MANAGER},
+    names::{ClusterNames, LABEL_CLUSTER, LABEL_MANAGED_BY, MANAGER, tenant_endpoint},
 };
 use kvfleet_identity::Signer;
 use serde_json::json;
 
-use super::objects::claims;
 use crate::{
     error::Error,
     runtime::{
@@ -32,54 +31,67 @@ use crate::{
     },
 };
 
-/// Records the predecessor's uid in status if its Secret holds a valid token. Returns whether status was written.
+/// Records the predecessor's uid in status if one of its Secrets holds a valid token. Returns whether status was written.
 ///
 /// # Errors
 /// Fails if a read or the status write fails, or the input is stale. The caller must not place the Tenant then, because that would revoke
 /// the tokens.
 pub async fn inherit_tokens(observed: &TenantObservation<'_>) -> Result<bool, Error> {
     let ReconcileInput { shared, tenant, names, .. } = observed.input;
-    let (Some(cluster), Some(stored), Some(shard)) = (&observed.cluster, observed.lookup.stored(), observed.lookup.shard()) else {
+    let (Some(cluster), Some(stored), Some(shard)) = (&observed.cluster, observed.lookup.report(), observed.lookup.shard()) else {
         return Ok(false);
     };
-    if observed.consent.is_err() || stored.config.owner != names.owner || is_own(tenant, stored) {
+    if observed.consent.is_err() || stored.status.config.owner != names.owner || is_own(tenant, &stored.status) {
         return Ok(false);
     }
     let context = &shared.context;
-    let secret = shared.bindings.with(&names.namespace, read(context, names)).await?;
     // The Tenant already controls the Secret if its status was erased after an adoption.
     let is_controlled =
         |secret: &Secret| controller(&secret.metadata).is_some_and(|owner| Some(&owner.uid) == tenant.metadata.uid.as_ref());
-    let Some(secret) = secret.filter(|secret| is_orphan(secret, names) || is_controlled(secret)) else {
+    let of_grants = tenant.spec.grants.iter().filter_map(|grant| grant.secret_name.as_ref());
+    let mut secrets = Vec::new();
+    for name in std::iter::once(&names.secret).chain(of_grants).cloned().collect::<Vec<_>>() {
+        let secret = shared
+            .bindings
+            .with(&names.namespace, read(context, &names.namespace, &name))
+            .await?;
+        secrets.extend(secret.filter(|secret| is_orphan(secret, names) || is_controlled(secret)));
+    }
+    if secrets.is_empty() {
         return Ok(false);
-    };
+    }
     let cluster_id = cluster.status.as_ref().and_then(|status| status.cluster_id.as_deref());
     let cluster_id = cluster_id.ok_or_else(|| Error::Pending("the cluster has no id yet".to_owned()))?;
     let signer = shared.signers.get(cluster).await?;
-    if !holds_valid_token(&secret, claims(cluster_id, stored, shard), stored, &signer) {
+    let valid = valid_tokens(stored, cluster_id, shard, &signer);
+    let Some(proof) = secrets.iter().find(|secret| holds_any(secret, &valid)) else {
         return Ok(false);
-    }
+    };
     observed.input.confirm().await?;
     let name = tenant.name_any();
-    let change = json!({ "metadata": { "resourceVersion": tenant.resource_version() }, "status": { "predecessorUid": stored.config.uid } });
+    let change =
+        json!({ "metadata": { "resourceVersion": tenant.resource_version() }, "status": { "predecessorUid": stored.status.config.uid } });
     Api::<Tenant>::namespaced(context.client.clone(), &names.namespace)
         .patch_status(&name, &PatchParams::default(), &Patch::Merge(change))
         .await
         .map_err(Error::kubernetes(format!("write the predecessor into the status of Tenant {name}")))?;
     let note = format!(
         "the Secret {} holds a token of an earlier Tenant of this name, which stays valid: to revoke it, set credentials.minGeneration to {}",
-        names.secret,
-        stored.config.credential_generation.saturating_add(1)
+        proof.name_any(),
+        stored.status.config.credential_generation.saturating_add(1)
     );
     context.event(&**tenant, EventType::Normal, "TokenAdopted", "Reconcile", note).await;
     Ok(true)
 }
 
-/// Makes the Tenant the controller of its Secret if that is an orphan of the same tenant. Returns whether it did. Fails with
+/// Makes the Tenant the controller of the Secret `name` if that is an orphan of the same tenant. Returns whether it did. Fails with
 /// [`Error::Pending`] if the Tenant is being deleted.
-pub async fn adopt_secret(input: &ReconcileInput<'_>) -> Result<bool, Error> {
+pub async fn adopt_secret(input: &ReconcileInput<'_>, name: &str) -> Result<bool, Error> {
     let ReconcileInput { shared, tenant, names, .. } = input;
-    let Some(secret) = read(&shared.context, names).await?.filter(|secret| is_orphan(secret, names)) else {
+    let Some(secret) = read(&shared.context, &names.namespace, name)
+        .await?
+        .filter(|secret| is_orphan(secret, names))
+    else {
         return Ok(false);
     };
     input.confirm().await?;
@@ -87,7 +99,7 @@ pub async fn adopt_secret(input: &ReconcileInput<'_>) -> Result<bool, Error> {
     Ok(true)
 }
 
-async fn read(context: &Context, TenantNames { namespace, secret, .. }: &TenantNames) -> Result<Option<Secret>, Error> {
+async fn read(context: &Context, namespace: &str, secret: &str) -> Result<Option<Secret>, Error> {
     let live = Api::<Secret>::namespaced(context.client.clone(), namespace).get_opt(secret).await;
     live.map_err(Error::kubernetes(format!("read Secret {namespace}/{secret}")))
 }
@@ -98,18 +110,44 @@ fn is_orphan(secret: &Secret, names: &TenantNames) -> bool {
     controller(&secret.metadata).is_none()
         && label(LABEL_MANAGED_BY) == Some(MANAGER)
         && label(LABEL_CLUSTER) == Some(names.cluster.1.as_str())
-        && entry(secret, "endpoint") == Some(names.endpoint.as_bytes())
+        && entry(secret, "endpoint").is_some_and(|endpoint| is_endpoint_of(&String::from_utf8_lossy(endpoint), names))
 }
 
-/// Signing is deterministic, so a valid token equals the current one or, during an overlap, the previous one.
-fn holds_valid_token(secret: &Secret, current: Claims, stored: &TenantStatus, signer: &Signer) -> bool {
-    let previous = stored.config.previous_credential_issued_at.map(|iat| Claims {
-        r#gen: current.r#gen.saturating_sub(1),
-        iat,
-        ..current.clone()
+/// Accepts the endpoint of every TLS mode, because a restored KvCluster has no `status.tls` at first. A host from `tls.dnsNames` does not
+/// identify the KvCluster, so only the path is compared then.
+fn is_endpoint_of(endpoint: &str, names: &TenantNames) -> bool {
+    let Some(address) = endpoint.strip_prefix("https://") else {
+        return endpoint == names.endpoint;
+    };
+    let service = format!("{}.{}.svc", ClusterNames::new(&names.cluster.1).client_service(), names.cluster.0);
+    let host = address.strip_suffix(&tenant_endpoint("", &names.tenant));
+    host.is_some_and(|host| host.starts_with(&service) || !host.contains(".svc"))
+}
+
+/// Returns the tenant's own token and those of its grants, during an overlap also of the previous generation. Signing is deterministic, so
+/// a Secret's token is valid if it equals one of them.
+fn valid_tokens(stored: &TenantReport, cluster_id: &str, shard: u32, signer: &Signer) -> Vec<String> {
+    let previous = stored.status.config.previous_credential_issued_at.map(|issued_at| {
+        let mut previous = stored.clone();
+        previous.status.config.credential_generation = stored.status.config.credential_generation.saturating_sub(1);
+        previous.status.credential_issued_at = issued_at;
+        previous
     });
-    let mut valid = previous.into_iter().chain([current]);
-    valid.any(|claims| entry(secret, "token") == Some(signer.sign(&claims).as_bytes()))
+    let mut tokens = Vec::new();
+    for report in previous.iter().chain([stored]) {
+        tokens.extend(report.own_claims(cluster_id, shard).map(|claims| signer.sign(&claims)));
+        let of_grants = report
+            .access
+            .grants
+            .iter()
+            .filter_map(|grant| report.grant_claims(cluster_id, shard, &grant.name));
+        tokens.extend(of_grants.map(|claims| signer.sign(&claims)));
+    }
+    tokens
+}
+
+fn holds_any(secret: &Secret, tokens: &[String]) -> bool {
+    tokens.iter().any(|token| entry(secret, "token") == Some(token.as_bytes()))
 }
 
 fn entry<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]> {
@@ -118,37 +156,46 @@ fn entry<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
     use super::*;
     use crate::tenant::{
-        apply::objects::{SecretInput, secret},
-        fixtures::{stored_tenant, tenant},
+        apply::objects::{Connection, SecretBuilder},
+        fixtures::{cluster, stored_with_grants, tenant},
     };
 
-    fn signer() -> Signer {
-        Signer::from_pem(&Signer::generate().unwrap()).unwrap()
+    fn signer() -> Arc<Signer> {
+        Arc::new(Signer::from_pem(&Signer::generate().unwrap()).unwrap())
     }
 
-    fn orphan(names: &TenantNames, stored: &TenantStatus, signer: &Signer) -> Secret {
-        let credentials = SecretInput {
-            name: &names.secret,
-            namespace: &names.namespace,
+    fn orphans<'a>(names: &'a TenantNames, stored: &'a TenantReport) -> SecretBuilder<'a> {
+        SecretBuilder {
+            names,
             owner: OwnerReference::default(),
-            cluster: &names.cluster.1,
+            connection: Connection::of(names, &cluster("")),
             cluster_id: "id",
-            endpoint: &names.endpoint,
             stored,
             shard: 0,
-        };
-        secret(credentials, signer)
+            signer: signer(),
+        }
     }
 
     #[test]
     fn the_secret_of_another_tenant_or_controller_is_not_adopted() {
-        let acme = TenantNames::of(&tenant("name: acme", ""));
-        let mut secret = orphan(&acme, &stored_tenant(), &signer());
+        let (acme, stored) = (TenantNames::of(&tenant("name: acme", "")), stored_with_grants(""));
+        let mut secret = orphans(&acme, &stored).own();
         assert!(is_orphan(&secret, &acme));
+        for (host, tenant, expected) in [
+            ("prod.apps.svc", "acme", true),
+            ("kv.example.org", "acme", true),
+            ("prod.storage.svc", "acme", false),
+            ("kv.example.org", "rival", false),
+        ] {
+            let endpoint = format!("https://{host}:8080/api/v1/tenants/{tenant}");
+            assert_eq!(is_endpoint_of(&endpoint, &acme), expected, "{endpoint}");
+        }
         let other = tenant("name: rival", "credentials: {secretName: acme-kv-credentials}");
         assert!(!is_orphan(&secret, &TenantNames::of(&other)));
         let mut remote = tenant("name: acme", "");
@@ -160,16 +207,24 @@ mod tests {
 
     #[test]
     fn only_a_token_that_members_accept_is_inherited() {
-        let (key, names) = (signer(), TenantNames::of(&tenant("name: acme", "")));
-        let secret = orphan(&names, &stored_tenant(), &key);
-        let holds = |stored: &TenantStatus, key| holds_valid_token(&secret, claims("id", stored, 0), stored, key);
-        let mut stored = stored_tenant();
-        assert!(holds(&stored, &key));
-        let other_key = signer();
-        assert!(!holds(&stored, &other_key));
-        (stored.config.credential_generation, stored.credential_issued_at) = (2, 50);
-        assert!(!holds(&stored, &key), "revoked");
-        stored.config.previous_credential_issued_at = Some(0);
-        assert!(holds(&stored, &key), "in the overlap of a rotation");
+        let names = TenantNames::of(&tenant("name: acme", ""));
+        let original = stored_with_grants("{name: ops, secretName: ops, admin: true}");
+        let orphans = orphans(&names, &original);
+        let secrets = [orphans.own(), orphans.grant("ops", "ops").unwrap()];
+        let hold = |stored: &TenantReport, key: &Signer| {
+            secrets
+                .each_ref()
+                .map(|secret| holds_any(secret, &valid_tokens(stored, "id", 0, key)))
+        };
+        let (mut stored, key) = (original.clone(), &orphans.signer);
+        assert_eq!((hold(&stored, key), hold(&stored, &signer())), ([true, true], [false, false]));
+        (stored.status.config.credential_generation, stored.status.credential_issued_at) = (2, 50);
+        assert_eq!(hold(&stored, key), [false, false], "revoked");
+        stored.status.config.previous_credential_issued_at = Some(0);
+        assert_eq!(hold(&stored, key), [true, true], "in the overlap of a rotation");
+        stored.access.own_token = false;
+        assert_eq!(hold(&stored, key), [false, true]);
+        stored.grant_revisions.insert("ops".to_owned(), 900);
+        assert_eq!(hold(&stored, key), [false, false], "the grant was removed and added again");
     }
 }

@@ -8,6 +8,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::runtime::reflector::ObjectRef;
 use kvfleet_api::{
     Code,
+    access::{TenantAccess, TenantReport},
     tenant::{Access, TenantConfig, TenantState, TenantStatus},
 };
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
@@ -29,7 +30,7 @@ use crate::{
         },
         shared::SharedState,
         status::outcome::{Acceptance, ApplyOutcome, ConfigProgress},
-        validate::{ValidatedTenant, rejection::TenantRejection, resolve, with_limits},
+        validate::{ValidatedTenant, grants, rejection::TenantRejection, resolve, with_limits},
     },
 };
 
@@ -41,15 +42,17 @@ const POLL_BACKOFF: (Duration, Duration) = (Duration::from_millis(10), Duration:
 /// Retry interval for a configuration that the members cannot store yet. No watch reports their upgrade.
 const UPGRADE_RETRY: Duration = Duration::from_secs(15);
 
+#[derive(Clone)]
 struct DesiredConfig {
     validated: ValidatedTenant,
     tokens: ValidTokens,
+    access: TenantAccess,
 }
 
 enum Placement {
     /// The configuration is committed.
     Stored {
-        status: Box<TenantStatus>,
+        status: Box<TenantReport>,
         /// Members that do not enforce it yet.
         lagging: Vec<String>,
         /// Whether storage or key usage exceeds a quota that was just lowered.
@@ -75,7 +78,7 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
         if let (Some(cluster), Err(rejection)) = (&observed.cluster, &observed.consent) {
             Box::pin(reject(observed, cluster, rejection.clone())).await?;
         } else if let (Some(cluster), Lookup::Reached { members, .. }) = (&observed.cluster, &observed.lookup)
-            && let Some(own) = observed.lookup.stored_for(tenant)
+            && let Some(own) = observed.lookup.report_for(tenant)
             && may_write(cluster)
             && revokes(tenant, own)
         {
@@ -89,7 +92,7 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
     let is_paused = |cluster: &KvCluster| cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none();
     let (cluster, mut validated) = match (&observed.cluster, verdict) {
         (Some(cluster), _) if is_paused(cluster) && observed.consent.is_ok() => {
-            return finish(Acceptance::Paused, observed.lookup.stored_for(tenant).cloned().map(Box::new));
+            return finish(Acceptance::Paused, observed.lookup.report_for(tenant).cloned().map(Box::new));
         }
         (Some(cluster), Ok(validated)) => (cluster, validated),
         (None, Ok(_)) => return finish(Acceptance::Unknown("there is no cluster".to_owned()), None),
@@ -110,12 +113,14 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
         },
     };
     // A different uid would make the members reject an inherited token.
-    if let Some(own) = observed.lookup.stored_for(tenant) {
-        validated.uid.clone_from(&own.config.uid);
+    let own = observed.lookup.report_for(tenant);
+    if let Some(own) = own {
+        validated.uid.clone_from(&own.status.config.uid);
     }
-    let tokens = rotation::desired(tenant, stored, Timestamp::now());
+    let tokens = rotation::desired(tenant, observed.lookup.stored(), Timestamp::now());
+    let access = grants::resolve(tenant, &stored_access(own)).access;
     let rate_limit = validated.limits.rate_limit;
-    let desired = DesiredConfig { validated, tokens };
+    let desired = DesiredConfig { validated, tokens, access };
     match store_config(observed.input, &desired, members, stored).await {
         Err(error) => match unsupported::rejection(&error, &desired.validated.limits) {
             Some(rejection) => {
@@ -132,12 +137,14 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
             lagging,
             over_quota,
         }) => {
-            let is_rotation_postponed = ValidTokens::of(&status) != tokens;
+            let is_rotation_postponed = ValidTokens::of(&status.status) != tokens;
+            let is_access_postponed = status.access != desired.access;
             // A 0.2.0 group stores the default rate limit only once it reaches the feature level that enforces it.
-            let requeue = (status.config.limits.rate_limit != rate_limit).then_some(UPGRADE_RETRY);
+            let requeue = (status.status.config.limits.rate_limit != rate_limit).then_some(UPGRADE_RETRY);
             let mut outcome = ApplyOutcome::new(Acceptance::Accepted, Some(status), tenant, names);
             outcome.report.requeue = requeue;
             outcome.is_rotation_postponed = is_rotation_postponed;
+            outcome.is_access_postponed = is_access_postponed;
             outcome.report.shard = members.shard();
             outcome.over_quota = over_quota;
             outcome.report.progress = match lagging.is_empty() {
@@ -149,25 +156,31 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
     }
 }
 
+fn stored_access(own: Option<&TenantReport>) -> TenantAccess {
+    own.map(|own| own.access.clone()).unwrap_or_default()
+}
+
 fn may_write(cluster: &KvCluster) -> bool {
     !cluster.spec.maintenance.paused && cluster.metadata.deletion_timestamp.is_none()
 }
 
-/// Returns whether the spec revokes access or a token that the members still grant. A revocation does not wait for the finalizer.
-fn revokes(tenant: &Tenant, own: &TenantStatus) -> bool {
+/// Returns whether the spec revokes access, a token or a grant that the members still accept. A revocation does not wait for the finalizer.
+fn revokes(tenant: &Tenant, report: &TenantReport) -> bool {
+    let own = &report.status;
     let tokens = ValidTokens::of(own);
     let oldest = tokens.generation.saturating_sub(u64::from(tokens.previous.is_some()));
     let narrows = matches!(
         (own.config.limits.access, resolve::access(&tenant.spec)),
         (Access::ReadWrite, Access::ReadOnly | Access::Suspended) | (Access::ReadOnly, Access::Suspended)
     );
-    own.state == TenantState::Active && (narrows || tenant.spec.credentials.min_generation.is_some_and(|min| oldest < min))
+    let revokes_token = tenant.spec.credentials.min_generation.is_some_and(|min| oldest < min);
+    own.state == TenantState::Active && (narrows || revokes_token || grants::revokes(tenant, &report.access))
 }
 
-/// Handles a rejected Tenant. If it was accepted before, its access and tokens are still updated.
+/// Handles a rejected Tenant. If it was accepted before, its access, tokens and grants are still updated.
 async fn reject(observed: &TenantObservation<'_>, cluster: &KvCluster, mut rejection: TenantRejection) -> Option<ApplyOutcome> {
     let ReconcileInput { tenant, names, .. } = observed.input;
-    let own = observed.lookup.stored_for(tenant);
+    let own = observed.lookup.report_for(tenant);
     let (mut stored, mut is_enforced, mut is_rotation_postponed, mut requeue) = (own.cloned().map(Box::new), false, false, None);
     match (&observed.lookup, own) {
         (Lookup::Busy { .. }, _) => return None,
@@ -175,7 +188,7 @@ async fn reject(observed: &TenantObservation<'_>, cluster: &KvCluster, mut rejec
             let desired = fallback_config(tenant, cluster, own, &observed.consent, Timestamp::now());
             match store_config(observed.input, &desired, members, Some(own)).await {
                 Ok(Placement::Stored { status, lagging, .. }) => {
-                    (is_enforced, is_rotation_postponed) = (lagging.is_empty(), ValidTokens::of(&status) != desired.tokens);
+                    (is_enforced, is_rotation_postponed) = (lagging.is_empty(), ValidTokens::of(&status.status) != desired.tokens);
                     stored = Some(status);
                 }
                 Ok(Placement::Rejected(_) | Placement::Unavailable(_)) => requeue = Some(ENFORCE_TIMEOUT),
@@ -198,9 +211,10 @@ async fn reject(observed: &TenantObservation<'_>, cluster: &KvCluster, mut rejec
     Some(outcome)
 }
 
-/// Returns the configuration of a rejected Tenant, which keeps its last accepted limits. Access and credentials have no ceiling and follow
-/// the spec, so that a leaked token can always be revoked. Without consent, the tenant is suspended and the spec is ignored.
-fn fallback_config(tenant: &Tenant, cluster: &KvCluster, own: &TenantStatus, consent: &Consent, now: Timestamp) -> DesiredConfig {
+/// Returns the configuration of a rejected Tenant, which keeps its last accepted limits. Access, credentials and grants have no ceiling and
+/// follow the spec, so that a leaked token can always be revoked. Without consent, the tenant is suspended and the spec is ignored.
+fn fallback_config(tenant: &Tenant, cluster: &KvCluster, report: &TenantReport, consent: &Consent, now: Timestamp) -> DesiredConfig {
+    let own = &report.status;
     let (access, tokens) = match consent {
         Ok(()) => (resolve::access(&tenant.spec), rotation::desired(tenant, Some(own), now)),
         Err(_) => (Access::Suspended, ValidTokens::of(own)),
@@ -211,7 +225,11 @@ fn fallback_config(tenant: &Tenant, cluster: &KvCluster, own: &TenantStatus, con
         uid: own.config.uid.clone(),
         ..with_limits(tenant, cluster, limits)
     };
-    DesiredConfig { validated, tokens }
+    let access = match consent {
+        Ok(()) => grants::resolve(tenant, &report.access).access,
+        Err(_) => report.access.clone(),
+    };
+    DesiredConfig { validated, tokens, access }
 }
 
 /// Stores the desired configuration if it differs, and waits briefly until every member enforces it.
@@ -219,34 +237,34 @@ async fn store_config(
     input: &ReconcileInput<'_>,
     desired: &DesiredConfig,
     members: &ShardMembers,
-    stored: Option<&TenantStatus>,
+    stored: Option<&TenantReport>,
 ) -> Result<Placement, Error> {
     let ReconcileInput { shared, tenant, names, .. } = input;
     let (name, validated) = (names.tenant.as_str(), &desired.validated);
     // The Tenant was deleted and recreated before the old one was released.
-    if let Some(stored) = stored
+    if let Some(TenantReport { status: stored, .. }) = stored
         && stored.config.uid != validated.uid
         && stored.state == TenantState::Active
         && stored.config.owner == validated.owner
     {
         members.release(stored, input.confirm().await?).await?;
     }
-    let own = stored.filter(|stored| stored.config.uid == validated.uid);
+    let own = stored.filter(|stored| stored.status.config.uid == validated.uid);
     let mut over_quota = false;
     let (status, is_enforced) = match own {
         // A revision that every member has applied stays applied, because logs never move back. Status is trusted only for its own Tenant.
-        Some(own) if is_up_to_date(own, validated, desired.tokens) => {
+        Some(own) if is_up_to_date(own, desired) => {
             let applied = tenant.status.as_ref().and_then(|status| status.applied_revision);
-            (own.clone(), applied == Some(own.revision))
+            (own.clone(), applied == Some(own.status.revision))
         }
         _ => {
             match put_or_postpone(members, name, desired, own, input.confirm().await?).await {
                 Ok(status) => {
-                    over_quota = own.is_some_and(|old| falls_below_use(old, &status));
+                    over_quota = own.is_some_and(|old| falls_below_use(&old.status, &status.status));
                     tracing::info!(
                         tenant = validated.owner,
                         name,
-                        revision = status.revision,
+                        revision = status.status.revision,
                         "stored the tenant configuration"
                     );
                     (status, false)
@@ -275,7 +293,7 @@ async fn store_config(
     };
     let lagging = match is_enforced {
         true => Vec::new(),
-        false => await_enforced(shared, tenant, &names.cluster, members, status.revision).await,
+        false => await_enforced(shared, tenant, &names.cluster, members, status.status.revision).await,
     };
     Ok(Placement::Stored {
         status: Box::new(status),
@@ -286,7 +304,8 @@ async fn store_config(
 
 /// Compares the stored and the desired configuration. Ignores the generations of both objects, because many edits do not affect the
 /// members.
-fn is_up_to_date(stored: &TenantStatus, validated: &ValidatedTenant, tokens: ValidTokens) -> bool {
+fn is_up_to_date(report: &TenantReport, desired: &DesiredConfig) -> bool {
+    let (stored, validated, tokens) = (&report.status, &desired.validated, desired.tokens);
     let TenantConfig {
         uid,
         owner,
@@ -296,14 +315,14 @@ fn is_up_to_date(stored: &TenantStatus, validated: &ValidatedTenant, tokens: Val
         previous_credential_issued_at: _,
         limits,
     } = &stored.config;
-    let same = *uid == validated.uid && *owner == validated.owner && *limits == validated.limits;
+    let same = *uid == validated.uid && *owner == validated.owner && *limits == validated.limits && report.access == desired.access;
     stored.state == TenantState::Active && same && ValidTokens::of(stored) == tokens
 }
 
 /// Builds the configuration to store, with generations no lower than the stored ones. A recreated KvCluster restarts its generation while
 /// its volumes keep the old one, and so does a Tenant after an etcd restore. Members therefore cannot reject an outdated spec, so this is
 /// safe only with a confirmed input.
-fn config(DesiredConfig { validated, tokens }: &DesiredConfig, own: Option<&TenantStatus>) -> TenantConfig {
+fn config(DesiredConfig { validated, tokens, .. }: &DesiredConfig, own: Option<&TenantStatus>) -> TenantConfig {
     TenantConfig {
         uid: validated.uid.clone(),
         owner: validated.owner.clone(),
@@ -315,28 +334,35 @@ fn config(DesiredConfig { validated, tokens }: &DesiredConfig, own: Option<&Tena
     }
 }
 
-/// Stores the configuration. Members of an older release or feature level accept only one token, so a rotation would lock clients out. In
-/// that case the rotation is postponed and only the limits are stored.
+/// Stores the configuration without the parts that members of an older release or feature level do not support. Grants are postponed
+/// first. A rotation is postponed if the members accept only one token, because it would lock clients out.
 async fn put_or_postpone(
     members: &ShardMembers,
     name: &str,
     desired: &DesiredConfig,
-    own: Option<&TenantStatus>,
+    own: Option<&TenantReport>,
     confirmation: Confirmation,
-) -> Result<TenantStatus, Error> {
-    let mut config = config(desired, own);
-    let result = members.put(name, &config, confirmation).await;
-    let is_unsupported =
-        matches!(&result, Err(Error::Member { source, .. }) if matches!(source.code(), Some(Code::NotYetSupported | Code::InvalidBody)));
-    let Some(own) = own.filter(|_| is_unsupported && config.previous_credential_issued_at.is_some()) else {
-        return result;
-    };
-    let tokens = ValidTokens::of(own);
-    if is_up_to_date(own, &desired.validated, tokens) {
-        return Ok(own.clone());
+) -> Result<TenantReport, Error> {
+    let mut desired = desired.clone();
+    let (own_status, own_access) = (own.map(|own| &own.status), stored_access(own));
+    // Each part is postponed at most once.
+    loop {
+        let result = members
+            .put(name, &config(&desired, own_status), &desired.access, confirmation)
+            .await;
+        let Err(Error::Member { source, .. }) = &result else {
+            return result;
+        };
+        let rotated = own_status.filter(|own| desired.tokens.previous.is_some() && desired.tokens != ValidTokens::of(own));
+        match (source.code(), rotated) {
+            (Some(Code::NotYetSupported), _) if desired.access != own_access => desired.access = own_access.clone(),
+            (Some(Code::NotYetSupported | Code::InvalidBody), Some(own)) => desired.tokens = ValidTokens::of(own),
+            _ => return result,
+        }
+        if let Some(own) = own.filter(|own| is_up_to_date(own, &desired)) {
+            return Ok(own.clone());
+        }
     }
-    (config.credential_generation, config.previous_credential_issued_at) = (tokens.generation, tokens.previous);
-    members.put(name, &config, confirmation).await
 }
 
 /// Waits briefly for all members to apply `revision`, and returns those that have not. Does not wait for members that are down: the Tenant
@@ -372,11 +398,13 @@ mod tests {
     use kvfleet_api::tenant::TenantLimits;
 
     use super::*;
-    use crate::tenant::fixtures::{stored_tenant, tenant};
+    use crate::tenant::fixtures::{cluster, stored_tenant, stored_with_grants, tenant};
+
+    const OPS: &str = "{name: ops, secretName: ops, admin: true}";
 
     #[test]
     fn a_rejected_tenant_keeps_its_limits_and_is_suspended_without_consent() {
-        let cluster: KvCluster = serde_yaml::from_str("{metadata: {name: prod}, spec: {storage: {size: 1Gi}}}").unwrap();
+        let stored = stored_with_grants(OPS);
         let tenant = tenant(
             "name: acme, uid: u1",
             "quota: {keys: 7}, access: ReadOnly, credentials: {minGeneration: 5}",
@@ -385,22 +413,23 @@ mod tests {
             reason: Reason::NAMESPACE_NOT_ALLOWED,
             message: String::new(),
         });
-        for (consent, access, generation) in [(Ok(()), Access::ReadOnly, 5), (denied, Access::Suspended, 1)] {
-            let DesiredConfig { validated, tokens } = fallback_config(&tenant, &cluster, &stored_tenant(), &consent, Timestamp::UNIX_EPOCH);
+        for (consent, access, generation, grants) in [(Ok(()), Access::ReadOnly, 5, 0), (denied, Access::Suspended, 1, 1)] {
+            let desired = fallback_config(&tenant, &cluster(""), &stored, &consent, Timestamp::UNIX_EPOCH);
             assert_eq!(
-                validated.limits,
+                desired.validated.limits,
                 TenantLimits {
                     access,
                     ..stored_tenant().config.limits
                 }
             );
-            assert_eq!(tokens.generation, generation);
+            assert_eq!((desired.tokens.generation, desired.access.grants.len()), (generation, grants));
         }
     }
 
     #[test]
     fn only_a_revocation_bypasses_the_finalizer() {
-        let is_revoked = |spec, own: &TenantStatus| revokes(&tenant("name: acme, uid: u1", spec), own);
+        let is_revoked = |spec, own: &TenantStatus| revokes(&tenant("name: acme, uid: u1", spec), &own.clone().into());
+        assert!(revokes(&tenant("name: acme, uid: u1", ""), &stored_with_grants(OPS)));
         let (mut own, second) = (stored_tenant(), "credentials: {minGeneration: 2}");
         assert!(is_revoked("access: Suspended", &own) && is_revoked(second, &own));
         assert!(!is_revoked("quota: {keys: 7}", &own));
@@ -419,20 +448,20 @@ mod tests {
             cluster_generation: 9,
             limits: TenantLimits::default(),
         };
-        let stored = |change: &dyn Fn(&mut TenantStatus)| {
+        let desired = DesiredConfig {
+            validated,
+            tokens: ValidTokens::of(&stored_tenant()),
+            access: TenantAccess::default(),
+        };
+        let is_current = |change: &dyn Fn(&mut TenantStatus)| {
             let mut status = stored_tenant();
             change(&mut status);
-            status
+            is_up_to_date(&status.into(), &desired)
         };
-        let tokens = ValidTokens::of(&stored_tenant());
-        assert!(is_up_to_date(&stored(&|status| status.config.generation = 2), &validated, tokens));
+        assert!(is_current(&|status| status.config.generation = 2));
         // The KvCluster had four edits that affect no Tenant, or was recreated and restarted its generation.
         for cluster_generation in [5, 9, 50] {
-            assert!(is_up_to_date(
-                &stored(&|status| status.config.cluster_generation = cluster_generation),
-                &validated,
-                tokens
-            ));
+            assert!(is_current(&|status| status.config.cluster_generation = cluster_generation));
         }
         for different in [
             &(|status: &mut TenantStatus| status.config.limits.quota_keys = 1) as &dyn Fn(&mut TenantStatus),
@@ -441,7 +470,8 @@ mod tests {
             &|status| status.config.credential_generation = 0,
             &|status| status.state = TenantState::Released,
         ] {
-            assert!(!is_up_to_date(&stored(different), &validated, tokens));
+            assert!(!is_current(different));
         }
+        assert!(!is_up_to_date(&stored_with_grants(OPS), &desired));
     }
 }

@@ -1,13 +1,16 @@
 //! Token rotation: computes which tokens of a tenant the members must accept, and when that changes next.
 //!
-//! Every period starts when the token was written to the Secret, so neither operator downtime nor a failing Secret write locks clients out.
-//! The members' clocks are not used.
+//! Every period starts when the tokens were written to the Secrets, so neither operator downtime nor a failing Secret write locks clients
+//! out. The members' clocks are not used.
 
 use std::time::Duration;
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_api::tenant::TenantStatus;
-use kvfleet_crds::{Tenant, tenant::CredentialsStatus};
+use kvfleet_crds::{
+    Tenant,
+    tenant::{CredentialsStatus, GrantStatus},
+};
 
 use crate::tenant::names::is_own;
 
@@ -51,7 +54,8 @@ pub fn desired(tenant: &Tenant, stored: Option<&TenantStatus>, now: Timestamp) -
     let Some(written) = written_status(tenant, stored) else {
         return tokens;
     };
-    if written.previous_valid_until.as_ref().is_none_or(|until| until.0 <= now) {
+    let is_over = written.previous_valid_until.as_ref().is_none_or(|until| until.0 <= now);
+    if is_over && !is_previous_in_use(reported_grants(tenant), stored) {
         tokens.previous = None;
     }
     if tokens.previous.is_none() && next_rotation(tenant, written).is_some_and(|due| due <= now) {
@@ -63,9 +67,12 @@ pub fn desired(tenant: &Tenant, stored: Option<&TenantStatus>, now: Timestamp) -
     tokens
 }
 
-/// Returns the credentials status to report once the Secret holds the token of `stored`.
-pub fn delivered_status(tenant: &Tenant, stored: &TenantStatus, now: Timestamp) -> CredentialsStatus {
-    let mut status = written_status(tenant, stored).cloned().unwrap_or_else(|| {
+/// Returns the credentials status to report once the Tenant's own Secret is up to date. `grants` is the new status of its grants. The
+/// overlap starts again when the last of their Secrets gets its token.
+pub fn delivered_status(tenant: &Tenant, stored: &TenantStatus, grants: &[GrantStatus], now: Timestamp) -> CredentialsStatus {
+    let has_caught_up = is_previous_in_use(reported_grants(tenant), stored) && !is_previous_in_use(grants, stored);
+    let written = written_status(tenant, stored).filter(|_| !has_caught_up);
+    let mut status = written.cloned().unwrap_or_else(|| {
         let overlap = period(tenant).map_or(MAX_OVERLAP, |period| (period / 2).min(MAX_OVERLAP));
         CredentialsStatus {
             generation: stored.config.credential_generation,
@@ -90,6 +97,16 @@ pub fn next_change(tenant: &Tenant, written: &CredentialsStatus, now: Timestamp)
 fn written_status<'a>(tenant: &'a Tenant, stored: &TenantStatus) -> Option<&'a CredentialsStatus> {
     let written = tenant.status.as_ref()?.credentials.as_ref();
     written.filter(|written| written.generation == stored.config.credential_generation)
+}
+
+/// Returns whether the Secret of a grant still holds the token of the previous generation, and the members accept it.
+fn is_previous_in_use(grants: &[GrantStatus], stored: &TenantStatus) -> bool {
+    let ValidTokens { generation, previous } = ValidTokens::of(stored);
+    previous.is_some() && grants.iter().any(|grant| grant.generation == Some(generation.saturating_sub(1)))
+}
+
+fn reported_grants(tenant: &Tenant) -> &[GrantStatus] {
+    tenant.status.as_ref().map_or(&[], |status| &status.grants)
 }
 
 fn next_rotation(tenant: &Tenant, written: &CredentialsStatus) -> Option<Timestamp> {
@@ -119,7 +136,7 @@ mod tests {
     /// Returns a Tenant whose Secret received the token of `stored` at hour 0.
     fn tenant(credentials: &str, stored: &TenantStatus) -> Tenant {
         let mut tenant = fixtures::tenant("name: acme, uid: u1", &format!("credentials: {{{credentials}}}"));
-        tenant.status.get_or_insert_default().credentials = Some(delivered_status(&tenant, stored, hour(0)));
+        tenant.status.get_or_insert_default().credentials = Some(delivered_status(&tenant, stored, &[], hour(0)));
         tenant
     }
 
@@ -133,7 +150,7 @@ mod tests {
             assert_eq!(tokens_at(overlap), ValidTokens::only(2));
             assert_eq!(tokens_at(period - 1), ValidTokens::only(2));
             assert_eq!(tokens_at(period), ValidTokens::of(&stored(3, Some(77))));
-            let next = |stored| hour(1) + next_change(&tenant, &delivered_status(&tenant, stored, hour(1)), hour(1)).unwrap();
+            let next = |stored| hour(1) + next_change(&tenant, &delivered_status(&tenant, stored, &[], hour(1)), hour(1)).unwrap();
             assert_eq!((next(&second), next(&stored(2, None))), (hour(overlap), hour(period)));
         }
         assert_eq!(desired(&tenant("", &second), Some(&second), hour(99_999)), ValidTokens::only(2));
@@ -145,9 +162,24 @@ mod tests {
         let (tenant, second) = (tenant("rotateEvery: 10h", &stored(1, None)), stored(2, Some(5)));
         assert_eq!(desired(&tenant, Some(&second), hour(1_000)), ValidTokens::of(&second));
         assert_eq!(
-            delivered_status(&tenant, &second, hour(1_000)).previous_valid_until,
+            delivered_status(&tenant, &second, &[], hour(1_000)).previous_valid_until,
             Some(Time(hour(1_005)))
         );
+    }
+
+    #[test]
+    fn overlap_waits_for_the_secret_of_every_grant() {
+        let grants = |generation: u64| -> Vec<GrantStatus> {
+            serde_yaml::from_str(&format!("[{{name: ops, state: Active, generation: {generation}}}]")).unwrap()
+        };
+        let second = stored(2, Some(5));
+        let mut tenant = tenant("rotateEvery: 10h", &second);
+        tenant.status.as_mut().unwrap().grants = grants(1);
+        assert_eq!(desired(&tenant, Some(&second), hour(100)), ValidTokens::of(&second));
+        let until = |generation| delivered_status(&tenant, &second, &grants(generation), hour(100)).previous_valid_until;
+        assert_eq!((until(1), until(2)), (Some(Time(hour(5))), Some(Time(hour(105)))));
+        tenant.spec.credentials.min_generation = Some(2);
+        assert_eq!(desired(&tenant, Some(&second), hour(1)), ValidTokens::only(2));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams},
 };
-use kvfleet_api::tenant::TenantStatus;
+use kvfleet_api::access::TenantReport;
 use kvfleet_crds::{
     KvCluster, Tenant,
     cluster::Formation,
@@ -33,7 +33,7 @@ const STUCK_SECONDS: i64 = 120;
 
 pub enum NameLocation {
     /// The shard that holds the name, with the stored tenant; or any shard, if all have confirmed that the name is free.
-    Shard(ShardMembers, Option<Box<TenantStatus>>),
+    Shard(ShardMembers, Option<Box<TenantReport>>),
     /// A shard that may hold the name was not queried, for this reason.
     Unknown(String),
 }
@@ -138,7 +138,7 @@ pub async fn find_name(context: &Context, cluster: &KvCluster, target: CallTarge
         }
     }
     // An in-flight write of a previous operator may have put the name on a second shard. No token was issued for that copy, so it is empty.
-    if let Some((members, stored)) = holders.into_iter().max_by_key(|(_, stored)| stored.usage.keys) {
+    if let Some((members, stored)) = holders.into_iter().max_by_key(|(_, stored)| stored.status.usage.keys) {
         return Ok(NameLocation::Shard(members, Some(Box::new(stored))));
     }
     if !others.is_empty() {
@@ -153,7 +153,7 @@ pub async fn find_name(context: &Context, cluster: &KvCluster, target: CallTarge
     })
 }
 
-async fn read(context: &Context, cluster: &KvCluster, shard: u32, name: &str) -> Result<(ShardMembers, Option<TenantStatus>), Error> {
+async fn read(context: &Context, cluster: &KvCluster, shard: u32, name: &str) -> Result<(ShardMembers, Option<TenantReport>), Error> {
     let members = ShardMembers::of(context, cluster, shard).await?;
     let stored = members.tenant(name).await?;
     Ok((members, stored))

@@ -8,7 +8,10 @@ use kube::{
     api::{ApiResource, DynamicObject},
     runtime::reflector::ObjectRef,
 };
-use kvfleet_api::tenant::{Access, TenantState, TenantStatus};
+use kvfleet_api::{
+    access::TenantReport,
+    tenant::{Access, TenantState, TenantStatus},
+};
 use kvfleet_crds::{KvCluster, Tenant};
 use serde_json::Value;
 
@@ -26,7 +29,8 @@ enum Step {
     Suspend,
 }
 
-pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &ShardMembers, stored: &TenantStatus) -> Result<(), Error> {
+pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &ShardMembers, report: &TenantReport) -> Result<(), Error> {
+    let stored = &report.status;
     let Some(step) = next_step(shared, cluster, stored).await? else {
         return Ok(());
     };
@@ -47,7 +51,7 @@ pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &Shar
         Step::Suspend => {
             let mut config = stored.config.clone();
             config.limits.access = Access::Suspended;
-            members.put(&stored.name, &config, confirmation).await?;
+            members.put(&stored.name, &config, &report.access, confirmation).await?;
             tracing::info!(tenant = config.owner, "suspended: the cluster no longer allows its namespace");
         }
     }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use kube::ResourceExt;
-use kvfleet_api::tenant::TenantStatus;
+use kvfleet_api::{access::TenantReport, tenant::TenantStatus};
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
 use super::{consent::Consent, input::ReconcileInput, members::ShardMembers};
@@ -55,7 +55,7 @@ pub enum Lookup {
         /// The shard that holds the name, or any shard if none does.
         members: ShardMembers,
         /// The tenant stored under the name.
-        stored: Option<Box<TenantStatus>>,
+        stored: Option<Box<TenantReport>>,
         /// Released on drop.
         _permit: CallPermit,
     },
@@ -63,8 +63,8 @@ pub enum Lookup {
 
 impl Lookup {
     /// Returns the stored tenant if it belongs to this Tenant.
-    pub fn stored_for(&self, tenant: &Tenant) -> Option<&TenantStatus> {
-        self.stored().filter(|stored| is_own(tenant, stored))
+    pub fn report_for(&self, tenant: &Tenant) -> Option<&TenantReport> {
+        self.report().filter(|stored| is_own(tenant, &stored.status))
     }
 
     /// Returns the owner of the name according to the members. A Tenant with the same namespace and name owns it regardless of uid, because
@@ -96,6 +96,11 @@ impl Lookup {
     }
 
     pub fn stored(&self) -> Option<&TenantStatus> {
+        self.report().map(|stored| &stored.status)
+    }
+
+    /// Like [`Lookup::stored`], with the tenant's grants.
+    pub fn report(&self) -> Option<&TenantReport> {
         match self {
             Lookup::Unavailable(_) | Lookup::Unreachable { .. } | Lookup::Busy { .. } => None,
             Lookup::Reached { stored, .. } => stored.as_deref(),

@@ -118,11 +118,16 @@ fn spec_version(object: &impl Resource) -> impl PartialEq {
     (&metadata.uid, metadata.generation, metadata.deletion_timestamp.is_some())
 }
 
-/// Adds the only relevant part of the cluster's status: which shards may hold data.
+/// Adds the relevant parts of the cluster's status: which shards may hold data, and the TLS settings that go into Secrets.
 fn cluster_version(cluster: &KvCluster) -> impl PartialEq {
     let shards = cluster.status.iter().flat_map(|status| &status.shards);
     let pending: Vec<bool> = shards.map(|shard| shard.formation == Formation::Pending).collect();
-    (spec_version(cluster), pending)
+    let tls = cluster.status.as_ref().and_then(|status| status.tls.as_ref());
+    (
+        spec_version(cluster),
+        pending,
+        tls.map(|tls| (tls.mode, &tls.endpoint, &tls.ca_bundle)),
+    )
 }
 
 /// `clusterRef.name` is free text and goes into a URL unescaped. `?watch=true` would start a read that never ends.

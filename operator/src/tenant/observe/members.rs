@@ -9,6 +9,7 @@ use std::{
 use futures::future;
 use kvfleet_api::{
     Code,
+    access::{TenantAccess, TenantReport},
     admin::MemberReport,
     tenant::{DeleteMode, TenantConfig, TenantStatus},
 };
@@ -64,17 +65,20 @@ impl ShardMembers {
         self.shard
     }
 
-    pub async fn tenant(&self, name: &str) -> Result<Option<TenantStatus>, Error> {
-        self.try_each("read the tenant", |address| self.client.tenant(address, name)).await
-    }
-
-    pub async fn tenants(&self) -> Result<Vec<TenantStatus>, Error> {
-        self.try_each("list the tenants", |address| self.client.tenants(address)).await
-    }
-
-    pub async fn put(&self, name: &str, config: &TenantConfig, _: Confirmation) -> Result<TenantStatus, Error> {
-        self.try_each("put the tenant", |address| self.client.put_tenant(address, name, config))
+    pub async fn tenant(&self, name: &str) -> Result<Option<TenantReport>, Error> {
+        self.try_each("read the tenant", |address| self.client.tenant_report(address, name))
             .await
+    }
+
+    pub async fn tenants(&self) -> Result<Vec<TenantReport>, Error> {
+        self.try_each("list the tenants", |address| self.client.tenant_reports(address))
+            .await
+    }
+
+    /// Replaces the tenant's configuration and all its grants.
+    pub async fn put(&self, name: &str, config: &TenantConfig, access: &TenantAccess, _: Confirmation) -> Result<TenantReport, Error> {
+        let put = |address| self.client.put_tenant_with_access(address, name, config, access);
+        self.try_each("put the tenant", put).await
     }
 
     /// Revokes access to a tenant and keeps its data.

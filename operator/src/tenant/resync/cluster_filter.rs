@@ -4,7 +4,11 @@ use std::collections::HashMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{ResourceExt, runtime::reflector::ObjectRef};
-use kvfleet_crds::{KvCluster, cluster::Tenancy};
+use kvfleet_api::access::LEVEL_ACCESS;
+use kvfleet_crds::{
+    KvCluster,
+    cluster::{Tenancy, TlsMode},
+};
 
 use crate::{
     runtime::key::Key,
@@ -26,6 +30,10 @@ struct ClusterSummary {
     is_hibernated: bool,
     is_deleting: bool,
     cluster_id: Option<String>,
+    /// The mode, the endpoint and the CA bundle, which go into Secrets.
+    tls: Option<(TlsMode, Option<String>, Option<String>)>,
+    /// The names of the OIDC issuers.
+    issuers: Vec<String>,
     shards: Vec<ShardSummary>,
 }
 
@@ -33,6 +41,7 @@ struct ClusterSummary {
 struct ShardSummary {
     /// The member that formed the group. A different id means a new group with a new log.
     bootstrap_id: Option<String>,
+    supports_grants: bool,
     available: Option<String>,
     /// Detects that `Available` changed and changed back between two events, so that Tenants that saw the first change are requeued.
     available_since: Option<Time>,
@@ -74,6 +83,7 @@ impl ClusterFilter {
 impl ClusterSummary {
     fn of(cluster: Option<&KvCluster>) -> Self {
         let status = cluster.and_then(|cluster| cluster.status.as_ref());
+        let issuers = cluster.into_iter().flat_map(|cluster| &cluster.spec.auth.issuers);
         ClusterSummary {
             uid: cluster.and_then(ResourceExt::uid),
             tenancy: cluster.map(|cluster| cluster.spec.tenancy.clone()),
@@ -81,6 +91,10 @@ impl ClusterSummary {
             is_hibernated: cluster.is_some_and(|cluster| cluster.spec.maintenance.hibernated),
             is_deleting: cluster.is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_some()),
             cluster_id: status.and_then(|status| status.cluster_id.clone()),
+            tls: status
+                .and_then(|status| status.tls.as_ref())
+                .map(|tls| (tls.mode, tls.endpoint.clone(), tls.ca_bundle.clone())),
+            issuers: issuers.map(|issuer| issuer.name.clone()).collect(),
             shards: cluster
                 .into_iter()
                 .flat_map(|cluster| route::shards(cluster).map(|shard| ShardSummary::of(cluster, shard)))
@@ -99,6 +113,7 @@ impl ShardSummary {
         let available = route::available_condition(cluster, index);
         ShardSummary {
             bootstrap_id: own.and_then(|shard| shard.bootstrap_id.clone()),
+            supports_grants: own.is_some_and(|shard| shard.level >= Some(LEVEL_ACCESS)),
             available_since: available.map(|condition| condition.last_transition_time.clone()),
             available: available.map(|condition| condition.status.clone()),
         }

@@ -7,7 +7,10 @@ use std::{collections::HashMap, time::Instant};
 
 use futures::future::join_all;
 use kube::runtime::reflector::ObjectRef;
-use kvfleet_api::tenant::{Access, TenantState, TenantStatus};
+use kvfleet_api::{
+    access::TenantReport,
+    tenant::{Access, TenantState, TenantStatus},
+};
 use kvfleet_crds::{
     KvCluster, Tenant,
     conditions::{ConditionStatus, ConditionType, Reason, find},
@@ -28,6 +31,7 @@ use crate::{
         observe::{applied::ShardKey, members::ShardMembers},
         shared::SharedState,
         status::{has_usage_changed, stats::TenantStats},
+        validate::grants,
     },
 };
 
@@ -84,7 +88,7 @@ pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<O
         lists.retain(Result::is_ok);
     }
     let lists = lists.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let mut stored: Vec<(&ShardMembers, &TenantStatus)> = Vec::new();
+    let mut stored: Vec<(&ShardMembers, &TenantReport)> = Vec::new();
     for (members, tenants) in &lists {
         stored.extend(tenants.iter().map(|tenant| (members, tenant)));
         shared.limiter.record_success(cluster_key, CallTarget::Shard(members.shard()));
@@ -94,27 +98,29 @@ pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<O
     tenants.retain(|tenant| !has_only_foreign_finalizers(tenant));
     let by_owner: HashMap<String, &Tenant> = tenants.iter().map(|tenant| (owner(tenant), &**tenant)).collect();
     let (mut stats, mut orphans) = (HashMap::new(), Vec::new());
-    for (members, stored) in stored.iter().copied() {
+    for (members, report) in stored.iter().copied() {
+        let stored = &report.status;
         match by_owner.get(&stored.config.owner) {
             Some(tenant) if is_own(tenant, stored) => stats.extend(tenant.metadata.uid.clone().map(|uid| (uid, TenantStats::of(stored)))),
             Some(tenant) if may_inherit(tenant, stored) && shared.consents.is_allowed(&cluster, &key(*tenant).0) => {}
-            _ => orphans.push((members, stored)),
+            _ => orphans.push((members, report)),
         }
     }
     shared.stats.replace(cluster_key, stats);
 
     let mut result = ResyncResult::default();
     let paused = cluster.spec.maintenance.paused;
-    let by_name: HashMap<&str, &TenantStatus> = stored.iter().map(|(_, stored)| (stored.name.as_str(), *stored)).collect();
+    let by_name: HashMap<&str, &TenantReport> = stored.iter().map(|(_, stored)| (stored.status.name.as_str(), *stored)).collect();
     for tenant in &tenants {
         let holder = by_name.get(tenant_name(tenant).as_str()).copied();
         let is_unlisted = |shard| !route::is_stuck(&cluster, shard) && lists.iter().all(|(members, _)| members.shard() != shard);
         if holder.is_none() && route::recorded_shard(tenant).is_some_and(is_unlisted) {
             continue;
         }
-        let own = holder.filter(|holder| is_own(tenant, holder));
+        let report = holder.filter(|holder| is_own(tenant, &holder.status));
+        let [own, holder] = [report, holder].map(|stored| stored.map(|stored| &stored.status));
         let is_outdated = match (shared.consents.is_allowed(&cluster, &key(&**tenant).0), paused) {
-            (true, false) => needs_reconcile(tenant, own, holder),
+            (true, false) => needs_reconcile(tenant, own, holder) || report.is_some_and(|own| have_grants_drifted(tenant, own)),
             // During a pause, only the usage in status can be updated.
             (true, true) => own.is_some_and(|own| has_usage_changed(tenant, own)),
             (false, _) => !paused && own.is_some_and(|own| own.config.limits.access != Access::Suspended),
@@ -131,7 +137,7 @@ pub async fn resync_cluster(shared: &SharedState, cluster_key: &Key) -> Result<O
     Ok(Some(result))
 }
 
-async fn list(context: &Context, cluster: &KvCluster, shard: u32) -> Result<(ShardMembers, Vec<TenantStatus>), Error> {
+async fn list(context: &Context, cluster: &KvCluster, shard: u32) -> Result<(ShardMembers, Vec<TenantReport>), Error> {
     let members = ShardMembers::of(context, cluster, shard).await?;
     let stored = members.tenants().await?;
     Ok((members, stored))
@@ -150,6 +156,11 @@ fn needs_reconcile(tenant: &Tenant, own: Option<&TenantStatus>, holder: Option<&
         }
         (Some(own), Some(_)) => has_usage_changed(tenant, own),
     }
+}
+
+/// Compares the grants themselves, because status has no revision while the Tenant is rejected.
+fn have_grants_drifted(tenant: &Tenant, own: &TenantReport) -> bool {
+    grants::resolve(tenant, &own.access).access != own.access
 }
 
 /// Whether a successor has yet to take over the tokens of `stored` or revoke them. Releasing the tenant meanwhile would interrupt its
@@ -201,6 +212,18 @@ mod tests {
         assert!(!needs_reconcile(&waiting, None, Some(&other)));
         assert!(needs_reconcile(&waiting, None, None), "the name is free");
         assert!(!needs_reconcile(&tenant("False", "ExceedsCeiling"), None, None));
+    }
+
+    #[test]
+    fn drift_of_grants_is_detected() {
+        let ops = "{name: ops, secretName: ops, admin: true}";
+        let declared = fixtures::tenant("name: acme", &format!("grants: [{ops}]"));
+        assert!(!have_grants_drifted(&declared, &fixtures::stored_with_grants(ops)));
+        assert!(have_grants_drifted(&declared, &fixtures::stored_with_grants("")));
+        assert!(have_grants_drifted(
+            &fixtures::tenant("name: acme", ""),
+            &fixtures::stored_with_grants(ops)
+        ));
     }
 
     #[test]

@@ -24,11 +24,9 @@ impl CredentialsHandler for SharedState {
         }
         // The edit may have removed the owner reference, so match by name.
         for tenant in self.context.caches.tenants_in(namespace) {
-            if tenant
-                .status
-                .as_ref()
-                .is_some_and(|status| status.credentials_secret == secret.metadata.name)
-            {
+            let Some(status) = &tenant.status else { continue };
+            let name = &secret.metadata.name;
+            if status.credentials_secret == *name || status.grants.iter().any(|grant| grant.secret_name == *name) {
                 self.invalidate_secret(&key(&*tenant));
             }
         }

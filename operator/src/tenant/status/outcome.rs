@@ -1,9 +1,13 @@
 //! Results of the placement and apply steps, from which status is built.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use kvfleet_api::tenant as api;
-use kvfleet_crds::{Tenant, tenant::CredentialsStatus};
+use kvfleet_api::access::TenantReport;
+use kvfleet_crds::{
+    Tenant,
+    conditions::Reason,
+    tenant::{CredentialsStatus, GrantStatus},
+};
 
 use crate::{
     error::{Error, chain},
@@ -17,6 +21,8 @@ pub struct ApplyOutcome {
     pub over_quota: bool,
     /// Whether a rotation is due that the members do not support.
     pub is_rotation_postponed: bool,
+    /// Whether the members do not support the spec's grants or `credentials.token` yet.
+    pub is_access_postponed: bool,
     /// The error that stopped a step.
     pub failure: Option<Error>,
 }
@@ -26,7 +32,7 @@ pub struct ApplyOutcome {
 pub struct StatusReport {
     pub acceptance: Acceptance,
     /// The stored tenant that belongs to this Tenant, possibly of an earlier generation.
-    pub stored: Option<Box<api::TenantStatus>>,
+    pub stored: Option<Box<TenantReport>>,
     /// The shard that holds `stored`.
     pub shard: u32,
     /// Whether `stored` is the current generation, and which members do not enforce it yet.
@@ -34,8 +40,36 @@ pub struct StatusReport {
     pub credentials: CredentialsState,
     /// The token that this reconcile found in the Secret or wrote to it.
     pub token: Option<CredentialsStatus>,
+    /// `None` if this reconcile could not compare the grants with the stored ones.
+    pub grants: Option<GrantsReport>,
+    /// The tenant's URL, if this reconcile has seen its cluster.
+    pub endpoint: Option<String>,
     /// Requeue delay for pending work that the conditions do not show.
     pub requeue: Option<Duration>,
+    /// Time until the next grant expires.
+    pub next_expiry: Option<Duration>,
+}
+
+impl StatusReport {
+    pub fn grants_problem(&self) -> Option<&(Reason, String)> {
+        self.grants.as_ref()?.problem.as_ref()
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct GrantsReport {
+    pub statuses: Vec<GrantStatus>,
+    /// The reason and the message of the first problem.
+    pub problem: Option<(Reason, String)>,
+}
+
+/// Result of applying the Secrets of the grants.
+#[derive(Debug, Default)]
+pub struct GrantSecrets {
+    /// The name and the state of each Secret, by grant.
+    pub states: BTreeMap<String, (String, CredentialsState)>,
+    /// The error that prevented the deletion of an obsolete Secret.
+    pub removal_error: Option<String>,
 }
 
 /// Whether the cluster accepts the tenant.
@@ -64,7 +98,7 @@ pub enum ConfigProgress {
     NotStored,
 }
 
-/// State of the credentials Secret.
+/// State of a credentials Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CredentialsState {
     /// The Secret is up to date.
@@ -81,7 +115,7 @@ pub enum CredentialsState {
 
 impl ApplyOutcome {
     /// Returns the outcome for a Tenant whose current generation is not stored.
-    pub fn new(acceptance: Acceptance, stored: Option<Box<api::TenantStatus>>, tenant: &Tenant, names: &TenantNames) -> Self {
+    pub fn new(acceptance: Acceptance, stored: Option<Box<TenantReport>>, tenant: &Tenant, names: &TenantNames) -> Self {
         ApplyOutcome {
             report: StatusReport {
                 acceptance,
@@ -90,9 +124,13 @@ impl ApplyOutcome {
                 progress: ConfigProgress::NotStored,
                 credentials: previous_credentials(tenant, names),
                 token: None,
+                grants: None,
+                endpoint: None,
                 requeue: None,
+                next_expiry: None,
             },
             is_rotation_postponed: false,
+            is_access_postponed: false,
             over_quota: false,
             failure: None,
         }

@@ -18,23 +18,26 @@ fn build_status(tenant: &Tenant, report: &StatusReport, now: &Time) -> TenantSta
     status(tenant, &TenantNames::of(tenant), report, now)
 }
 
-fn with_usage(storage: u64, keys: u64) -> Box<api::TenantStatus> {
+fn with_usage(storage: u64, keys: u64) -> api::TenantStatus {
     let mut stored = fixtures::stored_tenant();
     let limits = &mut stored.config.limits;
     (limits.quota_storage, limits.quota_keys) = (1_000, 10);
     stored.usage = Used { storage, keys };
-    Box::new(stored)
+    stored
 }
 
 fn ready_report() -> StatusReport {
     StatusReport {
         acceptance: Acceptance::Accepted,
-        stored: Some(with_usage(127, 4)),
+        stored: Some(Box::new(with_usage(127, 4).into())),
         progress: ConfigProgress::Enforced,
         credentials: CredentialsState::Written,
         token: None,
         shard: 0,
+        grants: None,
+        endpoint: None,
         requeue: None,
+        next_expiry: None,
     }
 }
 
@@ -145,7 +148,7 @@ fn usage_is_written_at_most_every_thirty_seconds() {
     for second in 0..90 {
         let now = start + Duration::from_secs(second);
         let report = StatusReport {
-            stored: Some(with_usage(second * 10, 1)),
+            stored: Some(Box::new(with_usage(second * 10, 1).into())),
             ..ready_report()
         };
         let mut new = build_status(&tenant(Some(status.clone())), &report, &time("2026-01-01T00:00:00Z"));

@@ -1,0 +1,182 @@
+//! Derives the status of each grant, and the problem that keeps the Tenant from being Ready.
+
+use std::time::Duration;
+
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use kvfleet_api::access::{Holder, LEVEL_ACCESS, TenantReport};
+use kvfleet_crds::{
+    KvCluster, Tenant,
+    conditions::Reason,
+    tenant::{Grant, GrantState, GrantStatus},
+};
+
+use super::outcome::{ApplyOutcome, CredentialsState, GrantSecrets, GrantsReport};
+use crate::tenant::validate::grants::{ResolvedGrants, resolve};
+
+type Problem = (GrantState, Reason, String);
+
+/// Compares the spec with the stored tenant and the Secrets. Expiry is left to [`mark_expired`].
+pub fn report(tenant: &Tenant, cluster: &KvCluster, stored: &TenantReport, secrets: &GrantSecrets, outcome: &ApplyOutcome) -> GrantsReport {
+    let resolved = resolve(tenant, &stored.access);
+    let mut report = GrantsReport::default();
+    if outcome.is_access_postponed {
+        report.problem = Some((Reason::FEATURE_LEVEL_TOO_LOW, level_too_low()));
+    }
+    for spec in &tenant.spec.grants {
+        let secret = secrets.states.get(&spec.name);
+        let problem = storage_problem(spec, &resolved, stored, outcome).or_else(|| holder_problem(spec, cluster, secret));
+        if let Some((_, reason, message)) = &problem {
+            report.problem.get_or_insert((*reason, format!("grant {}: {message}", spec.name)));
+        }
+        let in_force = stored.access.grants.iter().find(|grant| grant.name == spec.name);
+        let (secret_name, generation) = match (secret, previous(tenant, &spec.name)) {
+            (Some((name, CredentialsState::Written)), _) => (Some(name.clone()), Some(stored.status.config.credential_generation)),
+            (_, Some(old)) if in_force.is_some_and(|grant| grant.holder == Holder::Token) => (old.secret_name.clone(), old.generation),
+            _ => (None, None),
+        };
+        let expires_at = in_force.and_then(|grant| Timestamp::from_second(i64::try_from(grant.expires_at?).ok()?).ok());
+        report.statuses.push(GrantStatus {
+            name: spec.name.clone(),
+            state: problem.as_ref().map_or(GrantState::Active, |(state, ..)| *state),
+            message: problem.map(|(.., message)| message),
+            expires_at: expires_at.map(Time),
+            secret_name,
+            generation,
+        });
+    }
+    if let Some(cause) = &secrets.removal_error {
+        let message = format!("the Secret of a removed or edited grant is not deleted yet; retrying: {cause}");
+        report.problem.get_or_insert((Reason::APPLY_FAILED, message));
+    }
+    report
+}
+
+fn previous<'a>(tenant: &'a Tenant, name: &str) -> Option<&'a GrantStatus> {
+    tenant.status.as_ref()?.grants.iter().find(|status| status.name == name)
+}
+
+fn level_too_low() -> String {
+    format!(
+        "grants and credentials.token: false need feature level {LEVEL_ACCESS}, and are applied once the shard reaches it: upgrade the \
+         KvCluster's image and clear its maintenance.holdLevel; until then the Tenant's own token stays valid"
+    )
+}
+
+/// Returns why the members do not store this version of the grant.
+fn storage_problem(spec: &Grant, resolved: &ResolvedGrants, stored: &TenantReport, outcome: &ApplyOutcome) -> Option<Problem> {
+    let [desired, in_force] = [&resolved.access, &stored.access].map(|access| access.grants.iter().find(|grant| grant.name == spec.name));
+    if let Some(error) = resolved.errors.get(&spec.name) {
+        let consequence = in_force.map_or("", |_| "; the grant's previous version stays in force");
+        return Some((GrantState::Invalid, Reason::INVALID_SPEC, format!("{error}{consequence}")));
+    }
+    (desired != in_force).then(|| match outcome.is_access_postponed {
+        true => (GrantState::Pending, Reason::FEATURE_LEVEL_TOO_LOW, level_too_low()),
+        false => (GrantState::Pending, Reason::APPLYING, "not yet stored in the cluster".to_owned()),
+    })
+}
+
+/// Returns why the holder of a stored grant cannot use it.
+fn holder_problem(spec: &Grant, cluster: &KvCluster, secret: Option<&(String, CredentialsState)>) -> Option<Problem> {
+    if let Some(oidc) = &spec.oidc {
+        let message = format!(
+            "oidc.issuer is {}, which is not in auth.issuers of the KvCluster: correct the name, or ask the team that runs the cluster \
+             to add the issuer",
+            oidc.issuer
+        );
+        let is_known = cluster.spec.auth.issuers.iter().any(|issuer| issuer.name == oidc.issuer);
+        return (!is_known).then_some((GrantState::IssuerNotFound, Reason::ISSUER_NOT_FOUND, message));
+    }
+    let name = spec.secret_name.as_ref()?;
+    Some(match secret.map(|(_, state)| state) {
+        Some(CredentialsState::Written | CredentialsState::Overdue) => return None,
+        Some(CredentialsState::NotOwned(cause)) => (GrantState::SecretNotOwned, Reason::SECRET_NOT_OWNED, cause.clone()),
+        Some(CredentialsState::Failed(cause)) => (GrantState::ApplyFailed, Reason::APPLY_FAILED, cause.clone()),
+        Some(CredentialsState::Pending(cause)) => (GrantState::Pending, Reason::CREDENTIALS_PENDING, cause.clone()),
+        None => (
+            GrantState::Pending,
+            Reason::CREDENTIALS_PENDING,
+            format!("the Secret {name} is not written yet"),
+        ),
+    })
+}
+
+/// Marks the active grants that are past their expiry.
+pub fn mark_expired(mut statuses: Vec<GrantStatus>, now: &Time) -> Vec<GrantStatus> {
+    for status in statuses.iter_mut().filter(|status| status.state == GrantState::Active) {
+        if status.expires_at.as_ref().is_some_and(|expiry| expiry.0 <= now.0) {
+            status.state = GrantState::Expired;
+        }
+    }
+    statuses
+}
+
+/// Returns the time until the next active grant expires.
+pub fn next_expiry(statuses: &[GrantStatus], now: &Time) -> Option<Duration> {
+    let active = statuses.iter().filter(|status| status.state == GrantState::Active);
+    let expiry = active
+        .filter_map(|status| status.expires_at.as_ref())
+        .map(|expiry| expiry.0)
+        .min()?;
+    Some(Duration::try_from(expiry.duration_since(now.0)).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tenant::{
+        fixtures::{cluster, stored_with_grants, tenant},
+        names::TenantNames,
+        status::outcome::Acceptance,
+    };
+
+    fn accepted(tenant: &Tenant) -> ApplyOutcome {
+        ApplyOutcome::new(Acceptance::Accepted, None, tenant, &TenantNames::of(tenant))
+    }
+
+    #[test]
+    fn each_grant_has_its_own_state_and_the_first_problem_is_named() {
+        let grants = "{name: a, secretName: a, admin: true}, {name: b, secretName: b, admin: true}, {name: c, secretName: c, admin: true}, \
+                      {name: d, oidc: {issuer: corp, claim: sub, value: x}, admin: true}, \
+                      {name: e, oidc: {issuer: typo, claim: sub, value: x}, admin: true}, {name: f, serviceAccount: f}";
+        let (tenant, stored) = (tenant("name: acme", &format!("grants: [{grants}]")), stored_with_grants(grants));
+        let mut secrets = GrantSecrets::default();
+        for (name, state) in [
+            ("a", CredentialsState::Written),
+            ("b", CredentialsState::NotOwned("taken".to_owned())),
+            ("c", CredentialsState::Failed("denied".to_owned())),
+        ] {
+            secrets.states.insert(name.to_owned(), (name.to_owned(), state));
+        }
+        let cluster = cluster("auth: {issuers: [{name: corp, url: 'https://id.example.org', audience: kvfleet}]}");
+        let report = report(&tenant, &cluster, &stored, &secrets, &accepted(&tenant));
+        let states: Vec<_> = report.statuses.iter().map(|status| (status.state, status.generation)).collect();
+        let expected = [
+            (GrantState::Active, Some(1)),
+            (GrantState::SecretNotOwned, None),
+            (GrantState::ApplyFailed, None),
+            (GrantState::Active, None),
+            (GrantState::IssuerNotFound, None),
+            (GrantState::Invalid, None),
+        ];
+        assert_eq!(states, expected);
+        assert_eq!(report.problem, Some((Reason::SECRET_NOT_OWNED, "grant b: taken".to_owned())));
+    }
+
+    #[test]
+    fn grant_expires_at_its_time() {
+        let grants =
+            "{name: a, serviceAccount: a, admin: true, expiresAt: '1970-01-01T00:01:00Z'}, {name: b, serviceAccount: b, admin: true}";
+        let (tenant, stored) = (tenant("name: acme", &format!("grants: [{grants}]")), stored_with_grants(grants));
+        let report = report(&tenant, &cluster(""), &stored, &GrantSecrets::default(), &accepted(&tenant));
+        assert_eq!(report.problem, None);
+        for (second, state, next) in [
+            (59, GrantState::Active, Some(Duration::from_secs(1))),
+            (60, GrantState::Expired, None),
+        ] {
+            let now = Time(Timestamp::from_second(second).unwrap());
+            let statuses = mark_expired(report.statuses.clone(), &now);
+            assert_eq!((statuses[0].state, statuses[1].state), (state, GrantState::Active));
+            assert_eq!(next_expiry(&statuses, &now), next);
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Converts a Tenant's grants to the form that members store.
+//!
+//! Each grant is validated separately, so that an invalid one cannot block the removal or the edit of another. The result is sorted, so
+//! that reordering the spec adds no log entry.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use kvfleet_api::access::{Grant, Holder, InvalidField, Permissions, Rule, Scope, TenantAccess};
+use kvfleet_crds::{Tenant, tenant as spec};
+
+#[derive(Debug)]
+pub struct ResolvedGrants {
+    /// The credentials to store. Always valid.
+    pub access: TenantAccess,
+    /// The field and the remedy of each invalid grant, by name.
+    pub errors: BTreeMap<String, String>,
+}
+
+/// Resolves the grants of the spec. An invalid grant keeps its version in `stored`, unless its holder has changed.
+pub fn resolve(tenant: &Tenant, stored: &TenantAccess) -> ResolvedGrants {
+    let namespace = tenant.namespace().unwrap_or_default();
+    let specs = &tenant.spec.grants;
+    let converted: Vec<_> = specs.iter().map(|spec| convert(spec, &namespace)).collect();
+    let mut access = TenantAccess::new(converted.iter().flatten().cloned().collect());
+    let mut errors = BTreeMap::new();
+    if access.grants.len() < specs.len() || access.validate().is_err() {
+        // Start from the stored versions, which fit into the size limit together, and apply each edit that still fits.
+        let is_declared = |grant: &&Grant| {
+            let mut same_name = specs.iter().filter(|spec| spec.name == grant.name);
+            same_name.any(|spec| holder(spec, &namespace).is_ok_and(|holder| holder == grant.holder))
+        };
+        access.grants = stored.grants.iter().filter(is_declared).cloned().collect();
+        for (index, (spec, grant)) in specs.iter().zip(converted).enumerate() {
+            let grant = grant.map_err(|error| error.within(&format!("/grants/{index}")));
+            match grant.and_then(|grant| with_grant(&access, grant)) {
+                Ok(edited) => access = edited,
+                Err(error) => _ = errors.insert(spec.name.clone(), error.to_string()),
+            }
+        }
+    }
+    access.own_token = tenant.spec.credentials.has_token();
+    access.grants.sort_by(|one, other| one.name.cmp(&other.name));
+    ResolvedGrants { access, errors }
+}
+
+/// Returns whether `stored` allows something that the spec may no longer allow.
+pub fn revokes(tenant: &Tenant, stored: &TenantAccess) -> bool {
+    let desired = resolve(tenant, stored).access;
+    (stored.own_token && !desired.own_token) || stored.grants.iter().any(|grant| !desired.grants.contains(grant))
+}
+
+fn with_grant(access: &TenantAccess, grant: Grant) -> Result<TenantAccess, InvalidField> {
+    let mut edited = access.clone();
+    edited.grants.retain(|other| other.name != grant.name);
+    edited.grants.push(grant);
+    edited.validate().map(|()| edited)
+}
+
+/// Converts and validates one grant. The error's pointer is relative to the grant.
+fn convert(spec: &spec::Grant, namespace: &str) -> Result<Grant, InvalidField> {
+    let permissions = Permissions::new(spec.admin, spec.rules.iter().map(rule).collect());
+    let mut grant = Grant::new(&spec.name, holder(spec, namespace)?, permissions);
+    grant.expires_at = spec.expires_at.as_deref().map(unix_seconds).transpose()?;
+    let alone = TenantAccess::new(vec![grant.clone()]).validate();
+    alone.map_err(|error| InvalidField::new(error.pointer.trim_start_matches("/grants/0"), error.detail))?;
+    grant.rules.sort_by_key(|rule| {
+        let allows = |scope| rule.scopes.contains(&scope);
+        (rule.prefix.clone(), allows(Scope::Write), allows(Scope::Read))
+    });
+    Ok(grant)
+}
+
+fn holder(spec: &spec::Grant, own_namespace: &str) -> Result<Holder, InvalidField> {
+    match (&spec.secret_name, &spec.service_account, spec.oidc.clone()) {
+        (Some(_), None, None) => Ok(Holder::Token),
+        (None, Some(account), None) => {
+            let (namespace, name) = account.split_once('/').unwrap_or((own_namespace, account));
+            Ok(Holder::ServiceAccount {
+                namespace: namespace.to_owned(),
+                name: name.to_owned(),
+            })
+        }
+        (None, None, Some(spec::OidcHolder { issuer, claim, value })) => Ok(Holder::Oidc { issuer, claim, value }),
+        _ => Err(InvalidField::new("", "set exactly one of secretName, serviceAccount and oidc")),
+    }
+}
+
+fn rule(spec: &spec::GrantRule) -> Rule {
+    let scopes = [(spec::Scope::Read, Scope::Read), (spec::Scope::Write, Scope::Write)].into_iter();
+    let scopes = scopes.filter_map(|(written, scope)| spec.scopes.contains(&written).then_some(scope));
+    Rule::new(scopes.collect::<Vec<_>>(), &spec.prefix)
+}
+
+fn unix_seconds(text: &str) -> Result<u64, InvalidField> {
+    match text.parse::<Timestamp>() {
+        Ok(time) => Ok(u64::try_from(time.as_second()).unwrap_or(0)),
+        Err(_) => Err(InvalidField::new("/expiresAt", "must be a time such as 2027-06-01T00:00:00Z")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::tenant::fixtures::tenant;
+
+    const OPS: &str = "{name: ops, secretName: ops, admin: true}";
+    const WEB: &str = "{name: web, serviceAccount: web, rules: [{scopes: [read, write], prefix: a/}, {scopes: [read], prefix: b/}]}";
+
+    fn resolved(grants: &[&str], stored: &TenantAccess) -> ResolvedGrants {
+        resolve(&tenant("name: acme", &format!("grants: [{}]", grants.join(", "))), stored)
+    }
+
+    fn access(grants: &[&str]) -> TenantAccess {
+        let ResolvedGrants { access, errors } = resolved(grants, &TenantAccess::default());
+        assert!(errors.is_empty(), "{errors:?}");
+        access
+    }
+
+    #[test]
+    fn each_kind_of_holder_is_converted() {
+        let grants = [
+            "{name: a, secretName: a, admin: true, expiresAt: '1970-01-01T01:01:00+01:00'}",
+            "{name: b, serviceAccount: web, rules: [{scopes: [write], prefix: carts/}]}",
+            "{name: c, serviceAccount: shop/web, admin: true, expiresAt: '1900-01-01T00:00:00Z'}",
+            "{name: d, oidc: {issuer: corp, claim: groups, value: shop}, rules: [{scopes: [read]}]}",
+        ];
+        let account = |namespace| json!({ "serviceAccount": { "namespace": namespace, "name": "web" } });
+        let oidc = json!({ "oidc": { "issuer": "corp", "claim": "groups", "value": "shop" } });
+        let expected = json!([
+            { "name": "a", "holder": "token", "admin": true, "expiresAt": 60 },
+            { "name": "b", "holder": account("apps"), "rules": [{ "scopes": ["write"], "prefix": "carts/" }] },
+            { "name": "c", "holder": account("shop"), "admin": true, "expiresAt": 0 },
+            { "name": "d", "holder": oidc, "rules": [{ "scopes": ["read"], "prefix": "" }] },
+        ]);
+        assert_eq!(json!(access(&grants).grants), expected);
+        assert!(access(&[]).is_default());
+    }
+
+    #[test]
+    fn equivalent_specs_resolve_to_the_same_grants() {
+        let web = "{name: web, serviceAccount: apps/web, rules: [{scopes: [read, read], prefix: b/}, {scopes: [write, read], prefix: a/}]}";
+        assert_eq!(access(&[OPS, WEB]), access(&[web, "{name: ops, secretName: other, admin: true}"]));
+    }
+
+    #[test]
+    fn invalid_grant_keeps_its_stored_version_and_does_not_block_a_removal() {
+        let stored = access(&[OPS, WEB]);
+        let invalid = |account| format!("{{name: web, serviceAccount: {account}, admin: true, expiresAt: soon}}");
+        let same_holder = resolved(&[&invalid("web")], &stored);
+        assert_eq!(same_holder.access, access(&[WEB]));
+        assert!(same_holder.errors["web"].starts_with("grants[0].expiresAt: "), "{same_holder:?}");
+        assert_eq!(resolved(&[OPS, &invalid("other")], &stored).access, access(&[OPS]));
+        let without_rules = resolved(&[OPS, "{name: new, secretName: new}"], &stored);
+        assert!(without_rules.errors["new"].starts_with("grants[1].rules: "), "{without_rules:?}");
+    }
+
+    #[test]
+    fn grants_above_the_size_limit_do_not_displace_stored_ones() {
+        let rules = vec![format!("{{scopes: [read], prefix: {}}}", "x".repeat(256)); 16].join(", ");
+        let large = |number| format!("{{name: g{number}, secretName: s{number}, rules: [{rules}]}}");
+        let large: Vec<String> = (0..8).map(large).collect();
+        let large: Vec<&str> = large.iter().map(String::as_str).collect();
+        let stored = access(&[&large[2..], &[OPS]].concat());
+        let result = resolved(&large, &stored);
+        assert_eq!(result.access, access(&[&large[..1], &large[2..]].concat()));
+        assert!(
+            result.errors.len() == 1 && result.errors["g1"].contains("32 KiB"),
+            "{:?}",
+            result.errors
+        );
+        assert_eq!(resolved(&large, &result.access).access, result.access);
+    }
+
+    #[test]
+    fn removals_and_edits_revoke_but_additions_do_not() {
+        let stored = access(&[OPS]);
+        for (spec, expected) in [
+            (format!("grants: [{OPS}, {WEB}]"), false),
+            (format!("grants: [{OPS}], credentials: {{token: false}}"), true),
+            (format!("grants: [{WEB}]"), true),
+            ("grants: [{name: ops, secretName: ops, rules: [{scopes: [read]}]}]".to_owned(), true),
+        ] {
+            assert_eq!(revokes(&tenant("name: acme", &spec), &stored), expected, "{spec}");
+        }
+    }
+}

@@ -151,6 +151,24 @@ async fn unusual_valid_values_are_accepted() -> Result<()> {
     Ok(())
 }
 
+/// The rules on grants must stay within the API server's cost limit for the largest list.
+#[tokio::test]
+async fn largest_list_of_grants_is_accepted() -> Result<()> {
+    let env = TestEnv::new("invalid-manifests").await?;
+    let rules = vec![json!({ "scopes": ["read", "write"], "prefix": "é".repeat(128) }); 16];
+    let grant =
+        |number: usize| json!({ "name": format!("g.{number}@example.org"), "secretName": format!("{number:x>253}"), "rules": rules });
+    for (count, is_accepted) in [(32, true), (33, false)] {
+        let spec = json!({ "clusterRef": { "name": "prod" }, "grants": (0..count).map(grant).collect::<Value>() });
+        let tenant = json!({ "apiVersion": "kvfleet.dev/v1alpha1", "kind": "Tenant", "metadata": { "name": "acme" }, "spec": spec });
+        match submit(&env, &tenant).await {
+            Ok(_) => ensure!(is_accepted, "{count} grants were accepted"),
+            Err(error) => ensure!(!is_accepted && error.to_string().contains("at most 32"), "{count}: {error}"),
+        }
+    }
+    Ok(())
+}
+
 /// Returns whether the API server accepts a KvCluster with this spec. A rejection must name `field`.
 async fn accepts(env: &TestEnv, field: &str, mut spec: Value) -> Result<bool> {
     if spec.get("storage").is_none() {

@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 use anyhow::{Result, ensure};
+use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use kvfleet_crds::{
     KvCluster, Tenant,
@@ -65,6 +66,22 @@ async fn tenant_waits_for_cluster_and_respects_ceilings() -> Result<()> {
     env.delete::<KvCluster>("prod").await?;
     env.wait_for_tenant(ConditionType::READY, "ClusterNotFound", &[]).await?;
     // There is no data to delete, so no finalizer blocks the deletion.
+    env.delete_tenant().await?;
+    operator.stop().await
+}
+
+#[tokio::test]
+async fn grant_gets_no_secret_before_members_store_it() -> Result<()> {
+    let env = TestEnv::new("tenants").await?;
+    let operator = env.start_operator();
+    env.create_cluster(json!({})).await?;
+    // The schema accepts more digits than the operator parses. That must not make the Tenant unreadable.
+    let grant = json!({ "name": "ops", "secretName": "ops", "admin": true, "expiresAt": "9998-12-31T23:59:59.123456789012Z" });
+    env.create_tenant("acme", &[], json!({ "grants": [grant], "deletionPolicy": "Delete" }))
+        .await?;
+    let waiting = env.wait_for_tenant(ConditionType::READY, "ClusterUnavailable", &[]).await?;
+    ensure!(waiting.status.unwrap().grants.is_empty(), "no grant is in force");
+    ensure!(env.api::<Secret>().get_opt("ops").await?.is_none(), "there is no token yet");
     env.delete_tenant().await?;
     operator.stop().await
 }

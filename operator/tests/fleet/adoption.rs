@@ -43,7 +43,7 @@ fn identity(run: &TestRun<'_>) -> Result<Value> {
     Ok(json!([state.cluster().at("/status/clusterId"), members, secrets, token_fields]))
 }
 
-async fn orphan(run: &TestRun<'_>, kind: ObjectKind, name: &str) -> Result<()> {
+pub async fn orphan(run: &TestRun<'_>, kind: ObjectKind, name: &str) -> Result<()> {
     run.allow_deletion(kind);
     let options = json!({ "propagationPolicy": "Orphan" });
     run.fleet

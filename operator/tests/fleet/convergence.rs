@@ -106,10 +106,10 @@ fn check_tenants(state: &SimState) -> Result<()> {
         ensure!(secret.is_some(), "the Tenant {} has no Secret", tenant.name());
     }
     let secrets = state.all(SECRET).filter(|secret| !secret["data"]["token"].is_null());
-    ensure!(
-        secrets.count() == state.all(TENANT).count(),
-        "expected exactly one token per Tenant"
-    );
+    let own = state.all(TENANT).filter(|tenant| tenant["spec"]["credentials"]["token"] != false);
+    let grants = state.all(TENANT).flat_map(|tenant| tenant.items("/spec/grants"));
+    let declared = own.count() + grants.filter(|grant| grant["secretName"].is_string()).count();
+    ensure!(secrets.count() == declared, "expected exactly {declared} Secrets with a token");
     for (name, stored) in state.groups.values().flat_map(|group| &group.tenants) {
         ensure!(
             !state.erasable.contains(stored.text("/config/uid")),

@@ -15,6 +15,7 @@ mod crashes;
 mod custom_ca;
 mod fixed_point;
 mod fleet;
+mod grants;
 mod harness;
 mod lifetimes;
 mod manual_edits;

@@ -101,13 +101,20 @@ async fn consent_withdrawn_during_downtime_suspends_tenant(run: &TestRun<'_>) ->
         let change = json!({ "status": { "usage": { "storage": "0", "keys": 0, "storagePercent": percent } } });
         rest.merge(&TENANT.path(&apps.namespace, "guest/status"), &change).await
     };
-    wait_for_reason(&apps, "guest", "Ready").await?;
+    let grants = json!({ "spec": { "grants": [{ "name": "web", "serviceAccount": "web", "admin": true }] } });
+    apps.edit(TENANT, "guest", &grants).await?;
+    apps.wait_for("the grant is in force", &|state| state.all(TENANT).all(JsonExt::is_ready))
+        .await?;
     run.fleet.operator.kill();
     percent(1 << 40).await?;
     label("no").await?;
     run.fleet.operator.start();
     wait_for_reason(&apps, "guest", "InvalidSpec").await?;
     access("Suspended").await?;
+    ensure!(
+        run.state.borrow().stored_tenant("guest").items("/access/grants").len() == 1,
+        "the suspension has removed a grant"
+    );
     label("yes").await?;
     percent(0).await?;
     access("ReadWrite").await
@@ -125,7 +132,7 @@ async fn older_members_postpone_only_rotation(run: &TestRun<'_>) -> Result<()> {
     wait_for_reason(run, "acme", "Ready").await
 }
 
-async fn edit(run: &TestRun<'_>, spec: Value) -> Result<()> {
+pub async fn edit(run: &TestRun<'_>, spec: Value) -> Result<()> {
     run.edit(TENANT, "acme", &json!({ "spec": spec })).await
 }
 

@@ -2,7 +2,11 @@
 
 use hyper::http::request::Parts;
 use k8s_openapi::jiff::Timestamp;
-use kvfleet_api::{Code, Problem, access::LEVEL_ACCESS, admin::LEVEL_SHARDS};
+use kvfleet_api::{
+    Code, Problem,
+    access::{LEVEL_ACCESS, TenantAccess},
+    admin::LEVEL_SHARDS,
+};
 use kvfleet_identity::fingerprint;
 use serde_json::{Value, json};
 
@@ -68,6 +72,9 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
             .map_or_else(|| reject(Code::RouteNotFound, "no such tenant"), Ok),
         ("PUT", ["tenants", _]) if state.rejects_token_overlap && body.get("previousCredentialIssuedAt").is_some() => {
             reject(Code::InvalidBody, "unknown field `previousCredentialIssuedAt`")
+        }
+        ("PUT", ["tenants", _]) if state.rejects_grants && body.get("access").is_some() => {
+            reject(Code::NotYetSupported, "grants need feature level 5")
         }
         ("PUT", ["tenants", name]) => {
             let result = put_tenant(group, name, body);
@@ -186,7 +193,12 @@ fn change_members(group: &mut SimGroup, method: &str, path: &[&str], body: &Valu
 }
 
 /// Follows the rules of `node/src/state/tenants/commands.rs`.
-fn put_tenant(group: &mut SimGroup, name: &str, config: &Value) -> AdminResult {
+fn put_tenant(group: &mut SimGroup, name: &str, body: &Value) -> AdminResult {
+    let mut config = body.clone();
+    let access = config.as_object_mut().unwrap().remove("access").unwrap_or_default();
+    if !access.is_null() && !serde_json::from_value::<TenantAccess>(access.clone()).is_ok_and(|access| access.validate().is_ok()) {
+        return reject(Code::InvalidBody, "`access` is invalid");
+    }
     let (mut id, mut issued) = (group.revision + 1, json!(Timestamp::now().as_second()));
     if let Some(stored) = group.tenants.get(name) {
         let old = &stored["config"];
@@ -197,7 +209,7 @@ fn put_tenant(group: &mut SimGroup, name: &str, config: &Value) -> AdminResult {
             }
         } else if ["/generation", "/clusterGeneration", "/credentialGeneration"].iter().any(is_lower) {
             return reject(Code::Conflict, "a generation is below the stored one");
-        } else if stored["state"] == "Active" && old == config {
+        } else if stored["state"] == "Active" && *old == config && stored["access"] == access {
             return Ok(stored.clone());
         } else if old["credentialGeneration"] == config["credentialGeneration"] {
             issued = stored["credentialIssuedAt"].clone();
@@ -205,12 +217,29 @@ fn put_tenant(group: &mut SimGroup, name: &str, config: &Value) -> AdminResult {
         id = stored.number("/id");
     }
     group.revision += 1;
-    let stored = json!({
+    let mut stored = json!({
         "name": name, "id": id, "state": "Active", "revision": group.revision, "config": config, "credentialIssuedAt": issued,
         "usage": { "storage": 0, "keys": 0 },
     });
+    let previous = group.tenants.get(name).filter(|old| old["config"]["uid"] == config["uid"]);
+    set_access(&mut stored, previous.unwrap_or(&Value::Null), access);
     group.tenants.insert(name.to_owned(), stored.clone());
     Ok(stored)
+}
+
+/// Adds the fields of a `TenantReport`. A grant keeps its revision for as long as it exists.
+fn set_access(stored: &mut Value, previous: &Value, access: Value) {
+    if previous["access"]["ownToken"] == false && access["ownToken"] != false {
+        stored["ownTokenSince"] = json!(Timestamp::now().as_second() + 1);
+    } else if let Some(since) = previous.get("ownTokenSince") {
+        stored["ownTokenSince"] = since.clone();
+    }
+    for name in access.items("/grants").map(|grant| grant.text("/name")) {
+        stored["grantRevisions"][name] = previous["grantRevisions"].get(name).unwrap_or(&stored["revision"]).clone();
+    }
+    if !access.is_null() {
+        stored["access"] = access;
+    }
 }
 
 fn delete_tenant(state: &mut SimState, shard: u64, name: &str, query: &str) -> AdminResult {

@@ -1,5 +1,7 @@
 //! Verifies the guarantee of the `Ready` condition: the members match the spec of that generation.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
@@ -51,6 +53,12 @@ pub fn check_tenant_applied(state: &SimState, tenant: &Value) -> Result<()> {
     ensure!(
         stored["state"] == "Active" && [tenant.uid(), tenant.text("/status/predecessorUid")].contains(&stored.text("/config/uid")),
         "the members do not serve {name}"
+    );
+    let grant_names = |grants: &Value| -> BTreeSet<String> { grants.items("/grants").map(|grant| grant["name"].to_string()).collect() };
+    ensure!(grant_names(spec) == grant_names(&stored["access"]), "the members have other grants");
+    ensure!(
+        (spec["credentials"]["token"] == false) == (stored["access"]["ownToken"] == false),
+        "credentials.token is not applied"
     );
     // Members of 0.1.0 do not support eviction, and do not store this limit.
     let mut limits = stored["config"]["limits"].clone();

@@ -49,6 +49,8 @@ pub struct SimState {
     pub checked_ready: HashSet<(String, u64)>,
     /// Whether the members act like a release that predates overlapping credentials.
     pub rejects_token_overlap: bool,
+    /// Whether the members act like a group below the feature level for grants.
+    pub rejects_grants: bool,
     /// Volumes that a release after 0.1.0 has opened.
     pub migrated: HashSet<String>,
     pub violations: BTreeSet<String>,

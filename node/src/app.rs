@@ -4,6 +4,7 @@
 //! refusals into problem documents. It knows nothing about HTTP or token encoding. Limits are enforced in `state`, where concurrent writes
 //! are ordered; the checks here only keep commands that would be rejected out of the log.
 
+mod accounts;
 mod action;
 mod admission;
 mod blocking;
@@ -12,7 +13,6 @@ mod failure;
 mod feed;
 mod memory;
 mod operations;
-mod pending;
 mod principal;
 mod range;
 mod read;
@@ -24,6 +24,7 @@ pub(crate) mod tests;
 mod throttle;
 mod write;
 
+pub use accounts::{AccountCall, AccountOptions, AccountVerb, TokenRequest, UserChange};
 pub use action::{Action, CostEstimate, Keys, Verb};
 pub use admission::{Admission, Identity, SELF_ALIAS};
 pub(crate) use failure::{

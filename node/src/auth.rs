@@ -6,6 +6,7 @@
 mod credential;
 mod files;
 mod issued;
+mod password;
 #[cfg(test)]
 pub(crate) mod tests;
 mod trust;
@@ -29,6 +30,7 @@ use kvfleet_api::{
     token::JoinClaims,
 };
 use kvfleet_identity::ClusterId;
+pub use password::{HasherBusy, Lane, PasswordHasher};
 use quick_cache::{Weighter, sync::Cache};
 pub use trust::Trust;
 

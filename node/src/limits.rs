@@ -1,4 +1,5 @@
-//! Per-tenant limits on one member: request and byte rates, and fair shares of memory and threads.
+//! Per-tenant limits on one member: request and byte rates, account requests, and fair shares of memory and threads.
 
+pub mod accounts;
 pub mod fair_share;
 pub mod rate;

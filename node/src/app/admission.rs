@@ -13,7 +13,6 @@ use kvfleet_api::{
 };
 use tokio::time::Instant;
 
-use super::pending::Pending as _;
 use super::{
     action::{Action, CostEstimate, Keys, Verb},
     blocking::blocking,
@@ -161,10 +160,7 @@ impl App {
             return Ok(None);
         };
         let (reader, id, hash, tenant) = (Arc::clone(view), token.id.clone(), token.hash, tenant.id);
-        let found = blocking(&self.pools.points, tenant, deadline, move || {
-            View::credential(&reader, tenant, &id, &hash)
-        })
-        .await?;
+        let found = blocking(&self.pools.points, tenant, deadline, move || reader.credential(tenant, &id, &hash)).await?;
         let revocations = view.revocations(tenant);
         let row = match (found, freshness) {
             (Some(permissions), _) => Arc::new(CachedRow::Present { revocations, permissions }),

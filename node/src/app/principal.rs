@@ -10,11 +10,9 @@ use crate::{
     state::{
         Tenant, TenantId, View,
         access::{Grant, Holder, Permissions},
-        accounts::{CredentialId, Proof},
+        accounts::{CredentialId, Proof, format_id},
     },
 };
-
-use super::pending::Pending as _;
 
 /// An authenticated caller, with the tenant that it claims to belong to.
 #[derive(Clone, Debug)]
@@ -155,7 +153,7 @@ impl Principal {
         match &self.credential.kind {
             CredentialKind::Own { .. } => "tenant".to_owned(),
             CredentialKind::Issued(token) => match &token.id {
-                CredentialId::Token(id) => format!("token:{}", kvfleet_identity::ClusterId::from_bytes(id.to_be_bytes())),
+                CredentialId::Token(id) => format!("token:{}", format_id(*id)),
                 CredentialId::Session { user, .. } => format!("user:{user}"),
             },
             CredentialKind::Grant { .. } | CredentialKind::External(_) => {

@@ -7,8 +7,10 @@ use tokio::time::Instant;
 
 use super::{blocking::ReadPools, memory, sweep::Sweeper};
 use crate::{
+    auth::PasswordHasher,
     changefeed::Feeds,
     limits::{
+        accounts::AccountLimits,
         fair_share::SharePool,
         rate::{RateExceeded, RateScope, RateStatus},
     },
@@ -29,6 +31,8 @@ pub struct App {
     pub(super) waiting: Arc<SharePool>,
     pub(super) pools: Arc<ReadPools>,
     pub(super) sweeper: Arc<Sweeper>,
+    pub(super) account_limits: Arc<AccountLimits>,
+    pub(super) passwords: PasswordHasher,
 }
 
 impl App {
@@ -44,6 +48,8 @@ impl App {
             memory: memory::memory_pool(),
             waiting: memory::wait_pool(),
             pools,
+            account_limits: Arc::default(),
+            passwords: PasswordHasher::default(),
         }
     }
 

@@ -35,7 +35,7 @@ impl Signer {
         }
     }
 
-    pub(crate) fn token(&self, claims: &Claims) -> String {
+    pub(crate) fn token(&self, claims: &impl serde::Serialize) -> String {
         let header = Header {
             alg: "EdDSA".into(),
             typ: "JWT".into(),

@@ -19,8 +19,8 @@ use super::{
     port::DataPort,
     request::{context::RequestContext, headers},
     resource::{
-        batch, changes, counter, create, delete, delete_range, error_pages, export, get, get_many, import, list, openapi, patch, put, scan,
-        swagger, usage, whoami,
+        accounts, batch, changes, counter, create, delete, delete_range, error_pages, export, get, get_many, import, list, openapi, patch,
+        put, scan, swagger, usage, whoami,
     },
     response,
     route::{Resource, Route},
@@ -167,6 +167,10 @@ async fn dispatch(ctx: &mut RequestContext, route: Route) -> Result<Response<Bod
         Resource::OpenApi if is_read => openapi::read(ctx),
         Resource::Docs(path) if is_read => swagger::read(ctx, &path),
         Resource::Whoami if is_read => Box::pin(whoami::whoami(ctx)).await,
+        Resource::Account(resource) => {
+            let outcome = Box::pin(accounts::dispatch(ctx, &tenant, resource)).await;
+            outcome.unwrap_or_else(|| Err(method_not_allowed(ctx)))
+        }
         Resource::Usage if is_read => Box::pin(usage::usage(ctx, tenant)).await,
         Resource::Changes if is_read => Box::pin(changes::changes(ctx, tenant)).await,
         Resource::Keys if is_read && ctx.query_count("key") == 0 => Box::pin(scan::scan(ctx, tenant)).await,

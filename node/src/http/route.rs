@@ -33,6 +33,7 @@ pub(super) enum Resource {
     Changes,
     /// `/usage`.
     Usage,
+    Account(AccountResource),
     /// `/api/v1/whoami`.
     Whoami,
     /// `/api/v1/openapi.json`.
@@ -41,6 +42,22 @@ pub(super) enum Resource {
     ErrorPage(String),
     /// `/api/v1/docs/swagger/{file}` and the paths that redirect there. Holds the part after `/docs`.
     Docs(String),
+}
+
+/// A resource for tokens, users, sessions or the audit trail.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum AccountResource {
+    Tokens,
+    /// `/tokens/{id}`, with the id as sent.
+    Token(String),
+    Users,
+    /// `/users/{name}`, with the name decoded, or empty if that fails.
+    User(String),
+    Audit,
+    Register,
+    Login,
+    Refresh,
+    Logout,
 }
 
 /// A resource and the tenant in its path, which is empty if the path has none.
@@ -63,6 +80,15 @@ impl Route {
         if rest == "openapi.json" {
             return route(Resource::OpenApi);
         }
+        if let Some(name) = rest.strip_prefix("auth/") {
+            return route(Resource::Account(match name {
+                "register" => AccountResource::Register,
+                "login" => AccountResource::Login,
+                "refresh" => AccountResource::Refresh,
+                "logout" => AccountResource::Logout,
+                _ => return Err(not_found()),
+            }));
+        }
         if let Some(code) = rest.strip_prefix("docs/errors/") {
             return route(Resource::ErrorPage(code.to_owned()));
         }
@@ -84,10 +110,15 @@ impl Route {
             "txn" => Resource::Transaction,
             "counters" => Resource::Counter(None),
             "lists" => Resource::List(None),
+            "tokens" => Resource::Account(AccountResource::Tokens),
+            "users" => Resource::Account(AccountResource::Users),
+            "audit" => Resource::Account(AccountResource::Audit),
             _ => match rest.split_once('/') {
                 Some(("keys", key)) => Resource::Key(key.to_owned()),
                 Some(("counters", key)) => Resource::Counter(Some(key.to_owned())),
                 Some(("lists", key)) => Resource::List(Some(key.to_owned())),
+                Some(("tokens", id)) => Resource::Account(AccountResource::Token(id.to_owned())),
+                Some(("users", name)) => Resource::Account(AccountResource::User(key::decode(name).unwrap_or_default())),
                 Some(("deletions", revision)) => Resource::Deletion(revision.to_owned()),
                 _ => return Err(not_found()),
             },
@@ -103,7 +134,10 @@ impl Route {
 
     /// Whether the resource needs no token.
     pub(super) fn is_public(&self) -> bool {
-        matches!(self.resource, Resource::OpenApi | Resource::ErrorPage(_) | Resource::Docs(_))
+        matches!(
+            self.resource,
+            Resource::OpenApi | Resource::ErrorPage(_) | Resource::Docs(_) | Resource::Account(AccountResource::Login)
+        )
     }
 
     /// The path template, used as a metric label.
@@ -123,6 +157,15 @@ impl Route {
             Resource::Usage => path::USAGE,
             Resource::Changes => path::CHANGES,
             Resource::Whoami => path::WHOAMI,
+            Resource::Account(AccountResource::Tokens) => path::TOKENS,
+            Resource::Account(AccountResource::Token(_)) => path::TOKEN,
+            Resource::Account(AccountResource::Users) => path::USERS,
+            Resource::Account(AccountResource::User(_)) => path::USER,
+            Resource::Account(AccountResource::Audit) => path::AUDIT,
+            Resource::Account(AccountResource::Register) => path::REGISTER,
+            Resource::Account(AccountResource::Login) => path::LOGIN,
+            Resource::Account(AccountResource::Refresh) => path::REFRESH,
+            Resource::Account(AccountResource::Logout) => path::LOGOUT,
             Resource::ErrorPage(_) => path::ERROR,
             Resource::Docs(_) => path::SWAGGER,
         }

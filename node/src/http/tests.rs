@@ -2,23 +2,27 @@
 //! on a real socket.
 
 mod access;
+mod accounts;
 mod bad_requests;
 mod batches;
 mod bodies;
 mod caches;
 mod conditions;
+mod credentials;
 mod docs;
 mod encodings;
 mod expiry;
 mod export;
 mod failures;
 mod feeds;
+mod grants;
 mod idempotency;
 mod import_rate;
 mod imports;
 mod isolation;
 mod limits;
 mod lists;
+mod matrix;
 mod protocol;
 mod ranges;
 mod rates;

@@ -17,5 +17,5 @@ mod users;
 
 pub use types::{
     AccountChange, AccountCommand, AccountOutcome, AccountRefusal, Actor, AuditEntry, CredentialId, PasswordHash, Proof, SessionPair,
-    Token, TokenHash, User, format_id,
+    Token, TokenHash, User, format_id, parse_id,
 };

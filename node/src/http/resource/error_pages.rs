@@ -4,7 +4,7 @@ use axum::{
     http::{HeaderValue, header},
     response::Response,
 };
-use kvfleet_api::Code;
+use kvfleet_api::{Code, error::ExtendedCode};
 
 use crate::{
     http::{request::context::RequestContext, response::body},
@@ -69,14 +69,32 @@ pages! {
     TooManyFeeds "too-many-feeds",
 }
 
+/// The pages of [`ExtendedCode::ALL`], in the same order.
+const EXTENDED_PAGES: [&str; ExtendedCode::ALL.len()] = [
+    include_str!("../../../errors/login-failed.md"),
+    include_str!("../../../errors/too-many-credentials.md"),
+    include_str!("../../../errors/tls-required.md"),
+    include_str!("../../../errors/user-not-found.md"),
+    include_str!("../../../errors/user-exists.md"),
+];
+
+/// Returns every code with its status and its page.
+fn all_pages() -> impl Iterator<Item = (&'static str, u16, &'static str)> {
+    let extended = ExtendedCode::ALL.iter().zip(EXTENDED_PAGES);
+    let extended = extended.map(|(code, page)| (code.text, code.base.status(), page));
+    Code::ALL
+        .iter()
+        .map(|code| (code.as_str(), code.status(), page(*code)))
+        .chain(extended)
+}
+
 pub(in crate::http) fn read(ctx: &RequestContext, code: &str) -> Result<Response, Failure> {
     ctx.query()?.finish()?;
-    let found = Code::ALL.iter().find(|found| found.as_str() == code);
-    let Some(code) = found else {
+    let Some((_, _, page)) = all_pages().find(|(found, ..)| *found == code) else {
         let detail = format!("there is no error code `{code}`; the code is the last segment of a problem's `type`");
         return Err(Failure::new(Code::RouteNotFound, detail));
     };
-    let mut response = body::with_type("text/markdown; charset=utf-8", page(*code).into());
+    let mut response = body::with_type("text/markdown; charset=utf-8", page.into());
     response
         .headers_mut()
         .insert(header::CACHE_CONTROL, HeaderValue::from_static("public, max-age=3600"));
@@ -90,11 +108,10 @@ mod tests {
     /// This test covers row 43 of `proof/features.md`.
     #[test]
     fn every_code_has_a_matching_page() {
-        for code in Code::ALL {
-            let page = page(*code);
+        for (code, status, page) in all_pages() {
             let first = page.lines().next().unwrap_or_default();
-            assert_eq!(first, format!("# {}", code.as_str()), "the title");
-            assert!(page.contains(&format!("Status {}", code.status())), "{first}: the status");
+            assert_eq!(first, format!("# {code}"), "the title");
+            assert!(page.contains(&format!("Status {status}")), "{first}: the status");
             assert!(
                 page.contains("## What to do") && page.contains("```"),
                 "{first}: the remedy and an example"

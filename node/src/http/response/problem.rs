@@ -8,6 +8,7 @@ use kvfleet_api::{Code, Problem, call::allow};
 
 use crate::{
     http::request::{condition, context::RequestContext},
+    limits::accounts::ATTEMPT_INTERVAL,
     protocol::problem,
 };
 
@@ -46,6 +47,9 @@ pub(in crate::http) fn render(ctx: &mut RequestContext, mut problem: Problem, pa
         // Overloaded: the requests that hold the resource need about a second for a large body. Too stale: within a second the member
         // receives a dozen heartbeats, if it can reach the leader at all.
         Code::Overloaded | Code::TooStale => add(header::RETRY_AFTER, HeaderValue::from_static("1")),
+        // The limit on records replaces this value with its own. A login may have been limited after wrong passwords.
+        Code::RateLimited if path == kvfleet_api::path::LOGIN => add(header::RETRY_AFTER, ATTEMPT_INTERVAL.as_secs().into()),
+        Code::RateLimited => add(header::RETRY_AFTER, HeaderValue::from_static("1")),
         // A feed subscriber must reconnect to reach another member behind the same Service.
         Code::NoLeader if path == kvfleet_api::path::CHANGES => add(header::CONNECTION, HeaderValue::from_static("close")),
         Code::PreconditionFailed | Code::DeadlineExceeded => ctx.revision = current.filter(|current| *current != 0).or(ctx.revision),

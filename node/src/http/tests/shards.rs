@@ -24,11 +24,11 @@ use crate::{
     standalone::certificates,
 };
 
-struct Shards {
+pub(super) struct Shards {
     /// Client of shard 0's tenant, connected to shard 0.
-    local: Client,
+    pub(super) local: Client,
     /// Client of shard 1's tenant, connected to shard 1.
-    remote: Client,
+    pub(super) remote: Client,
     /// Client of shard 1's tenant, connected to shard 0.
     relayed: Client,
     /// Shard 1 listens on two addresses.
@@ -36,7 +36,7 @@ struct Shards {
 }
 
 impl Shards {
-    async fn start() -> Self {
+    pub(super) async fn start() -> Self {
         Shards::with_handler(|port, request| port.handle(request).boxed()).await
     }
 

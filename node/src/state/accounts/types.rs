@@ -38,6 +38,12 @@ pub fn format_id(id: u128) -> String {
     )
 }
 
+/// Parses a hyphenated UUID in either case.
+pub fn parse_id(text: &str) -> Option<u128> {
+    let id = u128::from_str_radix(&text.replace('-', ""), 16).ok()?;
+    format_id(id).eq_ignore_ascii_case(text).then_some(id)
+}
+
 /// Identifies the row of a token that a member issued.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CredentialId {

@@ -1,0 +1,175 @@
+//! Use cases for a tenant's tokens, users, sessions and audit trail, and the steps that they share.
+//!
+//! Passwords are hashed and tokens are signed before a change is proposed, so the log holds only hashes. The state machine checks that the
+//! caller's credential still holds when it applies the change.
+
+mod failure;
+mod sessions;
+mod tokens;
+mod users;
+
+use kvfleet_api::record::Ack;
+use tokio::time::Instant;
+
+pub use self::{tokens::TokenRequest, users::UserChange};
+use super::{
+    action::{Action, Keys, Verb},
+    admission::Admission,
+    blocking::blocking,
+    failure::{not_applied, refusal, unexpected_response},
+    principal::Principal,
+    read::ReadOptions,
+    service::App,
+};
+use crate::{
+    limits::accounts::Bucket,
+    protocol::problem::Failure,
+    raft::ProposeError,
+    state::{
+        Command, Level, Refusal, Response, TenantId, View,
+        accounts::{AccountChange, AccountCommand, AccountOutcome, AccountRefusal, Actor, AuditEntry, Proof},
+    },
+    storage::StoreError,
+};
+
+/// Maximum proposals of a change whose tenant is reconfigured at the same time.
+const MAX_ATTEMPTS: u32 = 3;
+
+/// The options of any account request.
+#[derive(Clone, Debug)]
+pub struct AccountOptions {
+    pub trace_id: String,
+    pub ack: Ack,
+    pub deadline: Instant,
+}
+
+/// The kind of an account request, which determines the permission and the rate limit that it needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AccountVerb<'a> {
+    /// Create or list.
+    Manage,
+    Revoke,
+    /// Change this user, which an admin or that user may do.
+    UpdateUser(&'a str),
+    /// Refresh or log out.
+    Session,
+}
+
+/// An admitted account request.
+#[derive(Debug)]
+pub struct AccountCall {
+    admission: Admission,
+    verb: Verb,
+    pub options: AccountOptions,
+}
+
+impl App {
+    /// Authorises an account request, and counts it against its own rate limit.
+    ///
+    /// # Errors
+    /// Those of [`App::admit`]; `not-yet-supported` below the feature level.
+    pub async fn admit_account(
+        &self,
+        principal: &Principal,
+        (tenant, kind): (&str, AccountVerb<'_>),
+        options: AccountOptions,
+    ) -> Result<AccountCall, Failure> {
+        self.check_access_level()?;
+        let verb = match kind {
+            AccountVerb::UpdateUser(name) if principal.session().is_some_and(|(user, _)| user == name) => Verb::Whoami,
+            AccountVerb::Manage | AccountVerb::Revoke | AccountVerb::UpdateUser(_) => Verb::Manage,
+            AccountVerb::Session => Verb::Session,
+        };
+        let action = Action::new(tenant, verb, Keys::None, 0);
+        let admission = self.admit_part(principal, action, options.deadline).await?;
+        let id = admission.tenant().id;
+        let bucket = match (kind, principal.session()) {
+            (AccountVerb::Manage, _) => Bucket::Manage(id),
+            // A refresh token is admitted without its row, so that of an ended session must not use up the user's rate.
+            (AccountVerb::Session, Some((_, session))) => Bucket::Subject(id, format!("session:{session:x}")),
+            _ => Bucket::Subject(id, admission.identity()?.subject),
+        };
+        self.count_account_request(bucket)?;
+        Ok(AccountCall { admission, verb, options })
+    }
+
+    /// Returns up to `limit` audit entries with a revision below `before`, newest first.
+    pub async fn audit(&self, call: &AccountCall, before: Option<u64>, limit: usize) -> Result<Vec<AuditEntry>, Failure> {
+        self.read_accounts(call, move |view, tenant, _| view.audit(tenant, before, limit))
+            .await
+    }
+
+    fn check_access_level(&self) -> Result<(), Failure> {
+        let (level, needs) = (self.views.peek().level(), Level::ACCESS);
+        if level < needs {
+            Err(ProposeError::NotYetSupported { needs, level }.into())
+        } else {
+            Ok(())
+        }
+    }
+
+    fn count_account_request(&self, bucket: Bucket) -> Result<(), Failure> {
+        if self.account_limits.try_acquire(bucket) {
+            Ok(())
+        } else {
+            Err(failure::rate_limited())
+        }
+    }
+
+    /// Reads linearizably. `read` also gets the time of the read, in Unix milliseconds.
+    async fn read_accounts<T: Send + 'static>(
+        &self,
+        call: &AccountCall,
+        read: impl FnOnce(&View, TenantId, u64) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let (principal, tenant, deadline) = (call.admission.principal(), call.admission.tenant(), call.options.deadline);
+        let action = Action::new(&tenant.name, call.verb, Keys::None, 0);
+        let (_, point) = self.read_point(principal, &action, ReadOptions::default(), deadline).await?;
+        let id = tenant.id;
+        blocking(&self.pools.points, id, deadline, move || read(&point.view, id, point.now_ms)).await
+    }
+
+    /// Proposes a change on behalf of the caller.
+    async fn change_account(&self, call: &AccountCall, change: AccountChange) -> Result<AccountOutcome, Failure> {
+        let (principal, deadline) = (call.admission.principal(), call.options.deadline);
+        for _ in 0..MAX_ATTEMPTS {
+            let action = Action::new(&call.admission.tenant().name, call.verb, Keys::None, 0);
+            let admission = self.admit_part(principal, action, deadline).await?;
+            let (tenant, subject) = (admission.tenant(), admission.identity()?.subject);
+            let actor = (subject, principal.proof(tenant));
+            match self.propose_account(tenant.id, actor, change.clone(), &call.options).await? {
+                Err(AccountRefusal::ConfigurationChanged) => {
+                    self.group.read_barrier(deadline).await.map_err(|error| not_applied(error.into()))?;
+                }
+                outcome => return outcome.map_err(|refusal| failure::refused(&refusal)),
+            }
+        }
+        Err(failure::refused(&AccountRefusal::ConfigurationChanged))
+    }
+
+    /// Proposes a change, and waits for the acknowledgement that the request asks for.
+    async fn propose_account(
+        &self,
+        tenant: TenantId,
+        (subject, proof): (String, Proof),
+        change: AccountChange,
+        options: &AccountOptions,
+    ) -> Result<Result<AccountOutcome, AccountRefusal>, Failure> {
+        let trace_id = options.trace_id.clone();
+        let actor = Actor { subject, trace_id, proof };
+        let command = Command::Account(Box::new(AccountCommand { tenant, actor, change }));
+        let outcome = match self.group.propose(command, options.deadline).await? {
+            Response::Account(outcome) => outcome,
+            Response::Refused(Refusal::Account(refusal)) => return Ok(Err(refusal)),
+            Response::Refused(other) => return Err(refusal(other)),
+            other => return Err(unexpected_response(&other)),
+        };
+        if let AccountOutcome::Done { revision }
+        | AccountOutcome::UserUpdated { revision, .. }
+        | AccountOutcome::Refreshed { revision, .. } = &outcome
+        {
+            self.wait_for_ack(options.ack, Some(*revision), options.deadline).await?;
+        }
+        Ok(Ok(outcome))
+    }
+}

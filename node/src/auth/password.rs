@@ -1,0 +1,183 @@
+//! Hashes and verifies passwords with argon2id (19 MiB, two passes, one lane), on one low-priority thread.
+//!
+//! One thread bounds the memory and CPU that logins can take from the data path. It runs only while hashes are queued. The queue is served
+//! round-robin by lane, and when it is full the longest lane loses its newest job, so a flood of logins delays no other tenant for long.
+
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use argon2::{Argon2, PasswordHasher as _, PasswordVerifier as _};
+use icu_normalizer::ComposingNormalizerBorrowed;
+use kvfleet_api::account::Secret;
+use tokio::sync::oneshot;
+
+use super::issued::random_u128;
+use crate::state::{TenantId, accounts::PasswordHash};
+
+/// Maximum number of queued jobs. The last one waits about a second on an idle machine.
+const MAX_QUEUED: usize = 32;
+/// With this nice value the thread gets about a tenth of a busy core.
+const NICE: i32 = 10;
+
+/// The share of the queue that a job belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lane {
+    /// Logins to this tenant. All unknown tenants share `None`.
+    Login(Option<TenantId>),
+    /// Requests with a credential of this tenant.
+    Authenticated(TenantId),
+}
+
+/// The job was rejected or displaced, or the system could not run it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HasherBusy;
+
+type Job = Box<dyn FnOnce() + Send>;
+
+/// Cheap to clone.
+#[derive(Clone, Default)]
+pub struct PasswordHasher(Arc<Mutex<Queue>>);
+
+#[derive(Default)]
+struct Queue {
+    /// In the order of service. No lane is empty.
+    lanes: VecDeque<(Lane, VecDeque<Job>)>,
+    is_running: bool,
+}
+
+impl Queue {
+    fn push(&mut self, lane: Lane, job: Job) -> Result<(), HasherBusy> {
+        if self.lanes.iter().map(|(_, jobs)| jobs.len()).sum::<usize>() >= MAX_QUEUED {
+            let own = self
+                .lanes
+                .iter()
+                .find(|(other, _)| *other == lane)
+                .map_or(0, |(_, jobs)| jobs.len());
+            let longest = self.lanes.iter_mut().map(|(_, jobs)| jobs).max_by_key(|jobs| jobs.len());
+            longest.filter(|jobs| jobs.len() > own + 1).ok_or(HasherBusy)?.pop_back();
+        }
+        match self.lanes.iter_mut().find(|(other, _)| *other == lane) {
+            Some((_, jobs)) => jobs.push_back(job),
+            None => self.lanes.push_back((lane, VecDeque::from([job]))),
+        }
+        Ok(())
+    }
+
+    /// Takes the next job. Without one, the thread must exit.
+    fn pop(&mut self) -> Option<Job> {
+        let Some((lane, mut jobs)) = self.lanes.pop_front() else {
+            self.is_running = false;
+            return None;
+        };
+        let job = jobs.pop_front();
+        if !jobs.is_empty() {
+            self.lanes.push_back((lane, jobs));
+        }
+        job
+    }
+}
+
+impl PasswordHasher {
+    /// Hashes a password with a random salt.
+    pub async fn hash(&self, lane: Lane, password: &Secret) -> Result<PasswordHash, HasherBusy> {
+        let (password, salt) = (normalize(password), random_u128().ok_or(HasherBusy)?);
+        let hash = move || Argon2::default().hash_password_with_salt(password.as_bytes(), &salt.to_be_bytes());
+        let hash = self.run(lane, hash).await?.map_err(|_| HasherBusy)?;
+        Ok(PasswordHash(hash.to_string()))
+    }
+
+    /// Returns whether the password matches. Without a hash it does not, but takes as long, so that the time reveals no user names.
+    pub async fn verify(&self, lane: Lane, password: &Secret, hash: Option<&PasswordHash>) -> Result<bool, HasherBusy> {
+        let Some(PasswordHash(hash)) = hash.cloned() else {
+            return self.hash(lane, password).await.map(|_| false);
+        };
+        let password = normalize(password);
+        let verify = move || Argon2::default().verify_password(password.as_bytes(), hash.as_str()).is_ok();
+        self.run(lane, verify).await
+    }
+
+    async fn run<T: Send + 'static>(&self, lane: Lane, work: impl FnOnce() -> T + Send + 'static) -> Result<T, HasherBusy> {
+        let (sender, receiver) = oneshot::channel();
+        self.submit(
+            lane,
+            Box::new(move || {
+                if !sender.is_closed() {
+                    let _ = sender.send(work());
+                }
+            }),
+        )?;
+        receiver.await.map_err(|_| HasherBusy)
+    }
+
+    fn submit(&self, lane: Lane, job: Job) -> Result<(), HasherBusy> {
+        let mut queue = self.lock();
+        if !queue.is_running {
+            let hasher = self.clone();
+            let thread = std::thread::Builder::new().name("passwords".to_owned());
+            thread.spawn(move || hasher.work()).map_err(|_| HasherBusy)?;
+            queue.is_running = true;
+        }
+        queue.push(lane, job)
+    }
+
+    fn work(&self) {
+        // On Linux this affects only the calling thread. If it fails, hashing merely competes as an equal.
+        let _ = rustix::process::nice(NICE);
+        // The lock must be released before the job runs.
+        let next = || self.lock().pop();
+        while let Some(job) = next() {
+            job();
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Converts to NFC (RFC 8265), because systems differ in how they encode an accented letter.
+fn normalize(password: &Secret) -> String {
+    ComposingNormalizerBorrowed::new_nfc().normalize(password.expose()).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    const LANE: Lane = Lane::Login(None);
+
+    #[tokio::test]
+    async fn only_the_same_password_matches_in_any_unicode_form() {
+        let hasher = PasswordHasher::default();
+        let password = Secret::from("caf\u{e9} au lait 12");
+        let hash = hasher.hash(LANE, &password).await.unwrap();
+        assert!(hash.0.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"), "{}", hash.0);
+        assert_ne!(hash, hasher.hash(LANE, &password).await.unwrap(), "each hash has its own salt");
+        for (text, expected) in [("cafe\u{301} au lait 12", true), ("cafe au lait 12", false), ("", false)] {
+            assert_eq!(hasher.verify(LANE, &text.into(), Some(&hash)).await, Ok(expected), "{text}");
+        }
+        assert_eq!(hasher.verify(LANE, &password, None).await, Ok(false));
+    }
+
+    #[test]
+    fn flooded_queue_is_bounded_and_serves_another_lane_second() {
+        let (sender, served) = mpsc::channel();
+        let job = |name: &'static str| -> Job {
+            let sender = sender.clone();
+            Box::new(move || sender.send(name).unwrap())
+        };
+        let mut queue = Queue::default();
+        let accepted = (0..100).filter(|_| queue.push(LANE, job("flood")).is_ok()).count();
+        assert_eq!(accepted, MAX_QUEUED);
+        assert_eq!(queue.push(Lane::Login(Some(TenantId(1))), job("other")), Ok(()));
+        while let Some(job) = queue.pop() {
+            job();
+        }
+        let order: Vec<_> = served.try_iter().collect();
+        assert_eq!((order.len(), order[1]), (MAX_QUEUED, "other"));
+    }
+}

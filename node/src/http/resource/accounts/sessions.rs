@@ -1,0 +1,62 @@
+//! `POST /auth/login`, `POST /auth/refresh` and `POST /auth/logout`.
+
+use axum::{
+    body::Body,
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use serde_json::json;
+
+use super::{
+    bodies,
+    steps::{admit, options, read_body},
+};
+use crate::{
+    app::{AccountVerb, SELF_ALIAS},
+    auth::{SignedPair, unix_seconds},
+    http::{
+        relay::{Location, Searcher},
+        request::{body::RequestBody, caller, context::RequestContext},
+        response::body,
+    },
+    protocol::problem::Failure,
+};
+
+pub(super) async fn login(ctx: &mut RequestContext) -> Result<Response, Failure> {
+    let mut options = options(ctx, ctx.query()?)?;
+    let text = read_body(ctx, &mut options).await?;
+    let login = bodies::login(&text)?;
+    let port = &ctx.port;
+    port.app.count_login(&login.tenant)?;
+    let search = (login.tenant.as_str(), Searcher::Login);
+    if let Location::Shard(shard) = caller::locate(port, ctx.forwarded(), search, options.deadline).await? {
+        // The body has been read and decoded, so the relay gets a copy.
+        ctx.head.headers.remove(header::CONTENT_ENCODING);
+        ctx.body = RequestBody::new(Body::from(text), &ctx.head.headers);
+        ctx.forward = Some(port.relay.destination(shard, None));
+        return Err(caller::other_shard());
+    }
+    respond(&port.app.login(login, (&port.auth.trust(), port.relay.shard()), options).await?)
+}
+
+pub(super) async fn refresh(ctx: &mut RequestContext) -> Result<Response, Failure> {
+    let (call, ()) = admit(ctx, (SELF_ALIAS, AccountVerb::Session), |_| Ok(())).await?;
+    ctx.body.expect_empty().await?;
+    respond(&ctx.port.app.refresh(&call, &ctx.port.auth.trust()).await?)
+}
+
+pub(super) async fn logout(ctx: &mut RequestContext) -> Result<Response, Failure> {
+    let (call, ()) = admit(ctx, (SELF_ALIAS, AccountVerb::Session), |_| Ok(())).await?;
+    ctx.body.expect_empty().await?;
+    ctx.port.app.logout(&call).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+fn respond(pair: &SignedPair) -> Result<Response, Failure> {
+    body::json(&json!({
+        "access_token": pair.access,
+        "token_type": "Bearer",
+        "expires_in": pair.access_expires_at.saturating_sub(unix_seconds()),
+        "refresh_token": pair.refresh,
+    }))
+}

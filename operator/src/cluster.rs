@@ -90,7 +90,12 @@ impl Reconciler for ClusterReconciler {
         let (caches, cached) = (&self.context.caches, &mut memory.data);
         let interval = PollInterval::for_fleet(caches.cluster_count());
         if let Some(steady) = &cached.steady {
-            let is_due = cached.shards.states.iter().any(|state| state.access.is_due(Timestamp::now()));
+            let now = Timestamp::now();
+            let is_due = cached
+                .shards
+                .states
+                .iter()
+                .any(|state| state.access.is_due(now) || state.signing_key.is_due(now));
             if !memory.has_changed && !is_due && steady.is_unchanged(interval.resync, caches).await {
                 return Ok(Some(interval.poll));
             }

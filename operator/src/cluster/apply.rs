@@ -17,8 +17,8 @@ use super::{
     execute::{claims::release_retained, settings},
     objects::Objects,
     observe::{Observed, pods::has_members},
-    outcome::Outcome,
-    pki::{self, Origin},
+    outcome::{AuthOutcome, Outcome},
+    pki::{self, Origin, issuers::uses_service_accounts},
     plan::{input::PlanInput, next_steps},
     reconcile_state::ReconcileState,
     runnable, stop_all,
@@ -94,6 +94,16 @@ async fn apply_built(
         outcome.error = outcome.error.or(patched.err());
     }
     outcome.trust.clone_from(&state.trust.status);
+    if let Some(trust) = &mut outcome.trust {
+        let previous = || observed.status.trust.as_ref()?.signing_key.clone();
+        trust.signing_key = state.signing_key.status.clone().or_else(previous);
+    }
+    outcome.auth = state.access.auth.clone().map(|status| AuthOutcome {
+        // Listing the Tenants is only worth it if there is an error to report.
+        needs_kubernetes: status.issuers.iter().any(|issuer| issuer.error.is_some()) && uses_service_accounts(context, observed),
+        stale_pods: state.access.stale_pods.clone(),
+        status,
+    });
     outcome.tls = state.access.outcome();
     outcome.validated = Some(validated);
     outcome
@@ -132,12 +142,25 @@ async fn ensure_secrets(
         context.secrets.is_current(&observed.key(), *checked_at, SECRET_POLL_INTERVAL) && *checked_volumes == volumes
     };
     let is_current = observed.admin.is_some() && !is_invalid && state.secrets.as_ref().is_some_and(is_fresh);
-    if is_current && state.trust.is_settled(observed) && Box::pin(state.access.is_settled(context, observed)).await {
+    if is_current
+        && !state.signing_key.is_due(observed.now)
+        && state.trust.is_settled(observed)
+        && Box::pin(state.access.is_settled(context, observed)).await
+    {
         return Ok(());
     }
     state.secrets = None;
     let started = Instant::now();
-    pki::ensure(context, validated, observed, origin, &mut state.trust, &mut state.access).await?;
+    pki::ensure(
+        context,
+        validated,
+        observed,
+        origin,
+        &mut state.trust,
+        &mut state.access,
+        &mut state.signing_key,
+    )
+    .await?;
     state.secrets = Some((started, volumes));
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvfleet_crds::{
-    cluster::{TlsStatus, TrustStatus},
+    cluster::{AuthStatus, TlsStatus, TrustStatus},
     conditions::Reason,
 };
 
@@ -25,6 +25,8 @@ pub struct Outcome {
     pub trust: Option<TrustStatus>,
     /// The result of the last check of the data port's TLS. `None` if it failed, and for every shard but the first.
     pub tls: Option<TlsOutcome>,
+    /// The issuers in the members' Secret. `None` before its first check, and for every shard but the first.
+    pub auth: Option<AuthOutcome>,
     pub settings_error: Option<Error>,
     /// The objects that differ from the spec while the cluster is paused.
     pub drifted: Vec<String>,
@@ -45,6 +47,16 @@ pub struct TlsOutcome {
     pub status: Option<TlsStatus>,
     /// The reason and the message for Degraded. The problem blocks no other step.
     pub problem: Option<(Reason, String)>,
+}
+
+/// The state of the token issuers.
+#[derive(Clone, Debug)]
+pub struct AuthOutcome {
+    pub status: AuthStatus,
+    /// Whether an error of the issuer `kubernetes` affects a Tenant.
+    pub needs_kubernetes: bool,
+    /// The pods that have not loaded the current access files.
+    pub stale_pods: Vec<String>,
 }
 
 impl Outcome {

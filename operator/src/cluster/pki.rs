@@ -5,17 +5,18 @@
 pub mod access;
 mod binding;
 mod data_certificate;
+pub mod issuers;
 mod signing_key;
 mod store;
 mod trust;
 
 use kvfleet_api::access::file::TOKEN_KEY;
 
-pub use self::store::Origin;
 use self::{
     access::AccessState,
     store::{SecretManager, claim_owners},
 };
+pub use self::{signing_key::SigningKeyState, store::Origin};
 use super::{
     execute::{fence, trust::TrustState},
     observe::Observed,
@@ -31,6 +32,7 @@ pub async fn ensure(
     origin: Origin,
     trust_state: &mut TrustState,
     access_state: &mut AccessState,
+    signing_key_state: &mut SigningKeyState,
 ) -> Result<(), Error> {
     access_state.reset();
     // With `watchNamespaces`, the chart creates the RoleBindings.
@@ -55,7 +57,7 @@ pub async fn ensure(
     let peer = manager.read(&names.peer_tls_secret()).await?.unwrap_or_default();
     // The errors of the next two steps are returned last, so that they do not stop certificate renewal.
     let token_key = match signing_key {
-        Ok(stored) => Box::pin(manager.ensure_signing_key(stored, &peer)).await,
+        Ok(stored) => Box::pin(manager.ensure_signing_key(stored, &peer, signing_key_state)).await,
         Err(error) => Err(error),
     };
     let usable_key = token_key.as_ref().ok().cloned().or_else(|| peer.text(TOKEN_KEY));

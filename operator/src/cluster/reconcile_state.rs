@@ -15,7 +15,7 @@ use super::{
         stateful_set::StatefulSetInfo,
     },
     outcome::{Outcome, STATUS_GRACE_PERIOD},
-    pki::{ClaimInputs, access::AccessState},
+    pki::{ClaimInputs, SigningKeyState, access::AccessState},
     shard::narrow,
     status::write::{WrittenStatus, current},
 };
@@ -47,6 +47,7 @@ pub struct ReconcileState {
     pub rejections: RejectionBackoff,
     pub trust: trust::TrustState,
     pub access: AccessState,
+    pub signing_key: SigningKeyState,
     pub optional: Option<LastCheck>,
     /// The last read of the StatefulSet.
     pub stateful_set: Option<StatefulSetInfo>,

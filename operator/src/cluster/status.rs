@@ -3,6 +3,7 @@
 //! The status is written only when it changes, so it contains no value that follows the traffic. Storage usage is reported in steps of 1%,
 //! at most every 30 s.
 
+mod auth;
 mod conditions;
 pub mod events;
 mod maintenance;
@@ -96,7 +97,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         tls,
         trust: outcome.trust.clone().or_else(|| previous.trust.clone()),
         volume_size: Volumes::of(observed).smallest().map(Into::into),
-        auth: previous.auth.clone(),
+        auth: outcome.auth.as_ref().map(|auth| &auth.status).or(previous.auth.as_ref()).cloned(),
         maintenance_window: window::status(&cluster.spec, observed.now),
         shards: vec![ShardStatus {
             index: observed.shard,

@@ -69,7 +69,8 @@ impl SecretChanges {
         }
     }
 
-    pub(super) fn record_change(&self, (namespace, cluster): &Key) {
+    /// Marks all earlier reads of the cluster's Secrets as outdated.
+    pub fn record_change(&self, (namespace, cluster): &Key) {
         if let Some(state) = self.namespaces.lock().get_mut(namespace) {
             let now = Instant::now();
             state.changed.retain(|_, changed| now.duration_since(*changed) < MAX_AGE);

@@ -56,6 +56,10 @@ impl SignedTenants {
         progress.fewest.1.elapsed()
     }
 
+    pub fn stop(&self, cluster: &Key) {
+        self.0.lock().remove(cluster);
+    }
+
     pub fn retain(&self, keep: impl Fn(&Key) -> bool) {
         self.0.lock().retain(|cluster, _| keep(cluster));
     }

@@ -81,6 +81,11 @@ async fn write_all(
         (secrets, failure) = grant_secrets::apply(input, builder.as_ref(), &wanted, &mut state.grant_secrets).await;
         outcome.failure = outcome.failure.take().or(failure);
     }
+    let has_secret = |grant| matches!(secrets.states.get(grant), Some((_, CredentialsState::Written)));
+    if let Some(builder) = builder.filter(|_| is_own_written && wanted.keys().all(has_secret)) {
+        let uid = tenant.metadata.uid.as_deref().unwrap_or_default();
+        shared.context.signed_tenants.record(&names.cluster, uid, builder.signer.key_id());
+    }
     let grants = grants::report(tenant, cluster, stored, &secrets, outcome);
     if is_own_written && (delivers_own_token(tenant) || !wanted.is_empty()) {
         outcome.report.token = Some(rotation::delivered_status(

@@ -12,7 +12,13 @@ use crate::{
 };
 
 /// Fields that are compared only by presence.
-const VOLATILE_FIELDS: [&str; 4] = ["clusterIP", "clusterIPs", "controller-revision-hash", "trustRotatedAt"];
+const VOLATILE_FIELDS: [&str; 5] = [
+    "clusterIP",
+    "clusterIPs",
+    "controller-revision-hash",
+    "signingKeyRotatedAt",
+    "trustRotatedAt",
+];
 
 /// A snapshot, with one line per value.
 #[derive(Clone, Default, PartialEq, Eq)]

@@ -17,6 +17,9 @@ mod fixed_point;
 mod fleet;
 mod grants;
 mod harness;
+#[path = "../support/issuer.rs"]
+mod issuer;
+mod issuers;
 mod lifetimes;
 mod manual_edits;
 mod nodes;
@@ -29,6 +32,7 @@ mod resizing;
 mod restarts;
 mod run;
 mod scale;
+mod signing_key;
 mod simulator;
 mod stale_caches;
 mod stored_values;

@@ -31,7 +31,7 @@ use serde_json::Value;
 use self::state::{SharedState, SimState};
 use crate::{
     harness::crash_points::CrashPoints,
-    objects::{JsonExt, KINDS, ObjectKind, POD, PVC, RestClient, plural},
+    objects::{JsonExt, KINDS, ObjectKind, POD, PVC, RestClient, SECRET, plural},
 };
 
 /// Label of objects that the simulator ignores.
@@ -119,6 +119,9 @@ impl Simulator {
                 readiness::check_ready(state, kind, &object);
             }
             state.objects.entry(kind).or_default().insert(object.name().to_owned(), object);
+            if kind == SECRET {
+                access::check_tokens(state);
+            }
         });
     }
 

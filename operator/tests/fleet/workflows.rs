@@ -15,6 +15,7 @@ use crate::{
     fleet::{ApiRoute, Fleet},
     objects::{CLUSTER, JsonExt, KINDS, POD, PVC, SECRET, TENANT},
     run::TestRun,
+    signing_key,
     simulator::{
         certificates::{certificate, file},
         state::{PROD, SimState},
@@ -32,6 +33,7 @@ pub enum Workflow {
     Replacement,
     VolumeExpansion,
     CaRotation,
+    SigningKeyRotation,
     TokenRotation,
     Readoption,
     Hibernation,
@@ -47,7 +49,7 @@ pub const SCENARIOS: [&[Workflow]; 4] = {
     use Workflow::*;
     [
         &[Formation, TenantCreation, ScaleOut, ScaleIn, Readoption, TenantDeletion],
-        &[Formation, TenantCreation, Rollout, Replacement, VolumeExpansion],
+        &[Formation, TenantCreation, Rollout, Replacement, VolumeExpansion, SigningKeyRotation],
         &[Formation, TenantCreation, TokenRotation, Hibernation, WakeUp, Rebuild],
         &[Formation, TenantCreation, Settings, AddShard, CaRotation, ClusterDeletion],
     ]
@@ -109,6 +111,7 @@ impl Workflow {
                 run.edit_cluster(json!({ "maintenance": { "trustRotatedAt": format!("{:.0}", Timestamp::now()) } }))
                     .await
             }
+            Workflow::SigningKeyRotation => signing_key::request(run, "1s").await,
             Workflow::TokenRotation => {
                 let rotate = async |every: Value| {
                     run.edit(TENANT, "acme", &json!({ "spec": { "credentials": { "rotateEvery": every } } }))
@@ -159,6 +162,7 @@ impl Workflow {
     fn target(self) -> fn(&SimState) -> Result<()> {
         match self {
             Workflow::CaRotation => ca_rotated,
+            Workflow::SigningKeyRotation => signing_key::rotated,
             Workflow::TokenRotation => token_rotated,
             Workflow::Hibernation => hibernated,
             Workflow::ClusterDeletion => only_data_remains,

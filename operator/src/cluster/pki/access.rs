@@ -4,9 +4,13 @@
 use k8s_openapi::{api::core::v1::Secret, jiff::Timestamp};
 use kube::{Api, ResourceExt};
 use kvfleet_api::access::{self, AccessReport, AccessSettings, LEVEL_ACCESS, file};
-use kvfleet_crds::{cluster::TlsMode, conditions::Reason};
+use kvfleet_crds::{
+    cluster::{AuthStatus, TlsMode},
+    conditions::Reason,
+};
 use kvfleet_identity::{Pair, ServerCertificate, Signer, fingerprint};
 
+use super::issuers::{self, ResolvedIssuers};
 use super::store::{Files, Origin, SecretManager, StoredSecret, bytes};
 use crate::{
     cluster::{
@@ -29,6 +33,7 @@ const PROBLEM_POLL_SECONDS: i64 = 10;
 /// The access files to write, and the state that holds once they are written.
 pub struct AccessPlan {
     pub files: Files,
+    auth: AuthStatus,
     outcome: TlsOutcome,
     /// The time of the next check, in Unix seconds.
     due: Option<i64>,
@@ -39,6 +44,10 @@ pub struct AccessPlan {
 /// State of the access files that is kept between reconciles.
 #[derive(Default)]
 pub struct AccessState {
+    /// The issuers in the files that were last written.
+    pub auth: Option<AuthStatus>,
+    /// The pods that reported other files at that time.
+    pub stale_pods: Vec<String>,
     last: Option<LastCheck>,
     refresh: PodRefresh,
 }
@@ -98,7 +107,9 @@ impl SecretManager<'_> {
             now,
         });
         let levels = levels(observed);
-        let mut files = self.settings_file(plan.served.mode, levels.len());
+        let stored = serde_json::from_str(&peer.text(file::SETTINGS).unwrap_or_default()).unwrap_or_default();
+        let issuers = issuers::current(self.context, observed, &stored).await;
+        let mut files = self.settings_file(plan.served.mode, levels.len(), &issuers);
         if let Some(served) = &plan.served.certificate {
             let Pair { certificate, key } = served.pair();
             let authorities = served.authorities().iter().map(|authority| authority.pem.as_str()).collect();
@@ -117,6 +128,7 @@ impl SecretManager<'_> {
         let retry = problem.as_ref().map(|_| now + PROBLEM_POLL_SECONDS);
         Ok(AccessPlan {
             files,
+            auth: issuers.status,
             outcome: TlsOutcome {
                 status: plan.status,
                 problem,
@@ -127,10 +139,11 @@ impl SecretManager<'_> {
     }
 
     /// Builds `access.json`.
-    fn settings_file(&self, mode: TlsMode, shards: usize) -> Files {
+    fn settings_file(&self, mode: TlsMode, shards: usize, issuers: &ResolvedIssuers) -> Files {
         let mut settings = AccessSettings::default();
         settings.tls = tls::member_mode(mode);
         settings.shards = u32::try_from(shards).unwrap_or(u32::MAX);
+        (settings.kubernetes, settings.issuers) = (issuers.kubernetes.clone(), issuers.oidc.clone());
         let text = serde_json::to_string(&settings).expect("the settings have only string keys");
         bytes([(file::SETTINGS, text)])
     }
@@ -194,6 +207,7 @@ impl AccessState {
         let files = [&expected.settings, &expected.certificate, &expected.token_key];
         let version = files.into_iter().flatten().map(String::as_str).collect();
         self.refresh.trigger(context, observed, version, &stale).await;
+        (self.auth, self.stale_pods) = (Some(plan.auth), stale.iter().copied().cloned().collect());
         self.last = Some(LastCheck {
             outcome: plan.outcome,
             inputs: inputs(observed),
@@ -267,7 +281,7 @@ fn inputs(observed: &Observed) -> Inputs {
 }
 
 /// Returns the pods of all shards that may have mounted the Secret. A pod that is scheduled later mounts its then-current content.
-fn mounted_pods(observed: &Observed) -> impl Iterator<Item = (&String, &LoadedAccess)> {
+pub(super) fn mounted_pods(observed: &Observed) -> impl Iterator<Item = (&String, &LoadedAccess)> {
     let mounted = observed.all_members().filter(|member| {
         let pod = member.pod_info.as_ref();
         pod.is_some_and(|pod| pod.node.is_some() || pod.address.is_some())

@@ -12,7 +12,7 @@ use kvfleet_crds::{
     conditions::{ConditionStatus, ConditionType, Observation, Reason, find},
 };
 
-use super::maintenance::MaintenanceState;
+use super::{auth::AuthState, maintenance::MaintenanceState};
 use crate::{
     cluster::{
         observe::{
@@ -32,6 +32,7 @@ const DEGRADED_AFTER: Duration = Duration::from_secs(30);
 
 pub struct ConditionInputs {
     maintenance: MaintenanceState,
+    auth: AuthState,
     formation: Formation,
     leader: Option<String>,
     /// Whether the leader itself has reported the group's membership and state.
@@ -134,6 +135,7 @@ impl ConditionInputs {
         };
         ConditionInputs {
             maintenance: MaintenanceState::of(observed, outcome),
+            auth: AuthState::of(observed, outcome),
             formation,
             leader: leader.map(|(member, _)| member.pod.clone()),
             is_group_known,
@@ -190,6 +192,7 @@ impl ConditionInputs {
     pub fn observations(&self) -> Vec<Observation> {
         let (mut available, mut progressing, mut degraded) = (self.available(), self.progressing(), self.degraded());
         self.maintenance.amend(&mut available, &mut progressing, &mut degraded);
+        self.auth.amend(&mut progressing, &mut degraded);
         let ready = self.ready(&available, &progressing, &degraded);
         vec![available, progressing, degraded, ready]
     }

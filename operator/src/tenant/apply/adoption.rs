@@ -15,8 +15,8 @@ use kvfleet_crds::{
     Tenant,
     names::{ClusterNames, LABEL_CLUSTER, LABEL_MANAGED_BY, MANAGER, tenant_endpoint},
 };
-use kvfleet_identity::Signer;
-use serde_json::json;
+use kvfleet_identity::{KeySet, Signer};
+use serde_json::{json, value::RawValue};
 
 use crate::{
     error::Error,
@@ -63,6 +63,8 @@ pub async fn inherit_tokens(observed: &TenantObservation<'_>) -> Result<bool, Er
     let cluster_id = cluster.status.as_ref().and_then(|status| status.cluster_id.as_deref());
     let cluster_id = cluster_id.ok_or_else(|| Error::Pending("the cluster has no id yet".to_owned()))?;
     let signer = shared.signers.get(cluster).await?;
+    let published = shared.signers.published(cluster).await?;
+    secrets.iter_mut().for_each(|secret| sign_again(secret, &published, &signer));
     let valid = valid_tokens(stored, cluster_id, shard, &signer);
     let Some(proof) = secrets.iter().find(|secret| holds_any(secret, &valid)) else {
         return Ok(false);
@@ -146,6 +148,15 @@ fn valid_tokens(stored: &TenantReport, cluster_id: &str, shard: u32, signer: &Si
     tokens
 }
 
+/// Replaces a token of any published key with that of `signer`, so that it is recognised during a rotation of the signing key.
+fn sign_again(secret: &mut Secret, published: &KeySet, signer: &Signer) {
+    if let Some(token) = secret.data.as_mut().and_then(|data| data.get_mut("token"))
+        && let Ok(claims) = published.verify::<Box<RawValue>>(&String::from_utf8_lossy(&token.0))
+    {
+        token.0 = signer.sign(&claims).into_bytes();
+    }
+}
+
 fn holds_any(secret: &Secret, tokens: &[String]) -> bool {
     tokens.iter().any(|token| entry(secret, "token") == Some(token.as_bytes()))
 }
@@ -203,6 +214,17 @@ mod tests {
         assert!(!is_orphan(&secret, &TenantNames::of(&remote)));
         secret.owner_references_mut()[0].controller = Some(true);
         assert!(!is_orphan(&secret, &acme));
+    }
+
+    #[test]
+    fn token_of_the_previous_signing_key_is_inherited_only_while_that_is_published() {
+        let (names, stored, new) = (TenantNames::of(&tenant("name: acme", "")), stored_with_grants(""), signer());
+        let old = orphans(&names, &stored);
+        for (published, expected) in [(old.signer.key_set(), true), (new.key_set(), false)] {
+            let mut secret = old.own();
+            sign_again(&mut secret, &published, &new);
+            assert_eq!(holds_any(&secret, &valid_tokens(&stored, "id", 0, &new)), expected);
+        }
     }
 
     #[test]

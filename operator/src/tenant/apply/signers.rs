@@ -10,7 +10,7 @@ use std::{
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
 use kvfleet_crds::{KvCluster, names::ClusterNames};
-use kvfleet_identity::Signer;
+use kvfleet_identity::{KeySet, Signer};
 
 use crate::{
     error::Error,
@@ -59,28 +59,37 @@ impl SignerCache {
     /// Returns the signer for a cluster's tokens. Fails with [`Error::Pending`] while the Secret or its key is missing.
     pub async fn get(&self, cluster: &KvCluster) -> Result<Arc<Signer>, Error> {
         let key = key(cluster);
-        let namespace = &key.0;
         if let Some((uid, read_at, signer)) = self.entries.lock().get(&key)
             && *uid == cluster.uid()
             && self.context.secrets.is_current(&key, *read_at, KEY_TTL)
         {
             return Ok(signer.clone());
         }
-        let name = ClusterNames::new(&key.1).jwt_secret();
-        let api: Api<Secret> = Api::namespaced(self.context.client.clone(), namespace);
         let now = Instant::now();
+        let signer = Arc::new(Signer::from_pem(&String::from_utf8_lossy(
+            &self.read(&key, "signing-key.pem").await?,
+        ))?);
+        self.entries.lock().insert(key, (cluster.uid(), now, signer.clone()));
+        Ok(signer)
+    }
+
+    /// Reads the keys that members accept. During a rotation, they include the previous signing key.
+    pub async fn published(&self, cluster: &KvCluster) -> Result<KeySet, Error> {
+        let jwks = self.read(&key(cluster), "jwks.json").await?;
+        KeySet::from_json(&jwks).map_err(|error| Error::Pending(format!("the cluster's jwks.json is not repaired yet: {error}")))
+    }
+
+    async fn read(&self, (namespace, cluster): &Key, file: &str) -> Result<Vec<u8>, Error> {
+        let name = ClusterNames::new(cluster).jwt_secret();
+        let api: Api<Secret> = Api::namespaced(self.context.client.clone(), namespace);
         let secret = api
             .get_opt(&name)
             .await
             .map_err(Error::kubernetes(format!("read Secret {namespace}/{name}")))?
             .ok_or_else(|| Error::Pending(format!("the Secret {name} does not exist yet")))?;
-        let pem = secret
-            .data
-            .as_ref()
-            .and_then(|data| data.get("signing-key.pem"))
-            .ok_or_else(|| Error::Pending(format!("the Secret {name} has no signing-key.pem yet")))?;
-        let signer = Arc::new(Signer::from_pem(&String::from_utf8_lossy(&pem.0))?);
-        self.entries.lock().insert(key, (cluster.uid(), now, signer.clone()));
-        Ok(signer)
+        let content = secret.data.and_then(|mut data| data.remove(file));
+        Ok(content
+            .ok_or_else(|| Error::Pending(format!("the Secret {name} has no {file} yet")))?
+            .0)
     }
 }

@@ -14,6 +14,8 @@ pub struct OperatorProcess {
     kubeconfig: PathBuf,
     log: PathBuf,
     child: Mutex<Option<Child>>,
+    /// The flags for the next start.
+    pub flags: Mutex<Vec<String>>,
 }
 
 /// Returns a command for the operator binary with only `KUBECONFIG` in its environment.
@@ -30,6 +32,7 @@ impl OperatorProcess {
             kubeconfig,
             log,
             child: Mutex::default(),
+            flags: Mutex::default(),
         }
     }
 
@@ -38,6 +41,7 @@ impl OperatorProcess {
         let log = || File::options().create(true).append(true).open(&self.log).unwrap();
         let mut command = command(&self.kubeconfig);
         let child = command
+            .args(self.flags.lock().unwrap().iter())
             .envs(std::env::vars().filter(|(name, _)| name == "KVFLEET_LOG_LEVEL"))
             .envs([
                 ("KVFLEET_NODE_IMAGE", "example.org/kvnode:1.0.0"),

@@ -4,7 +4,11 @@ use kvfleet_api::access::{AccessSettings, TlsMode};
 use kvfleet_identity::{KeySet, Signer, fingerprint};
 use serde_json::{Value, json};
 
-use super::{certificates::file, state::SimProcess};
+use super::{
+    certificates::file,
+    state::{SimProcess, SimState},
+};
+use crate::objects::{JsonExt, SECRET};
 
 /// Whether the member's release reads the access files.
 pub fn is_supported(process: &SimProcess) -> bool {
@@ -26,4 +30,20 @@ pub fn report(process: &SimProcess) -> Value {
         "tls": mode(process), "settings": settings, "certificate": certificate, "tokenKey": token_key.as_ref().map(Signer::key_id),
         "signingKeys": keys.iter().flat_map(KeySet::key_ids).collect::<Vec<_>>(),
     })
+}
+
+/// Records a violation if a member rejects the signature of a token in any Secret, once a rotation of the signing key is requested.
+pub fn check_tokens(state: &mut SimState) {
+    if state.cluster().at("/spec/maintenance/signingKeyRotatedAt").is_null() {
+        return;
+    }
+    let mut violations = Vec::new();
+    for secret in state.all(SECRET).filter(|secret| !secret["data"]["token"].is_null()) {
+        let token = file(&secret["data"], "token");
+        let accepts =
+            |process: &SimProcess| KeySet::from_json(process.jwks.as_bytes()).is_ok_and(|keys| keys.verify::<Value>(&token).is_ok());
+        let rejecting = state.processes.values().filter(|process| !accepts(process));
+        violations.extend(rejecting.map(|process| format!("{} rejects the token in {}", process.name, secret.name())));
+    }
+    state.violations.extend(violations);
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{
-    admin_port,
+    access, admin_port,
     certificates::{file, material, trusts},
     group::SimGroup,
     state::{SharedState, SimProcess, SimState},
@@ -150,6 +150,7 @@ impl Kubelet {
         self.shared.send_modify(|state| {
             if let Some(new) = renewed(state) {
                 state.processes.get_mut(self.pod.uid()).unwrap().jwks = new;
+                access::check_tokens(state);
             }
         });
     }

@@ -1,0 +1,148 @@
+//! Plans the rotation of the signing key, without I/O.
+//!
+//! Every member accepts every token in a Tenant's Secret at all times: a key signs only after all members report it, and is dropped only
+//! after no Secret depends on it. The one exception is an overlap of zero, with which the user puts removing a leaked key first.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use kvfleet_identity::SignerError;
+
+use super::keyring::{Keyring, Step};
+
+/// With an overlap of zero, the time without progress after which the remaining Tenants are no longer waited for.
+pub const TENANT_TIMEOUT: Duration = Duration::from_secs(60);
+/// A further request waits for the running rotation once this many keys are published.
+const MAX_PUBLISHED_KEYS: usize = 8;
+/// Maximum number of pods or Tenants in a message.
+const MAX_NAMES: usize = 7;
+
+/// The keys in a member's `jwks.json`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LoadedKeys {
+    Ids(Vec<String>),
+    /// The member's version is too old to report them.
+    Unreported,
+    NoResponse,
+}
+
+/// The Tenants whose Secrets may hold tokens of an old key.
+#[derive(Clone, Debug, Default)]
+pub struct PendingTenants {
+    /// As `namespace/name`.
+    pub names: Vec<String>,
+    /// The time for which this operator process has seen their number not fall.
+    pub stalled_for: Duration,
+}
+
+pub struct RotationInput {
+    pub keyring: Keyring,
+    /// `maintenance.signingKeyRotatedAt` in Unix seconds, if that time has been reached.
+    pub requested: Option<i64>,
+    pub overlap: Duration,
+    pub is_paused: bool,
+    /// The pods of all shards that may have mounted the Secret.
+    pub pods: Vec<(String, LoadedKeys)>,
+    /// Read only in [`Step::Signing`].
+    pub tenants: PendingTenants,
+    pub now: i64,
+}
+
+/// A change of the Secret.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    Publish,
+    Switch,
+    StartOverlap,
+    DropOldKeys,
+    Finish,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// No rotation is running or due.
+    Idle,
+    Write(Change),
+    /// Wait for members, Tenants or the end of a pause. Holds the message for status.
+    Wait(String),
+    /// Wait until this Unix time, when the overlap ends.
+    WaitUntil(i64),
+}
+
+pub fn next(input: &RotationInput) -> Action {
+    match next_unless_paused(input) {
+        Action::Write(_) | Action::Wait(_) if input.is_paused => Action::Wait("waiting for the end of maintenance.paused".to_owned()),
+        action => action,
+    }
+}
+
+fn next_unless_paused(input: &RotationInput) -> Action {
+    let RotationInput { keyring, tenants, .. } = input;
+    let is_requested = input.requested > keyring.requested_at();
+    let after_members = |change, step: &str| match input.lagging().next() {
+        None => Action::Write(change),
+        Some(_) => Action::Wait(format!("{step}: waiting for {}", list(input.lagging().map(describe_pod)))),
+    };
+    match keyring.step() {
+        None if is_requested => Action::Write(Change::Publish),
+        None => Action::Idle,
+        Some(Step::Publishing) if keyring.next_key_id().is_none() => Action::Write(Change::Publish),
+        Some(Step::Publishing) => after_members(Change::Switch, "step 1 of 4, publishing the new key"),
+        // The new key may have leaked too, so a further request does not wait for the overlap.
+        Some(_) if is_requested && keyring.published_ids().count() < MAX_PUBLISHED_KEYS => Action::Write(Change::Publish),
+        Some(Step::Signing) if tenants.names.is_empty() => Action::Write(Change::StartOverlap),
+        Some(Step::Signing) if input.overlap.is_zero() && tenants.stalled_for >= TENANT_TIMEOUT => Action::Write(Change::DropOldKeys),
+        Some(Step::Signing) => Action::Wait(format!(
+            "step 2 of 4, signing the Tenants' Secrets: waiting for {}; if that lasts, check their conditions, or set auth.keyOverlap to \
+             0s to invalidate their tokens",
+            list(tenants.names.iter().cloned())
+        )),
+        Some(Step::Overlap(since)) => match since.saturating_add_unsigned(input.overlap.as_secs()) {
+            end if input.now < end && !input.overlap.is_zero() => Action::WaitUntil(end),
+            _ => Action::Write(Change::DropOldKeys),
+        },
+        Some(Step::Dropping) => after_members(Change::Finish, "step 4 of 4, dropping the old key"),
+    }
+}
+
+impl RotationInput {
+    /// Makes a change to the keyring in memory.
+    pub fn apply(&mut self, change: Change) -> Result<(), SignerError> {
+        match change {
+            Change::Publish => self.keyring.publish_next(self.requested.max(self.keyring.requested_at()))?,
+            Change::Switch => self.keyring.switch(),
+            Change::StartOverlap => self.keyring.start_overlap(self.now),
+            Change::DropOldKeys => self.keyring.drop_old_keys(),
+            Change::Finish => self.keyring.finish(),
+        }
+        Ok(())
+    }
+
+    /// Returns the pods that are not known to accept exactly the published keys.
+    pub fn lagging(&self) -> impl Iterator<Item = &(String, LoadedKeys)> {
+        let published: BTreeSet<&str> = self.keyring.published_ids().collect();
+        self.pods.iter().filter(move |(_, loaded)| match loaded {
+            LoadedKeys::Ids(ids) => ids.iter().map(String::as_str).collect::<BTreeSet<_>>() != published,
+            LoadedKeys::Unreported | LoadedKeys::NoResponse => true,
+        })
+    }
+}
+
+fn describe_pod((pod, loaded): &(String, LoadedKeys)) -> String {
+    match loaded {
+        LoadedKeys::Ids(_) => pod.clone(),
+        LoadedKeys::NoResponse => format!("{pod} (does not respond)"),
+        LoadedKeys::Unreported => format!("{pod} (too old to report its keys: set a newer spec.image)"),
+    }
+}
+
+/// Joins the first [`MAX_NAMES`] names.
+pub fn list(mut names: impl Iterator<Item = String>) -> String {
+    let first = names.by_ref().take(MAX_NAMES).collect::<Vec<_>>().join(", ");
+    match names.next() {
+        Some(_) => format!("{first} and others"),
+        None => first,
+    }
+}
+
+#[cfg(test)]
+mod tests;

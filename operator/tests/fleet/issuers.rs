@@ -1,0 +1,130 @@
+//! Tests that the keys of the real API server and of an OIDC issuer on loopback reach the members.
+
+use anyhow::{Context, Result, ensure};
+use k8s_openapi::jiff::Timestamp;
+use kvfleet_api::access::AccessSettings;
+use kvfleet_identity::{ExternalKeys, ExternalTokenError};
+use serde_json::{Value, json};
+
+use crate::{
+    convergence::converged,
+    fleet::{ApiRoute, Fleet},
+    issuer::{TestIssuer, new_jwks},
+    objects::{JsonExt, SECRET, SERVICE_ACCOUNT, TENANT},
+    run::TestRun,
+    simulator::{
+        certificates::file,
+        state::{PROD, SimState},
+    },
+};
+
+fn settings(data: &Value) -> AccessSettings {
+    serde_json::from_str(&file(data, "access.json")).unwrap_or_default()
+}
+
+/// Whether every member has exactly these key sets of OIDC issuers.
+fn members_have(state: &SimState, expected: &[&Value]) -> bool {
+    let has = |data: &Value| {
+        settings(data)
+            .issuers
+            .iter()
+            .map(|issuer| &issuer.jwks)
+            .eq(expected.iter().copied())
+    };
+    state.processes.values().all(|process| has(&process.certificates))
+}
+
+fn restart_operator(fleet: &Fleet) {
+    fleet.operator.kill();
+    fleet.operator.start();
+}
+
+async fn wait_for_degraded(run: &TestRun<'_>, text: &str) -> Result<()> {
+    let matches = |condition: &Value| condition["reason"] == "IssuerUnreachable" && condition.text("/message").contains(text);
+    run.wait_for(text, &|state| state.cluster().items("/status/conditions").any(matches))
+        .await
+}
+
+#[tokio::test]
+async fn published_keys_verify_a_service_account_token_and_outlast_an_rbac_denial() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Direct).await?;
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    let published = || run.get(SECRET, "prod-peer-tls").map(|secret| settings(&secret["data"]).kubernetes);
+    run.wait_for("Kubernetes has keys", &|state| {
+        state.cluster().number("/status/auth/issuers/0/keys") == 1
+    })
+    .await?;
+    let issuer = published()?.context("access.json has no issuer kubernetes")?;
+    ensure!(issuer.audience == format!("kvfleet/{}/prod", run.namespace));
+    let verify = async |audience: &str| {
+        let path = format!("{}/token", SERVICE_ACCOUNT.path(&run.namespace, PROD));
+        let response = fleet
+            .plane
+            .rest
+            .call("POST", &path, &json!({ "spec": { "audiences": [audience] } }))
+            .await?;
+        let (keys, now) = (ExternalKeys::from_jwks(&issuer.jwks)?, Timestamp::now().as_second().cast_unsigned());
+        anyhow::Ok(keys.verify(response.text("/status/token"), &issuer.url, &issuer.audience, now))
+    };
+    let subject = format!("system:serviceaccount:{}:prod", run.namespace);
+    ensure!(verify(&issuer.audience).await?.is_ok_and(|token| token.claims["sub"] == subject));
+    ensure!(verify("kvfleet/other/prod").await? == Err(ExternalTokenError::WrongAudience));
+
+    let binding = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/system:service-account-issuer-discovery";
+    fleet.plane.rest.merge(binding, &json!({ "subjects": [] })).await?;
+    restart_operator(&fleet);
+    let is_denied = |state: &SimState| {
+        state
+            .cluster()
+            .text("/status/auth/issuers/0/error")
+            .contains("bind the ClusterRole")
+    };
+    run.wait_for("the denial is reported", &is_denied).await?;
+    ensure!(run.state.borrow().cluster().is_ready(), "no Tenant needs the issuer");
+    ensure!(published()? == Some(issuer.clone()), "the last good keys are lost");
+    let grants = json!([{ "name": "web", "serviceAccount": "web", "admin": true }]);
+    run.edit(TENANT, "acme", &json!({ "spec": { "grants": grants } })).await?;
+    wait_for_degraded(&run, "issuer kubernetes").await
+}
+
+#[tokio::test]
+async fn oidc_keys_follow_the_issuer_and_outlast_its_outage() -> Result<()> {
+    let (fleet, first, second) = (Fleet::start(ApiRoute::Proxied).await?, new_jwks(), new_jwks());
+    let (run, issuer) = (TestRun::with_tenant(&fleet, 0).await?, TestIssuer::start(&first).await);
+    let list = |url: &str| json!({ "auth": { "issuers": [{ "name": "corp", "url": url, "audience": "kv", "caBundle": issuer.ca }] } });
+    run.edit_cluster(list(&issuer.url)).await?;
+    wait_for_degraded(&run, "oidc.allowedHosts").await?;
+
+    fleet
+        .operator
+        .flags
+        .lock()
+        .unwrap()
+        .push(format!("--oidc-allowed-hosts={}", issuer.address));
+    restart_operator(&fleet);
+    run.wait_until(&converged).await?;
+    ensure!(
+        members_have(&run.state.borrow(), &[&first]),
+        "the cluster is Ready before the members have the keys"
+    );
+
+    let before = run.get(SECRET, "prod-peer-tls")?;
+    issuer.respond("/keys", "503 Unavailable", "");
+    restart_operator(&fleet);
+    wait_for_degraded(&run, "Members keep its last good keys").await?;
+    ensure!(run.get(SECRET, "prod-peer-tls")? == before, "the Secret was written");
+
+    issuer.respond("/keys", "200 OK", &second.to_string());
+    run.wait_for("the members have the new key", &|state| members_have(state, &[&second]))
+        .await?;
+    run.wait_until(&converged).await?;
+
+    // The discovery document is the same, but now names another issuer.
+    run.edit_cluster(list(&format!("{}/", issuer.url))).await?;
+    wait_for_degraded(&run, "Its tokens are rejected").await?;
+    run.wait_for("the keys are dropped", &|state| members_have(state, &[])).await?;
+    run.edit_cluster(json!({ "auth": null })).await?;
+    run.wait_until(&converged).await?;
+    ensure!(run.state.borrow().starts == 3, "a member was restarted");
+    Ok(())
+}

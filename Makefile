@@ -207,7 +207,7 @@ test-mutations: ## apply each mutant in proof/mutations and expect its test to f
 # Any other load on the machine affects the results. The cargo benches run first, because they need an idle disk.
 BUILT = $(or $(CARGO_TARGET_DIR),target)
 .PHONY: bench bench-beside bench-migration bench-failover bench-rollouts
-bench: ## compare kvfleet with etcd, and measure the log and point reads; prints tables and writes target/bench.json
+bench: ## compare kvfleet with etcd, and measure the log, point reads and access control; prints tables and writes target/bench.json
 	@dev/cluster/build etcd
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	cargo build --locked --release -p kvfleet-bench --bin kvbench
@@ -215,6 +215,7 @@ bench: ## compare kvfleet with etcd, and measure the log and point reads; prints
 	cargo bench --locked -p kvfleet-node --bench log -- $(abspath $(BUILT)) --json $(abspath target/bench-log.json)
 	cargo bench --locked -p kvfleet-node --bench reads -- $(abspath $(BUILT)) --json $(abspath target/bench-reads.json)
 	$(BUILT)/release/kvbench all --log target/bench-log.json --point-reads target/bench-reads.json --output target/bench.json
+	$(BUILT)/release/kvbench access
 bench-beside: ## compare the puts and gets of this checkout with those of BEFORE=commit
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	cargo build --locked --release -p kvfleet-bench --bin kvbench

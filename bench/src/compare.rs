@@ -23,7 +23,7 @@ pub struct Ratio {
 }
 
 impl Ratio {
-    fn from_pairs(pairs: impl Iterator<Item = (f64, f64)>) -> Ratio {
+    pub(crate) fn from_pairs(pairs: impl Iterator<Item = (f64, f64)>) -> Ratio {
         let logarithms: Vec<f64> = pairs
             .map(|(value, baseline)| (value / baseline).ln())
             .filter(|ln| ln.is_finite())

@@ -64,15 +64,36 @@ pub struct FeedCluster {
 
 /// Starts a new cluster of 1 or 3 members and waits until the leader accepts a write.
 pub fn start(binary: &Path, parent: &Path, members: usize, tenant: TenantKind) -> Result<Cluster> {
-    start_with_followers(binary, parent, members, tenant, 0).map(|started| started.cluster)
+    start_with_tenants(binary, parent, members, tenant, "").map(|(cluster, _)| cluster)
 }
 
 /// Like [`start`], with `followers` additional tenants that have the highest allowed feed limit.
 pub fn start_with_followers(binary: &Path, parent: &Path, members: usize, tenant: TenantKind, followers: usize) -> Result<FeedCluster> {
     let follower = |number: usize| format!("follower-{number}");
     let follower_yaml = (0..followers).map(|number| format!("- name: {}\n  limits: {{maxFeeds: 1000}}\n", follower(number)));
+    let (mut cluster, group) = start_with_tenants(binary, parent, members, tenant, &follower_yaml.collect::<String>())?;
+    let last_port = data_ports(&cluster).pop().context("no member")?;
+    let tokens = (0..followers).map(|number| {
+        let name = follower(number);
+        let token = poll_until("kvfleet writes a token for feeds", &mut cluster.members, || group.token(&name).ok())?;
+        // These limits are applied only after the last feature level.
+        poll_until("a feed tenant has its limits", &mut cluster.members, || {
+            let request = format!(
+                "GET /api/v1/tenants/{name}/usage?consistency=any HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\r\n"
+            );
+            let usage = send_request(last_port, request.as_bytes()).ok()?;
+            String::from_utf8_lossy(&usage).contains("\"maxFeeds\":1000").then_some(())
+        })?;
+        Ok((name, token))
+    });
+    let tokens = tokens.collect::<Result<Vec<_>>>()?;
+    Ok(FeedCluster { cluster, tokens })
+}
+
+/// Like [`start`], with the additional tenants in the YAML items `more`. Also returns the members' shared files.
+pub fn start_with_tenants(binary: &Path, parent: &Path, members: usize, tenant: TenantKind, more: &str) -> Result<(Cluster, GroupConfig)> {
     let others = TenantKind::Store.to_yaml(OTHER, 1_000_000) + &TenantKind::Store.to_yaml(GREEDY, GREEDY_RATE);
-    let tenants = tenant.to_yaml("acme", 1_000_000) + &others + &follower_yaml.collect::<String>();
+    let tenants = tenant.to_yaml("acme", 1_000_000) + &others + more;
     ensure!(
         binary.exists(),
         "{} does not exist: run cargo build --release --locked -p kvfleet-node --bin kvnode",
@@ -111,25 +132,19 @@ pub fn start_with_followers(binary: &Path, parent: &Path, members: usize, tenant
         let usage = String::from_utf8_lossy(&usage);
         tenant.usage_markers().iter().all(|limit| usage.contains(limit)).then_some(())
     })?;
-    let tokens = (0..followers).map(|number| {
-        let name = follower(number);
-        let token = poll_until("kvfleet writes a token for feeds", &mut processes, || group.token(&name).ok())?;
-        // These limits are also applied only after the last feature level.
-        poll_until("a feed tenant has its limits", &mut processes, || {
-            let request = format!(
-                "GET /api/v1/tenants/{name}/usage?consistency=any HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\n\r\n"
-            );
-            let usage = send_request(port(members - 1, 0), request.as_bytes()).ok()?;
-            String::from_utf8_lossy(&usage).contains("\"maxFeeds\":1000").then_some(())
-        })?;
-        Ok((name, token))
-    });
-    let tokens = tokens.collect::<Result<Vec<_>>>()?;
     let leader_port = move |member| {
         let metrics = send_request(port(member, 2), b"GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n").ok()?;
         let is_leader = String::from_utf8_lossy(&metrics).contains("\nkvfleet_raft_is_leader 1\n");
         is_leader.then(|| port(member, 0))
     };
-    let cluster = Cluster::from_members(System::Kvfleet, processes, directory, token, leader_port)?;
-    Ok(FeedCluster { cluster, tokens })
+    Ok((
+        Cluster::from_members(System::Kvfleet, processes, directory, token, leader_port)?,
+        group,
+    ))
+}
+
+/// Returns the data port of each member.
+pub fn data_ports(cluster: &Cluster) -> Vec<u16> {
+    let first = cluster.address.port() - 5 * cluster.leader as u16;
+    (first..).step_by(5).take(cluster.members.len()).collect()
 }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use kvfleet_local_cluster::group::GroupConfig;
 
 use super::{
     bare,
@@ -45,6 +46,19 @@ impl Launcher {
             members,
             TenantKind::Store,
             followers,
+        )
+    }
+
+    /// Starts three members of kvfleet with the additional tenants in these YAML items.
+    pub fn start_with_tenants(&self, tenants: &str) -> Result<(Cluster, GroupConfig)> {
+        let exe_dir = exe_dir()?;
+        let binary = self.kvnode.clone().unwrap_or_else(|| exe_dir.join("kvnode"));
+        kvfleet::start_with_tenants(
+            &binary,
+            self.directory.as_deref().unwrap_or(&exe_dir),
+            3,
+            TenantKind::Store,
+            tenants,
         )
     }
 

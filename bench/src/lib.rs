@@ -7,6 +7,7 @@
 
 #![allow(missing_docs, reason = "not a public library")]
 
+pub mod access;
 pub mod bare;
 pub mod cluster;
 pub mod compare;

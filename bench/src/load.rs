@@ -13,10 +13,12 @@ use std::{
 };
 
 use anyhow::{Context, Result, anyhow};
+use rustls::ClientConfig;
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     net::TcpStream,
 };
+use tokio_rustls::TlsConnector;
 
 use super::{histogram::Latencies, request::Template, response};
 
@@ -51,6 +53,18 @@ pub struct Load {
     pub mode: LoadMode,
 }
 
+/// The way in which the connections of a load connect and authenticate. By default they use plain HTTP and the load's template.
+#[derive(Clone, Default)]
+pub struct Callers {
+    pub tls: Option<Arc<ClientConfig>>,
+    /// Replaces the load's template, by connection.
+    pub templates: Arc<[Template]>,
+}
+
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
 #[derive(Clone, Default)]
 pub struct LoadStats {
     /// Successful responses in the measured period.
@@ -79,14 +93,19 @@ impl LoadStats {
 }
 
 /// Runs the load. Calls `sample` at the start and at the end of the measured period, and returns both samples.
-pub fn run<T>(load: &Load, mut sample: impl FnMut() -> Result<T>) -> Result<(LoadStats, T, T)> {
+pub fn run<T>(load: &Load, sample: impl FnMut() -> Result<T>) -> Result<(LoadStats, T, T)> {
+    run_as(load, &Callers::default(), sample)
+}
+
+/// Like [`run`], with these callers.
+pub fn run_as<T>(load: &Load, callers: &Callers, mut sample: impl FnMut() -> Result<T>) -> Result<(LoadStats, T, T)> {
     let threads = load.threads.clamp(1, load.connections.max(1));
     let ready = Arc::new(Barrier::new(threads + 1));
     let mut workers = Vec::new();
     for thread in 0..threads {
         let ids: Vec<usize> = (thread..load.connections).step_by(threads).collect();
-        let (load, ready) = (load.clone(), Arc::clone(&ready));
-        workers.push(thread::spawn(move || drive(&ids, &load, &ready)));
+        let (load, callers, ready) = (load.clone(), callers.clone(), Arc::clone(&ready));
+        workers.push(thread::spawn(move || drive(&ids, &load, &callers, &ready)));
     }
     ready.wait();
     let (before, after) = match load.mode {
@@ -108,15 +127,16 @@ pub fn run<T>(load: &Load, mut sample: impl FnMut() -> Result<T>) -> Result<(Loa
 }
 
 /// Drives the connections of one thread concurrently.
-fn drive(ids: &[usize], load: &Load, ready: &Barrier) -> Result<LoadStats> {
+fn drive(ids: &[usize], load: &Load, callers: &Callers, ready: &Barrier) -> Result<LoadStats> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .context("cannot create a runtime for the load")?;
-    let opened: Result<Vec<TcpStream>> = runtime.block_on(async {
+    let opened: Result<Vec<_>> = runtime.block_on(async {
         let mut streams = Vec::new();
-        for _ in ids {
-            streams.push(connect(load.address).await?);
+        for id in ids {
+            let template = callers.templates.get(*id).unwrap_or(&load.template).clone();
+            streams.push((connect(load.address, callers).await?, Load { template, ..load.clone() }));
         }
         Ok(streams)
     });
@@ -126,10 +146,11 @@ fn drive(ids: &[usize], load: &Load, ready: &Barrier) -> Result<LoadStats> {
     let mut stats = LoadStats::default();
     runtime.block_on(async {
         let mut tasks = Vec::new();
-        for (id, stream) in ids.iter().zip(opened?) {
+        for (id, (stream, load)) in ids.iter().zip(opened?) {
             let connection = Connection {
                 stream,
-                load: load.clone(),
+                load,
+                callers: callers.clone(),
                 rng: fastrand::Rng::new(),
                 stats: LoadStats::default(),
                 buffer: vec![0; BUFFER_BYTES],
@@ -144,13 +165,16 @@ fn drive(ids: &[usize], load: &Load, ready: &Barrier) -> Result<LoadStats> {
     })
 }
 
-async fn connect(address: SocketAddr) -> Result<TcpStream> {
+async fn connect(address: SocketAddr, callers: &Callers) -> Result<Box<dyn Stream>> {
     let deadline = Instant::now() + CONNECT_TIMEOUT;
     loop {
         match TcpStream::connect(address).await {
             Ok(stream) => {
                 stream.set_nodelay(true)?;
-                return Ok(stream);
+                let Some(tls) = callers.tls.clone() else {
+                    return Ok(Box::new(stream));
+                };
+                return Ok(Box::new(TlsConnector::from(tls).connect(address.ip().into(), stream).await?));
             }
             Err(_) if Instant::now() < deadline => tokio::time::sleep(RECONNECT_DELAY).await,
             Err(error) => return Err(error).with_context(|| format!("cannot connect to {address}")),
@@ -159,8 +183,9 @@ async fn connect(address: SocketAddr) -> Result<TcpStream> {
 }
 
 struct Connection {
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     load: Load,
+    callers: Callers,
     rng: fastrand::Rng,
     stats: LoadStats,
     buffer: Vec<u8>,
@@ -200,7 +225,7 @@ impl Connection {
                     self.stats.record_error(kind);
                     self.filled = 0;
                     tokio::time::sleep(RECONNECT_DELAY).await;
-                    self.stream = connect(self.load.address).await?;
+                    self.stream = connect(self.load.address, &self.callers).await?;
                 }
             }
             sent_at = now;

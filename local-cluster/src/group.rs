@@ -7,7 +7,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_api::access::{AccessSettings, TlsMode, file};
+pub use kvfleet_api::access::TlsMode;
+use kvfleet_api::access::{AccessSettings, file};
 
 #[derive(Debug)]
 pub struct GroupConfig {

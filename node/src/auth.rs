@@ -5,6 +5,9 @@
 
 mod credential;
 mod files;
+#[cfg(any(test, fuzzing))]
+#[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
+pub(crate) mod fuzzing;
 mod issued;
 mod password;
 #[cfg(test)]

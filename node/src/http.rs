@@ -20,7 +20,7 @@ mod tests;
 mod time;
 
 pub use port::DataPort;
-#[cfg(any(test, fuzzing))]
-pub(crate) use request::fuzzing;
 pub(crate) use server::watchdog;
 pub use server::{PortTls, Server, ServerAborter, serve, serve_with_tls};
+#[cfg(any(test, fuzzing))]
+pub(crate) use {request::fuzzing, resource::accounts::fuzzing as account_fuzzing};

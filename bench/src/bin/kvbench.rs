@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use kvfleet_bench::{
-    bare,
+    access, bare,
     cluster::System,
     compare, feeds,
     kvfleet::TenantKind,
@@ -61,6 +61,8 @@ enum Command {
     Deletes(SingleArgs),
     /// Interference between tenants, a hot key, and export and import of a million records.
     Neighbours(Neighbours),
+    /// Cost of TLS, tokens and logins, and the delay of a revocation (kvfleet).
+    Access(Access),
     /// Compare `kvnode` binaries with the first one, in short alternating rounds.
     Beside(CompareArgs),
     /// Overhead of change feeds (kvfleet).
@@ -143,6 +145,14 @@ struct Neighbours {
 }
 
 #[derive(Args)]
+struct Access {
+    #[command(flatten)]
+    plan: access::AccessOptions,
+    #[command(flatten)]
+    programs: Launcher,
+}
+
+#[derive(Args)]
 struct All {
     #[command(flatten)]
     plan: SuiteOptions,
@@ -174,6 +184,7 @@ fn main() -> Result<()> {
         Command::ListsOf100000(args) => run(&args, Operation::ListsOf100000),
         Command::Deletes(args) => run(&args, Operation::Deletes),
         Command::Neighbours(Neighbours { programs, plan }) => neighbours::run(&programs, &plan),
+        Command::Access(Access { programs, plan }) => access::run(&programs, &plan),
         Command::Beside(beside) => compare(beside),
         Command::Feeds(feeds) => {
             println!("{}", feeds::run(&feeds.programs, &feeds.plan)?);

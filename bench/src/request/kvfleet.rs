@@ -98,6 +98,15 @@ impl Template {
         Template::new(requests, operation.key_prefix(), keys, values, min_body_len)
     }
 
+    /// Builds gets or local reads that cycle through the tokens of `tenants`. Returns `None` if there are none.
+    pub fn cycling(operation: Operation, tenants: &[TenantAuth<'_>], keys: usize) -> Option<Template> {
+        let (first, others) = tenants.split_first()?;
+        let query = if operation == Operation::Any { "?consistency=any" } else { "" };
+        let mut template = Template::kvfleet(operation, first, keys);
+        template.extend(others.iter().map(|tenant| tenant.request(("GET", "keys", query), "", "", false)));
+        Some(template)
+    }
+
     /// Builds pushes that create the lists of `operation`, with at most [`PUSH_BATCH`] elements each.
     pub fn list_setup(operation: Operation, tenant: &TenantAuth<'_>, lists: usize) -> Template {
         let elements = operation.list_len().unwrap_or_default().min(PUSH_BATCH);

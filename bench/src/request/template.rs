@@ -161,6 +161,11 @@ impl Template {
         }
     }
 
+    /// Adds requests to the round-robin.
+    pub(super) fn extend(&mut self, requests: impl Iterator<Item = Request>) {
+        self.requests.extend(requests);
+    }
+
     pub fn keys(&self) -> usize {
         self.keys.len()
     }

@@ -6,6 +6,7 @@
     reason = "a test may panic; its helper functions are not seen as tests"
 )]
 
+mod accounts;
 mod admin;
 mod certs;
 mod cluster;

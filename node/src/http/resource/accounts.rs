@@ -2,6 +2,9 @@
 
 mod audit;
 mod bodies;
+#[cfg(any(test, fuzzing))]
+#[allow(clippy::type_complexity)]
+pub(crate) mod fuzzing;
 mod listing;
 mod sessions;
 mod steps;

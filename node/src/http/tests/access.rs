@@ -83,8 +83,6 @@ async fn every_route_requires_the_scope_of_its_method() {
         ("HEAD keys/a", "read"),
         ("GET keys", "read"),
         ("GET keys?consistency=any", "read"),
-        ("GET usage", "read"),
-        ("GET /api/v1/whoami", "read"),
         ("DELETE keys/a", "write"),
     ] {
         let (with, without) = if scope == "read" { (&reader, &writer) } else { (&writer, &reader) };

@@ -265,7 +265,9 @@ async fn audit_trail_lists_changes_and_logins_newest_first() {
     let (tenant, _) = TestTenant::start(Vec::new()).await;
     tenant.register("ada", &Permissions::admin()).await;
     let ada = tenant.login("ada").await.0;
-    let created = ada.post("tokens", json!({"name": "ci", "admin": true})).await;
+    let (trace, body) = ("4bf92f3577b34da6a3ce929d0e0e4736", json!({"name": "ci", "admin": true}));
+    let parent = format!("00-{trace}-00f067aa0ba902b7-01");
+    let created = ada.call("POST", "tokens", &[("traceparent", &parent)], body.to_string()).await;
     tenant.try_login("ada", "wrong").await;
     ada.put("a", "v").await;
 
@@ -278,12 +280,7 @@ async fn audit_trail_lists_changes_and_logins_newest_first() {
         (&newest["actor"], &newest["target"]),
         (&json!("user:ada"), &json!(format!("token:{}", text(&created, "id"))))
     );
-    assert!(
-        created
-            .header("traceparent")
-            .unwrap()
-            .contains(newest["trace_id"].as_str().unwrap())
-    );
+    assert_eq!(newest["trace_id"], trace);
 }
 
 #[tokio::test]

@@ -48,7 +48,7 @@ struct UpdateBody {
     rules: Option<Vec<Object<Rule>>>,
 }
 
-pub(in crate::http) fn token(body: &[u8]) -> Result<TokenRequest, Failure> {
+pub(super) fn token(body: &[u8]) -> Result<TokenRequest, Failure> {
     let TokenBody { name, admin, rules, ttl } = json::parse(body)?;
     check_name("/name", &name).map_err(invalid)?;
     let (shortest, longest) = (Duration::from_secs(1), Duration::from_secs(bounds::TOKEN_TTL_MAX));
@@ -66,14 +66,14 @@ pub(in crate::http) fn token(body: &[u8]) -> Result<TokenRequest, Failure> {
 }
 
 /// Returns the name, the password and the permissions of a new user.
-pub(in crate::http) fn registration(body: &[u8]) -> Result<(String, Secret, Permissions), Failure> {
+pub(super) fn registration(body: &[u8]) -> Result<(String, Secret, Permissions), Failure> {
     let body: RegisterBody = json::parse(body)?;
     check_name("/username", &body.username).map_err(invalid)?;
     check_password(&body.password)?;
     Ok((body.username, body.password, permissions(body.admin, body.rules)?))
 }
 
-pub(in crate::http) fn user_change(body: &[u8]) -> Result<UserChange, Failure> {
+pub(super) fn user_change(body: &[u8]) -> Result<UserChange, Failure> {
     let body: UpdateBody = json::parse(body)?;
     let has_permissions = body.admin.is_some() || body.rules.is_some();
     if body.password.is_none() && !has_permissions {
@@ -88,7 +88,7 @@ pub(in crate::http) fn user_change(body: &[u8]) -> Result<UserChange, Failure> {
 }
 
 /// Ignores case and surrounding spaces in the names. A name that cannot exist becomes empty, and fails like any other wrong name.
-pub(in crate::http) fn login(body: &[u8]) -> Result<Login, Failure> {
+pub(super) fn login(body: &[u8]) -> Result<Login, Failure> {
     let login: Login = json::parse(body)?;
     let name = |text: &str| {
         Some(text.trim().to_ascii_lowercase())

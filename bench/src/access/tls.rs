@@ -1,0 +1,39 @@
+//! Compares TLS 1.3 with plain HTTP/1.1 on open connections. The load generator's share of the encryption runs on the same CPUs.
+
+use std::{sync::Arc, time::Duration};
+
+use anyhow::Result;
+use kvfleet_local_cluster::{
+    group::{GroupConfig, TlsMode},
+    wait,
+};
+use rustls::{
+    ClientConfig, RootCertStore,
+    crypto::ring,
+    pki_types::{CertificateDer, pem::PemObject},
+};
+
+use super::{compare_rates, load_of, measure};
+use crate::{cluster::Cluster, load::Callers, request::Operation};
+
+pub(super) fn run(cluster: &Cluster, group: &GroupConfig, turns: usize) -> Result<()> {
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_slice(&group.data_ca()?)?)?;
+    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider())).with_safe_default_protocol_versions()?;
+    let encrypted = Callers {
+        tls: Some(Arc::new(builder.with_root_certificates(roots).with_no_client_auth())),
+        ..Callers::default()
+    };
+    group.set_tls_mode(TlsMode::Optional)?;
+    let probe = load_of(cluster, Operation::Any, 1, Duration::from_millis(100));
+    wait::blocking(Duration::from_secs(30), || measure(&probe, &encrypted).ok())?;
+    for operation in [Operation::Any, Operation::Gets, Operation::Puts] {
+        compare_rates(
+            "TLS relative to plain",
+            (cluster, operation),
+            [&Callers::default(), &encrypted],
+            turns,
+        )?;
+    }
+    group.set_tls_mode(TlsMode::Off)
+}

@@ -96,8 +96,8 @@ integration: ## test the operator against a temporary Kubernetes API server
 
 SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforced_and_editable failover::deleted_primary_loses_no_writes \
 	failover::killed_primary_loses_no_writes rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
-	uninstalling_the_operator_leaves_data_alone
-smoke: ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, uninstall
+	access::pod_uses_tls_and_its_service_account_until_the_grant_is_removed uninstalling_the_operator_leaves_data_alone
+smoke: ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, access, uninstall
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e --test uninstall -- --test-threads=3 --exact $(SMOKE_TESTS)
 e2e: ## run all end-to-end tests on kind, with freshly built images

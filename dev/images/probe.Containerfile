@@ -1,4 +1,4 @@
-# The end-to-end tests' hands inside a cluster: kvprobe and its libraries, nothing else.
+# The in-cluster client of the end-to-end tests: kvprobe, curl, a shell and their libraries.
 FROM scratch
 COPY root/ /
 USER 65532:65532

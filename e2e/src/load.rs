@@ -18,6 +18,8 @@ use serde::{Deserialize, Serialize};
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Minimum number of acknowledged writes for a meaningful run.
 const MIN_WRITES: u16 = 100;
+/// Minimum duration of a round of [`run_in_rounds`].
+const ROUND: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct LoadReport {
@@ -57,6 +59,47 @@ pub async fn run(
     until: impl Future<Output = ()>,
     on_start: impl FnOnce(),
 ) -> Result<LoadReport> {
+    run_with(|| Ok(Client::new(endpoint, token)?), prefix, workers, until, on_start).await
+}
+
+/// Like [`run`], but replaces its clients and their connections after every round. An open connection would hide a change of the endpoint
+/// or the CA. The last round starts after `until` has resolved.
+///
+/// # Errors
+/// Fails if `connect` or a round does.
+pub async fn run_in_rounds(
+    connect: impl Fn() -> Result<Client>,
+    prefix: &str,
+    workers: u32,
+    until: impl Future<Output = ()> + Send + 'static,
+    on_start: impl FnOnce(),
+) -> Result<LoadReport> {
+    let (until, mut on_start, mut total) = (tokio::spawn(until), Some(on_start), LoadReport::default());
+    for round in 0.. {
+        let is_last = until.is_finished();
+        let started = || on_start.take().into_iter().for_each(|on_start| on_start());
+        let report = run_with(&connect, &format!("{prefix}-{round}"), workers, tokio::time::sleep(ROUND), started).await?;
+        total.acknowledged += report.acknowledged;
+        total.failed += report.failed;
+        total.lost.extend(report.lost);
+        total.contradiction = total.contradiction.or(report.contradiction);
+        if report.largest_gap_ms > total.largest_gap_ms {
+            (total.largest_gap_ms, total.largest_gap_at) = (report.largest_gap_ms, report.largest_gap_at);
+        }
+        if is_last {
+            break;
+        }
+    }
+    Ok(total)
+}
+
+async fn run_with(
+    connect: impl Fn() -> Result<Client>,
+    prefix: &str,
+    workers: u32,
+    until: impl Future<Output = ()>,
+    on_start: impl FnOnce(),
+) -> Result<LoadReport> {
     let (recorder, start) = (Recorder::default(), UNIX_EPOCH.elapsed()?);
     let plan = Workload {
         members: &[0],
@@ -67,8 +110,7 @@ pub async fn run(
         prefix,
     };
     // Each worker has its own client and connection, so that the load is spread over the members.
-    let connect = |_| Ok(Client::new(endpoint, token)?);
-    let mut load = Load::start_with(connect, &plan, &SeededRng::new(rng::seed()), &recorder)?;
+    let mut load = Load::start_with(|_| connect(), &plan, &SeededRng::new(rng::seed()), &recorder)?;
     load.wait_for(MIN_WRITES.into()).await?;
     on_start();
     until.await;
@@ -84,7 +126,7 @@ pub async fn run(
         ..LoadReport::default()
     };
     report.failed = history.records.len() as u64 - report.acknowledged;
-    let client = Client::new(endpoint, token)?;
+    let client = connect()?;
     for written in history.acknowledged() {
         recorder.add(read_back(&client, written, &recorder).await?);
     }

@@ -17,6 +17,19 @@ use crate::{
     wait,
 };
 
+/// The image of the probe. Besides `kvprobe` it has curl and a shell.
+pub const IMAGE: &str = "localhost/kvfleet-probe:dev";
+/// The directory in which [`Probe::start_with_account`] mounts the Secret, and the ServiceAccount token as `account-token`.
+const MOUNT: &str = "/var/run/kvfleet";
+
+/// The credential of a request that [`Probe::curl`] sends.
+#[derive(Clone, Copy, Debug)]
+pub enum Bearer<'a> {
+    /// The pod's projected token.
+    ServiceAccount,
+    Token(&'a str),
+}
+
 /// A running `kvprobe` pod. It is deleted with its namespace.
 #[derive(Debug)]
 pub struct Probe<'a> {
@@ -141,6 +154,7 @@ impl<'a> DetachedLoad<'a> {
             namespace,
             "load",
             &["load", "--workers=4", "--endpoint", endpoint, "--token", token, &seconds],
+            None,
         )?;
         wait::until_true("the load starts", TIMEOUT, || {
             Ok(namespace.kubectl(&["logs", "load"])?.contains("started"))
@@ -155,13 +169,18 @@ impl<'a> DetachedLoad<'a> {
     }
 }
 
-fn start_pod(namespace: &Namespace, name: &str, arguments: &[&str]) -> Result<()> {
+/// With `projected`, the pod has the ServiceAccount `web` and a volume with these sources.
+fn start_pod(namespace: &Namespace, name: &str, arguments: &[&str], projected: Option<Value>) -> Result<()> {
+    let account = projected.as_ref().map(|_| "web");
+    let mounts = projected.as_ref().map(|_| json!([{ "name": "kvfleet", "mountPath": MOUNT }]));
+    let volumes = projected.map(|sources| json!([{ "name": "kvfleet", "projected": { "sources": sources } }]));
     let container = json!({
-        "name": "probe", "image": "localhost/kvfleet-probe:dev", "imagePullPolicy": "Never", "args": arguments,
+        "name": "probe", "image": IMAGE, "imagePullPolicy": "Never", "args": arguments, "volumeMounts": mounts,
         "securityContext": { "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] } },
     });
     let spec = json!({
         "automountServiceAccountToken": false, "terminationGracePeriodSeconds": 1, "restartPolicy": "Never", "containers": [container],
+        "serviceAccountName": account, "volumes": volumes,
         "securityContext": { "runAsNonRoot": true, "runAsUser": 65532, "seccompProfile": { "type": "RuntimeDefault" } },
     });
     namespace.apply(&json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name }, "spec": spec }).to_string())?;
@@ -173,8 +192,47 @@ fn start_pod(namespace: &Namespace, name: &str, arguments: &[&str]) -> Result<()
 impl<'a> Probe<'a> {
     /// Starts the pod and waits until it is ready.
     pub fn start(namespace: &'a Namespace) -> Result<Self> {
-        start_pod(namespace, "probe", &["idle"])?;
+        start_pod(namespace, "probe", &["idle"], None)?;
         Ok(Probe { namespace })
+    }
+
+    /// Starts the pod with the ServiceAccount `web`, a projected token for the KvCluster, and the Secret of the Tenant `acme`.
+    pub fn start_with_account(namespace: &'a Namespace, cluster: &str) -> Result<Self> {
+        namespace.kubectl(&["create", "serviceaccount", "web"])?;
+        let token = json!({ "path": "account-token", "audience": format!("kvfleet/{}/{cluster}", namespace.name) });
+        let sources = json!([{ "serviceAccountToken": token }, { "secret": { "name": "acme-kv-credentials" } }]);
+        start_pod(namespace, "probe", &["idle"], Some(sources))?;
+        Ok(Probe { namespace })
+    }
+
+    /// Sends a request with curl, which trusts only the mounted CA. The response has no headers. Needs [`Probe::start_with_account`].
+    pub fn curl(&self, bearer: Bearer<'_>, method: &str, url: &str, body: &str) -> Result<HttpResponse> {
+        let token = match bearer {
+            Bearer::ServiceAccount => format!("$(cat {MOUNT}/account-token)"),
+            Bearer::Token(token) => token.to_owned(),
+        };
+        // Only connection errors are retried, because a new Service takes a second or two to reach kube-proxy.
+        let script = format!(
+            "for _ in 1 2 3 4 5 6 7 8 9 10; do \
+             curl -sS --connect-timeout 2 -w '\\n%{{http_code}}' -H \"Authorization: Bearer {token}\" \"$@\" && exit; \
+             case $? in 7 | 28) sleep 1 ;; *) break ;; esac; done; exit 1"
+        );
+        let ca = format!("{MOUNT}/ca.crt");
+        let mut arguments = vec!["exec", "probe", "--", "sh", "-c", &script, "sh", "-X", method, url];
+        if url.starts_with("https://") {
+            arguments.extend(["--cacert", &ca]);
+        }
+        if !body.is_empty() {
+            arguments.extend(["-H", "Content-Type: application/json", "--data-raw", body]);
+        }
+        let output = self.namespace.kubectl(&arguments)?;
+        let (body, status) = output.rsplit_once('\n').context("curl printed no status")?;
+        Ok(HttpResponse {
+            status: status.parse()?,
+            headers: BTreeMap::new(),
+            // Each failed attempt has printed the status 000.
+            body: body.trim_start_matches("\n000").to_owned(),
+        })
     }
 
     /// Sends a request. `extra` holds additional arguments of `kvprobe http`.
@@ -200,12 +258,38 @@ impl<'a> Probe<'a> {
     /// Starts a load run and returns once writes are being acknowledged.
     pub fn load(&self, credentials: &Credentials, prefix: &str, workers: u32, seconds: u64) -> Result<RunningLoad> {
         let input = format!("--stdin={}", seconds == UNTIL_ENDED);
-        let (workers, seconds) = (workers.to_string(), seconds.to_string());
-        let mut command = kubectl::command(&["--namespace", &self.namespace.name, "exec", &input, "probe", "--"])?;
-        command
-            .args(["/usr/local/bin/kvprobe", "load", "--prefix", prefix])
-            .args(["--endpoint", &credentials.endpoint, "--token", &credentials.token])
-            .args(["--workers", &workers, "--seconds", &seconds]);
+        let (workers, seconds) = (format!("--workers={workers}"), format!("--seconds={seconds}"));
+        let Credentials { endpoint, token } = credentials;
+        self.start_load(
+            &input,
+            &[
+                "load",
+                "--prefix",
+                prefix,
+                "--endpoint",
+                endpoint,
+                "--token",
+                token,
+                &workers,
+                &seconds,
+            ],
+        )
+    }
+
+    /// Starts a load run that follows the mounted Secret until [`RunningLoad::end`]. Needs [`Probe::start_with_account`].
+    pub fn load_following_secret(&self, prefix: &str) -> Result<RunningLoad> {
+        self.start_load("--stdin", &["follow", MOUNT, "--prefix", prefix])
+    }
+
+    /// Like [`Probe::load_following_secret`], with the pod's ServiceAccount token.
+    pub fn load_as_account(&self, prefix: &str) -> Result<RunningLoad> {
+        let token = format!("--token-file={MOUNT}/account-token");
+        self.start_load("--stdin", &["follow", MOUNT, "--prefix", prefix, &token])
+    }
+
+    fn start_load(&self, input: &str, arguments: &[&str]) -> Result<RunningLoad> {
+        let mut command = kubectl::command(&["--namespace", &self.namespace.name, "exec", input, "probe", "--"])?;
+        command.arg("/usr/local/bin/kvprobe").args(arguments);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let mut output = BufReader::new(child.stdout.take().context("kubectl has no standard output")?);
         let mut line = String::new();

@@ -1,11 +1,16 @@
-//! Reads, writes and failover continue without the operator. This is a separate test binary because it stops the operator for all
-//! namespaces.
+//! Reads, writes, ServiceAccount tokens and failover work without the operator. This is a separate test binary because it stops the
+//! operator for all namespaces.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 use std::time::Duration;
 
 use anyhow::Result;
-use kvfleet_e2e::{kubectl, namespace::Namespace, probe, wait};
+use kvfleet_e2e::{
+    kubectl, manifest,
+    namespace::Namespace,
+    probe::{self, Bearer, Credentials, Probe},
+    wait,
+};
 
 const OPERATOR: &str = "deployment/kvfleet";
 
@@ -26,7 +31,14 @@ impl Drop for RestoreOperator {
 #[test]
 fn the_fleet_serves_and_fails_over_without_its_operator() -> Result<()> {
     let namespace = Namespace::new("alone")?;
-    let (probe, acme) = probe::deploy(&namespace, "alone", 3, "")?;
+    let grants = "  grants: [{name: web, serviceAccount: web, rules: [{scopes: [read]}]}]";
+    namespace.apply(&manifest::store("alone", 3, grants))?;
+    namespace.ready("kvcluster/alone")?;
+    namespace.ready("tenant/acme")?;
+    let (probe, acme) = (
+        Probe::start_with_account(&namespace, "alone")?,
+        Credentials::of(&namespace, "acme")?,
+    );
     let primary = namespace.primary("alone")?;
     {
         let _restore = RestoreOperator;
@@ -43,6 +55,8 @@ fn the_fleet_serves_and_fails_over_without_its_operator() -> Result<()> {
         report.assert_consistent();
         assert_eq!(probe.key(&acme, "PUT", "k", &["--body", "x"])?.status, 201);
         assert_eq!(probe.key(&acme, "GET", "k", &[])?.body, "x");
+        let as_account = probe.curl(Bearer::ServiceAccount, "GET", &format!("{}/keys/k", acme.endpoint), "")?;
+        assert_eq!(as_account.body, "x", "{as_account:?}");
     }
     // The restarted operator observes the current leader, so status and the role label agree.
     wait::until_true("status and the role label name one primary", Duration::from_secs(30), || {

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
-use kvfleet_client::without_trust;
+use kvfleet_client::{data::ClientBuilder, without_trust};
 use kvfleet_e2e::load;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
@@ -60,6 +60,17 @@ enum Command {
         #[arg(long, default_value_t = 10)]
         seconds: u64,
     },
+    /// Like `load` until standard input is closed, but follows the endpoint, the CA and the token in a mounted Secret.
+    Follow {
+        /// The directory of the Secret.
+        secret: PathBuf,
+        /// A file with the token to use instead of the Secret's.
+        #[arg(long)]
+        token_file: Option<PathBuf>,
+        /// The key prefix.
+        #[arg(long)]
+        prefix: String,
+    },
 }
 
 #[tokio::main]
@@ -89,6 +100,16 @@ async fn main() -> Result<()> {
                 (None, None) => anyhow::bail!("--token, KVPROBE_TOKEN or --token-file is required"),
             };
             let report = load::run(&endpoint, &token, &prefix, workers, wait_for_end(seconds), || println!("started")).await?;
+            println!("{}", serde_json::to_string(&report)?);
+        }
+        Command::Follow {
+            secret,
+            token_file,
+            prefix,
+        } => {
+            let token_file = token_file.unwrap_or_else(|| secret.join("token"));
+            let connect = || Ok(ClientBuilder::from_secret(&secret)?.token_file(&token_file).build()?);
+            let report = load::run_in_rounds(connect, &prefix, 1, wait_for_end(0), || println!("started")).await?;
             println!("{}", serde_json::to_string(&report)?);
         }
     }

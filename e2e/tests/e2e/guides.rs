@@ -1,13 +1,28 @@
-//! The `sh` blocks of the README and the tutorial work as pasted. They use the local ports 8080 and 18080.
+//! The `sh` blocks of the README and the tutorial work as pasted, and so does the ServiceAccount example. They use the local ports 8080
+//! and 18080.
 
 use std::{fs, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_e2e::{kubectl, namespace::Namespace};
+use kvfleet_e2e::{kubectl, namespace::Namespace, probe};
+
+/// Reads a file of the repository. curl's image is replaced with the probe's, because the test cluster may have no registry.
+fn read(path: &str) -> Result<String> {
+    let text = fs::read_to_string(format!("{}/../{path}", env!("CARGO_MANIFEST_DIR")))?;
+    Ok(text.replace("curlimages/curl", probe::IMAGE))
+}
+
+/// Returns the status codes that end lines as ` [200]`.
+fn status_codes(output: &str) -> Vec<u16> {
+    let codes = output
+        .lines()
+        .filter_map(|line| line.strip_suffix(']')?.rsplit_once(" [")?.1.parse().ok());
+    codes.collect()
+}
 
 /// Runs all `sh` blocks of a page in one shell, with `namespace` as the default, and returns the output. A failing command is an error.
 fn run_sh_blocks(page: &str, namespace: &Namespace) -> Result<String> {
-    let text = fs::read_to_string(format!("{}/../{page}", env!("CARGO_MANIFEST_DIR")))?;
+    let text = read(page)?;
     let blocks: Vec<&str> = text.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     ensure!(!blocks.is_empty(), "{page} has no sh block");
     let folder = tempfile::tempdir()?;
@@ -35,6 +50,17 @@ fn the_readme_works_as_pasted() -> Result<()> {
 }
 
 #[test]
+fn the_service_account_example_writes_only_inside_its_prefix() -> Result<()> {
+    let namespace = Namespace::new("example")?;
+    let manifest = read("examples/service-account/app.yaml")?;
+    namespace.apply(&manifest.replace("kvfleet/default/", &format!("kvfleet/{}/", namespace.name)))?;
+    namespace.kubectl(&["wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/web", "--timeout=5m"])?;
+    let log = namespace.kubectl(&["logs", "web"])?;
+    assert_eq!(status_codes(&log), [201, 403], "{log}");
+    Ok(())
+}
+
+#[test]
 fn the_tutorial_works_as_pasted_and_deletes_only_its_own_claims() -> Result<()> {
     let namespace = Namespace::new("tutorial")?;
     namespace.apply(
@@ -43,11 +69,8 @@ fn the_tutorial_works_as_pasted_and_deletes_only_its_own_claims() -> Result<()> 
          spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}",
     )?;
     let stdout = run_sh_blocks("docs/tutorial.md", &namespace)?;
-    let codes = stdout
-        .lines()
-        .filter_map(|line| line.strip_suffix(']')?.rsplit_once(" [")?.1.parse().ok());
-    let expected = [201, 200, 200, 201, 200, 204, 200, 201, 204, 412, 413, 201, 200];
-    assert_eq!(codes.collect::<Vec<u16>>(), expected, "{stdout}");
+    let expected = [201, 200, 200, 201, 200, 204, 200, 201, 204, 412, 413, 201, 200, 201, 403];
+    assert_eq!(status_codes(&stdout), expected, "{stdout}");
     assert!(
         stdout.contains("{\"name\":\"Ada\"} [200]") && stdout.contains("\n2 [200]"),
         "{stdout}"

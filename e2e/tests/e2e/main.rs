@@ -1,6 +1,7 @@
 //! End-to-end tests, one topic per file. They run in parallel, each in its own namespace.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
+mod access;
 mod adoption;
 mod batches;
 mod certificates;

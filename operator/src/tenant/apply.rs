@@ -15,10 +15,7 @@ pub mod unsupported;
 
 use k8s_openapi::jiff::Timestamp;
 use kvfleet_api::access::TenantReport;
-use kvfleet_crds::{
-    KvCluster, Tenant,
-    conditions::{ConditionType, Reason, find},
-};
+use kvfleet_crds::{KvCluster, Tenant};
 use serde_json::json;
 
 use super::{
@@ -106,14 +103,10 @@ fn record_own(outcome: &mut ApplyOutcome, result: Result<CredentialsState, Error
     };
 }
 
-/// Returns false for a Tenant that shows no sign of grants, so that its reconcile lists no Secrets. `ApplyFailed` may stand for the Secret
-/// of its last grant that could not be deleted.
+/// Returns false for a Tenant that shows no sign of grants, so that its reconcile lists no Secrets.
 fn may_have_grant_secrets(observed: &TenantObservation<'_>) -> bool {
     let tenant = &observed.input.tenant;
-    let in_status = tenant.status.as_ref().is_some_and(|status| {
-        let ready = find(&status.conditions, ConditionType::READY);
-        !status.grants.is_empty() || ready.is_some_and(|ready| ready.reason == Reason::APPLY_FAILED.as_str())
-    });
+    let in_status = tenant.status.as_ref().is_some_and(|status| !status.grants.is_empty());
     let was_stored = observed.lookup.report_for(tenant).is_some_and(|own| !own.access.grants.is_empty());
     !tenant.spec.grants.is_empty() || in_status || was_stored
 }

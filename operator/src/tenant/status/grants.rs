@@ -46,6 +46,15 @@ pub fn report(tenant: &Tenant, cluster: &KvCluster, stored: &TenantReport, secre
     }
     if let Some(cause) = &secrets.removal_error {
         let message = format!("the Secret of a removed or edited grant is not deleted yet; retrying: {cause}");
+        // A removed grant stays in status, so that the next reconcile tries again.
+        let reported = tenant.status.iter().flat_map(|status| &status.grants);
+        let removed = reported.filter(|old| old.secret_name.is_some() && tenant.spec.grants.iter().all(|spec| spec.name != old.name));
+        report.statuses.extend(removed.map(|old| GrantStatus {
+            state: GrantState::ApplyFailed,
+            message: Some(message.clone()),
+            generation: None,
+            ..old.clone()
+        }));
         report.problem.get_or_insert((Reason::APPLY_FAILED, message));
     }
     report
@@ -160,6 +169,21 @@ mod tests {
         ];
         assert_eq!(states, expected);
         assert_eq!(report.problem, Some((Reason::SECRET_NOT_OWNED, "grant b: taken".to_owned())));
+    }
+
+    #[test]
+    fn removed_grant_is_reported_until_its_secret_is_deleted() {
+        let mut tenant = tenant("name: acme", "");
+        tenant.status = serde_yaml::from_str("grants: [{name: ops, state: Active, secretName: ops, generation: 1}]").unwrap();
+        for (error, expected) in [(Some("denied"), vec![(GrantState::ApplyFailed, None)]), (None, vec![])] {
+            let secrets = GrantSecrets {
+                removal_error: error.map(str::to_owned),
+                ..GrantSecrets::default()
+            };
+            let report = report(&tenant, &cluster(""), &stored_with_grants(""), &secrets, &accepted(&tenant));
+            let states: Vec<_> = report.statuses.iter().map(|status| (status.state, status.generation)).collect();
+            assert_eq!((states, report.problem.is_some()), (expected, error.is_some()));
+        }
     }
 
     #[test]

@@ -46,6 +46,8 @@ struct ServedPair {
     key: Arc<CertifiedKey>,
     /// The fingerprint of `data.crt`.
     fingerprint: String,
+    /// The hash of `data.key`, to detect a change.
+    key_hash: String,
     /// The expiry time in Unix seconds.
     expires: u64,
 }
@@ -136,15 +138,21 @@ impl DataTls {
             (None, Some(_)) => return Err("data.crt is missing: add the certificate of data.key".to_owned()),
             (Some(_), None) => return Err("data.key is missing: add the private key of data.crt".to_owned()),
         };
-        let (fingerprint, served) = (fingerprint(certificate.as_bytes()), self.resolver.0.load());
-        // The key in use matches this certificate, so a different data.key would be no improvement.
-        if let Some(served) = served.as_ref().filter(|served| served.fingerprint == fingerprint) {
+        let [fingerprint, key_hash] = [&certificate, &key].map(|text| fingerprint(text.as_bytes()));
+        if let Some(served) = &*self.resolver.0.load()
+            && (&served.fingerprint, &served.key_hash) == (&fingerprint, &key_hash)
+        {
             return check_expiry(served.expires);
         }
         let (key, expires) = parse(&certificate, &key)?;
         check_expiry(expires)?;
         tracing::info!(fingerprint, expires, "loaded the data port's certificate");
-        self.resolver.0.store(Some(Arc::new(ServedPair { key, fingerprint, expires })));
+        self.resolver.0.store(Some(Arc::new(ServedPair {
+            key,
+            fingerprint,
+            key_hash,
+            expires,
+        })));
         Ok(())
     }
 }
@@ -219,7 +227,7 @@ mod tests {
         assert_eq!(report(), (served.clone(), String::new()));
         for (certificate, key, expected) in [
             ("", other.key.as_str(), "data.crt holds no certificate"),
-            (&other.certificate, "secret", "data.key holds no unencrypted private key"),
+            (&good.certificate, "secret", "data.key holds no unencrypted private key"),
             (&other.certificate, &good.key, "data.key is not the key"),
             (&expired.certificate, &expired.key, "data.crt has expired"),
         ] {

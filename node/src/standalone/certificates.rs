@@ -47,8 +47,10 @@ const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 pub enum CertificatesError {
     #[error("every file already exists in {}, and none is replaced: for a new cluster, choose another --out; for a new certificate of the data port, delete data.crt and data.key first", directory.display())]
     Complete { directory: PathBuf },
-    #[error("{} already exists, but {missing} is missing: restore it, or choose another --out", path.display())]
-    Incomplete { path: PathBuf, missing: &'static str },
+    #[error("{} already exists, but tls.crt is missing: restore it, or choose another --out", path.display())]
+    Incomplete { path: PathBuf },
+    #[error("{} already exists, but {missing} is missing: restore it, or delete the other file to generate a new pair", path.display())]
+    HalfPair { path: PathBuf, missing: &'static str },
     #[error("{} already exists and belongs to cluster {found}: omit --cluster-id, or choose another --out", path.display())]
     OtherCluster { path: PathBuf, found: ClusterId },
     #[error("{} cannot be used: {problem}", path.display())]
@@ -75,7 +77,7 @@ pub fn existing_cluster(directory: &Path) -> Result<Option<ClusterId>, Certifica
     };
     let member = directory.join("tls.crt");
     if !member.exists() {
-        return Err(CertificatesError::Incomplete { path, missing: "tls.crt" });
+        return Err(CertificatesError::Incomplete { path });
     }
     let identity = Certificate::all_in(&read(&member)?).find_map(|certificate| certificate.identity);
     let cluster = identity.and_then(|identity| identity.strip_prefix("kvfleet://")?.strip_suffix("/member")?.parse().ok());
@@ -162,7 +164,7 @@ fn has_pair(directory: &Path, certificate: &'static str, key: &'static str) -> R
         (both, _) => return Ok(both),
     };
     let path = directory.join(present);
-    Err(CertificatesError::Incomplete { path, missing })
+    Err(CertificatesError::HalfPair { path, missing })
 }
 
 /// Creates the files. Only the owner can read a private key.

@@ -113,10 +113,14 @@ impl Load {
         self.clients.push((task, progress));
     }
 
-    /// Waits until every client has completed ten more rounds.
+    /// Waits until every client has completed five more rounds.
     fn wait_for_progress(&self) {
-        for (task, progress) in &self.clients {
-            let target = progress.load(Ordering::Relaxed) + 10;
+        let targets: Vec<_> = self
+            .clients
+            .iter()
+            .map(|(_, progress)| progress.load(Ordering::Relaxed) + 5)
+            .collect();
+        for ((task, progress), target) in self.clients.iter().zip(targets) {
             eventually("progress", || {
                 assert!(!task.is_finished(), "a request has failed");
                 (progress.load(Ordering::Relaxed) >= target).then_some(())

@@ -21,14 +21,10 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use futures::future::{BoxFuture, Either};
 use hyper::body::{Body as _, Frame};
-use kvfleet_api::{access::TlsMode, error::ExtendedCode, token::Claims};
+use kvfleet_api::{access::TlsMode, error::ExtendedCode, path::TENANTS, token::Claims};
 use tokio::time::Instant;
 
-use crate::{
-    http::route::{Resource, Route},
-    net::data_tls::DataTls,
-    protocol::problem::Failure,
-};
+use crate::{net::data_tls::DataTls, protocol::problem::Failure};
 
 /// A tenant is logged at most once in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -79,32 +75,31 @@ impl PlainRequests {
         F: Future<Output = Response> + Send + 'static,
     {
         self.count.fetch_add(1, Ordering::Relaxed);
-        let route = match self.tls.mode() {
-            TlsMode::Off if !request.uri().path().ends_with("/changes") => None,
-            TlsMode::Off | TlsMode::Optional => Route::parse(request.uri().path()).ok(),
+        let path = request.uri().path();
+        let target = match self.tls.mode() {
+            TlsMode::Off if !path.ends_with("/changes") => None,
+            TlsMode::Off | TlsMode::Optional => path.strip_prefix(TENANTS).and_then(|rest| rest.split_once('/')),
             _ => {
                 request.extensions_mut().insert(LacksTls);
                 None
             }
         };
-        let Some(Route { resource, tenant }) = route else {
+        let Some((tenant, resource)) = target else {
             return Either::Left(handler(request));
         };
-        let tenant = if tenant == "@me" {
-            subject(request.headers()).unwrap_or(tenant)
-        } else {
-            tenant
-        };
+        let (is_feed, is_key) = (resource == "changes", resource.starts_with("keys/"));
+        let own = matches!(tenant, "@me" | "%40me").then(|| subject(request.headers()));
+        let tenant = own.flatten().unwrap_or_else(|| tenant.to_owned());
         let (this, responding) = (Arc::clone(self), handler(request));
         Either::Right(Box::pin(async move {
             let response = responding.await;
             // These statuses prove that the caller belongs to the tenant, so nobody else can put a name in the log.
-            let is_admitted = response.status().as_u16() < 400 || response.status() == StatusCode::NOT_FOUND;
-            if is_admitted && !tenant.is_empty() && this.tls.mode() == TlsMode::Optional {
+            let is_admitted = response.status().as_u16() < 400 || (is_key && response.status() == StatusCode::NOT_FOUND);
+            if is_admitted && this.tls.mode() == TlsMode::Optional {
                 this.log(tenant);
             }
             let has_length = response.body().size_hint().exact().is_some() || response.headers().contains_key(header::CONTENT_LENGTH);
-            if resource != Resource::Changes || has_length {
+            if !is_feed || has_length {
                 return response;
             }
             let tls = Arc::clone(&this.tls);

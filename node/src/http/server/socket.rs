@@ -25,14 +25,14 @@ use super::{head, request_body::BodyState};
 use crate::net::connections::ConnectionActivity;
 
 /// Limit on discarded input: more than the largest body of any request but an import.
-const MAX_DRAIN_BYTES: u64 = 64 << 20;
+pub(super) const MAX_DRAIN_BYTES: u64 = 64 << 20;
 /// Draining ends after this long without input.
-const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Draining may take as long as an accepted body, plus the time for the discarded bytes at [`MIN_BYTES_PER_SECOND`].
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(75);
+pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_secs(75);
 const MIN_BYTES_PER_SECOND: u64 = 128 << 10;
 /// The delay per MiB after a 429, so that a tenant cannot take unlimited bandwidth with rejected requests.
-const RATE_LIMITED_MS_PER_MIB: u64 = 100;
+pub(super) const RATE_LIMITED_MS_PER_MIB: u64 = 100;
 
 pub(super) struct Socket<S> {
     stream: S,

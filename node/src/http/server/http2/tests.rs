@@ -164,3 +164,21 @@ async fn body_of_a_reset_stream_is_not_complete() {
         assert_eq!(timeout(HOUR, result.recv()).await.unwrap().unwrap(), expected);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn rejected_body_is_discarded_up_to_a_limit() {
+    let (_connection, stream) = start(async |_| Response::new(Body::from("rejected")));
+    let mut sender = connect(stream).await;
+    let (chunks, mut sent) = mpsc::unbounded_channel();
+    let endless = futures::stream::repeat_with(move || chunks.send(()).map(|()| Bytes::from_static(&[0; 1 << 20])));
+    let request = Request::put("https://test/").body(Body::from_stream(endless)).unwrap();
+    let response = sender.send_request(request).await.unwrap();
+    assert_eq!(response.into_body().collect().await.unwrap().to_bytes(), "rejected");
+    let mut mebibytes = 0;
+    // The client drops the body when the stream is reset.
+    while sent.recv().await.is_some() {
+        mebibytes += 1;
+    }
+    assert!((64..70).contains(&mebibytes), "{mebibytes}");
+    assert!(get(&mut sender, "/").await.is_ok(), "the connection stays open");
+}

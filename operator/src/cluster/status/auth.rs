@@ -5,10 +5,8 @@ use kvfleet_crds::{
     conditions::{ConditionType, Observation, Reason, is_true},
 };
 
-use crate::cluster::{
-    observe::Observed,
-    outcome::{AuthOutcome, Outcome},
-};
+use crate::cluster::observe::Observed;
+use crate::cluster::outcome::{AuthOutcome, Outcome};
 
 pub(super) struct AuthState {
     /// The reason and the message for Progressing.

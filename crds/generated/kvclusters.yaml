@@ -627,8 +627,8 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                     x-kubernetes-validations:
-                    - message: 'auth.issuers must have different urls, because a token''s iss selects its issuer: remove the duplicate'
-                      rule: self.all(one, self.exists_one(other, other.url == one.url))
+                    - message: 'auth.issuers must differ in url or audience, because a token''s iss and aud select its issuer: remove the duplicate'
+                      rule: self.all(one, self.exists_one(other, other.url == one.url && other.audience == one.audience))
                   keyOverlap:
                     description: |-
                       The time for which the old signing key stays valid after all Tenants' Secrets are signed with the new one, from 0s to 8760h. Default 24h.

@@ -21,8 +21,8 @@ pub struct Auth {
         "x-kubernetes-list-type" = "map",
         "x-kubernetes-list-map-keys" = ["name"],
         "x-kubernetes-validations" = rules::rule(
-            "self.all(one, self.exists_one(other, other.url == one.url))",
-            "auth.issuers must have different urls, because a token's iss selects its issuer: remove the duplicate",
+            "self.all(one, self.exists_one(other, other.url == one.url && other.audience == one.audience))",
+            "auth.issuers must differ in url or audience, because a token's iss and aud select its issuer: remove the duplicate",
         ),
     ))]
     pub issuers: Vec<OidcIssuer>,

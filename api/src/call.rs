@@ -1,5 +1,6 @@
 //! The endpoints of the data port. They define the route labels of metrics, the `Allow` header and the OpenAPI document.
 
+mod accounts;
 mod parameters;
 mod table;
 mod types;

@@ -2,15 +2,21 @@
 
 #![allow(clippy::indexing_slicing, reason = "indexing the JSON objects built here by key does not panic")]
 
+mod accounts;
+
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
 use crate::{
     call::{Body, CALLS, COMMON_ERRORS, Call, Parameter, ParameterType, Response, ResponseBody},
-    error::{Code, Outcome, Problem},
+    error::{Code, ExtendedCode, Outcome, Problem},
+    path,
     tenant::bounds::BATCH_OPERATIONS,
 };
+
+/// The trace id of the example problems.
+const TRACE_ID: &str = "0af7651916cd43dd8448eb211c80319c";
 
 /// Returns the OpenAPI document.
 pub fn document(version: &str) -> Value {
@@ -41,18 +47,23 @@ pub fn document(version: &str) -> Value {
         "tags": [
             {"name": "records", "description": "Single records and pages of records."},
             {"name": "many at once", "description": "Batches, transactions, export and import."},
+            {"name": "access", "description": "Tokens, users, sessions and the audit trail."},
             {"name": "about", "description": "The token, the tenant's limits, and the API documentation."},
         ],
         "paths": paths,
         "components": {
-            "securitySchemes": {"token": {
-                "type": "http", "scheme": "bearer", "bearerFormat": "JWT",
-                "description": "The `token` of the tenant's credentials Secret.",
-            }},
+            "securitySchemes": {
+                "token": bearer("A token of the tenant or of a grant, a created token, a session's access token, or a ServiceAccount or OIDC token."),
+                "refreshToken": bearer("A session's refresh token. Only for refresh and logout."),
+            },
             "schemas": schemas(),
             "examples": error_examples(),
         },
     })
+}
+
+fn bearer(description: &str) -> Value {
+    json!({"type": "http", "scheme": "bearer", "bearerFormat": "JWT", "description": description})
 }
 
 fn capitalize(name: &str) -> String {
@@ -67,7 +78,9 @@ fn operation(call: &Call) -> Value {
     let parameters = in_path
         .map(|name| {
             let description = match name {
-                "tenant" => "The tenant's name, or `@me` for the token's own tenant.",
+                "tenant" => "The tenant's name, or `@me` for the token's own tenant. ServiceAccount and OIDC tokens need the name.",
+                "id" => "The token's id.",
+                "name" => "The user's name.",
                 "key" => "The key. It may contain slashes, and is percent-decoded once.",
                 "revision" => "The revision of the range delete.",
                 "file" => "The file name. Start at `index.html`.",
@@ -85,8 +98,14 @@ fn operation(call: &Call) -> Value {
     } else {
         COMMON_ERRORS
     };
+    let needs_token = |code: &Code| matches!(code.status(), 401 | 403) && *code != Code::TenantSuspended;
     for code in common.iter().chain(call.errors) {
-        errors_by_status.entry(code.status()).or_default().push(code.as_str());
+        if call.path != path::LOGIN || !needs_token(code) {
+            errors_by_status.entry(code.status()).or_default().push(code.as_str());
+        }
+    }
+    for code in extended_errors(call).iter().chain([&ExtendedCode::TLS_REQUIRED]) {
+        errors_by_status.entry(code.base.status()).or_default().push(code.text);
     }
     // One code has two statuses, because HTTP distinguishes a long URI (414) from long headers (431).
     errors_by_status.insert(431, vec![Code::RequestTooLarge.as_str()]);
@@ -111,16 +130,32 @@ fn operation(call: &Call) -> Value {
     if let Some(body) = body(call.body) {
         operation["requestBody"] = body;
     }
-    if is_public {
-        operation["security"] = json!([]);
+    match call.path {
+        path::REFRESH => operation["security"] = json!([{"refreshToken": []}]),
+        path::LOGOUT => operation["security"] = json!([{"token": []}, {"refreshToken": []}]),
+        other if is_public || other == path::LOGIN => operation["security"] = json!([]),
+        _ => {}
     }
     operation
+}
+
+/// Returns the errors of an endpoint that `Call::errors` cannot hold, because they have no variant in `Code`.
+fn extended_errors(call: &Call) -> &'static [ExtendedCode] {
+    match call.id {
+        "createToken" => &[ExtendedCode::TOO_MANY_CREDENTIALS],
+        "registerUser" => &[ExtendedCode::TOO_MANY_CREDENTIALS, ExtendedCode::USER_EXISTS],
+        "updateUser" => &[ExtendedCode::LOGIN_FAILED, ExtendedCode::USER_NOT_FOUND],
+        "login" => &[ExtendedCode::LOGIN_FAILED],
+        _ => &[],
+    }
 }
 
 fn tag(call: &Call) -> &'static str {
     match call.id {
         "batch" | "batchGet" | "transaction" | "exportRecords" | "importRecords" => "many at once",
         "getUsage" | "whoami" | "getOpenApi" | "getErrorPage" | "getSwagger" => "about",
+        "createToken" | "listTokens" | "revokeToken" | "revokeAllTokens" | "listAuditEntries" => "access",
+        "registerUser" | "listUsers" | "updateUser" | "deleteUser" | "login" | "refreshSession" | "logout" => "access",
         _ => "records",
     }
 }
@@ -130,6 +165,8 @@ fn path_example(name: &str) -> &'static str {
         "tenant" => "@me",
         "key" => "orders/17",
         "revision" => "1043",
+        "id" => "5f0c7c0e-3b1a-4c56-9d52-8a1f4e6b2c90",
+        "name" => "ada",
         "file" => "index.html",
         _ => "key-not-found",
     }
@@ -204,16 +241,15 @@ fn example_refs(codes: &[&str]) -> Value {
 /// Returns an example of every error that an endpoint lists. The examples are shared, because most endpoints have the same errors.
 fn error_examples() -> Value {
     let is_used = |code: &&Code| COMMON_ERRORS.contains(code) || CALLS.iter().any(|call| call.errors.contains(code));
-    let to_entry = |code: &Code| {
-        let example = json!({"summary": code.title(), "value": problem(*code)});
-        (code.as_str().to_owned(), example)
-    };
-    Value::Object(Code::ALL.iter().filter(is_used).map(to_entry).collect())
+    let extended = |code: &ExtendedCode| Problem::new(code.base, code.title, TRACE_ID).with_code(code.text, code.title);
+    let problems = Code::ALL.iter().filter(is_used).map(|code| problem(*code));
+    let to_entry = |problem: Problem| (problem.code_text().to_owned(), json!({"summary": problem.title, "value": problem}));
+    Value::Object(problems.chain(ExtendedCode::ALL.iter().map(extended)).map(to_entry).collect())
 }
 
 /// Returns an example problem with the optional fields that are typical for `code`.
 fn problem(code: Code) -> Problem {
-    let mut problem = Problem::new(code, code.title(), "0af7651916cd43dd8448eb211c80319c");
+    let mut problem = Problem::new(code, code.title(), TRACE_ID);
     match code {
         Code::PreconditionFailed | Code::KeyExists => problem.current_revision = Some(57),
         Code::StaleTimestamp => problem.current_timestamp = Some(1_795_262_400_250),
@@ -283,12 +319,18 @@ fn example(schema: &str) -> Value {
             "storage": {"used": 1_048_576, "provisioned": 1_073_741_824}, "keys": {"used": 12, "provisioned": 1_000_000},
             "history": {"used": 2_097_152}, "tombstones": {"used": 0}, "limits": crate::tenant::TenantLimits::default(),
         }),
-        "Whoami" => json!({"cluster": "7b0c5a1e-0b7d-4f5c-9d3b-2f6f6c0f7a11", "tenant": "acme", "scope": ["read", "write"]}),
-        _ => Value::Null,
+        _ => accounts::example(schema),
     }
 }
 
 fn schemas() -> Value {
+    let groups = [record_schemas(), accounts::schemas()];
+    Value::Object(groups.iter().filter_map(Value::as_object).flat_map(Map::clone).collect())
+}
+
+fn record_schemas() -> Value {
+    let codes = Code::ALL.iter().map(|code| code.as_str());
+    let codes: Vec<_> = codes.chain(ExtendedCode::ALL.iter().map(|code| code.text)).collect();
     let text = || json!({"type": "string"});
     let number = || json!({"type": "integer", "format": "int64", "minimum": 0});
     let nullable = |schema: &str| json!({"type": [schema, "null"]});
@@ -309,7 +351,7 @@ fn schemas() -> Value {
             json!({
                 "type": {"type": "string", "format": "uri-reference", "description": "A page that explains the error and its remedy."},
                 "title": text(), "status": {"type": "integer"},
-                "code": {"type": "string", "enum": Code::ALL.iter().map(|code| code.as_str()).collect::<Vec<_>>()},
+                "code": {"type": "string", "enum": codes},
                 "detail": text(), "retryable": {"type": "boolean"}, "trace_id": text(),
                 "current_revision": number(), "current_timestamp": number(), "oldest_revision": number(), "limit": number(), "pointer": text(),
                 "outcome": {"type": "string", "enum": ["not-applied", "unknown"]},
@@ -414,9 +456,6 @@ fn schemas() -> Value {
             "storage": gauge.clone(), "keys": gauge, "limits": {"type": "object"},
             "history": object(&["used"], json!({"used": number()})), "tombstones": object(&["used"], json!({"used": number()})),
         })),
-        "Whoami": object(&["cluster", "tenant", "scope"], json!({
-            "cluster": text(), "tenant": text(), "scope": {"type": "array", "items": text()}, "expires_at": text(),
-        })),
     })
 }
 
@@ -451,5 +490,32 @@ mod tests {
         assert!(bodies > 100, "{bodies}");
         let paths: std::collections::BTreeSet<_> = CALLS.iter().map(|call| call.path).collect();
         assert_eq!(document["paths"].as_object().map(Map::len), Some(paths.len()));
+    }
+
+    #[test]
+    fn session_calls_name_their_own_security() {
+        let document = document("1");
+        let post = |path: &str| &document["paths"][path]["post"];
+        assert_eq!(post(path::LOGIN)["security"], json!([]));
+        assert_eq!(post(path::LOGIN)["responses"]["401"]["description"], "`login-failed`");
+        assert_eq!(post(path::REFRESH)["security"], json!([{"refreshToken": []}]));
+        assert_eq!(post(path::REGISTER).get("security"), None);
+    }
+
+    #[test]
+    fn account_examples_match_the_wire_types() {
+        use crate::account::{AuditEntry, Caller, CreatedToken, Listing, Login, SessionTokens, TokenInfo, UserInfo};
+
+        fn check<T: serde::Serialize + serde::de::DeserializeOwned>(schema: &str) {
+            let parsed: T = serde_json::from_value(example(schema)).unwrap();
+            assert_eq!(json!(parsed), example(schema), "{schema}");
+        }
+        check::<Caller>("Whoami");
+        check::<CreatedToken>("CreatedToken");
+        check::<Listing<TokenInfo>>("TokenPage");
+        check::<Listing<UserInfo>>("UserPage");
+        check::<Login>("Login");
+        check::<SessionTokens>("SessionTokens");
+        check::<Listing<AuditEntry>>("AuditPage");
     }
 }

@@ -103,6 +103,11 @@ pub(super) const IDEMPOTENCY_KEY: Parameter = text(
     "1 to 255 characters in quotes. A retry with the same key returns the first response and changes nothing.",
 );
 
+pub(super) const TENANT: Parameter = text(
+    "tenant",
+    "The tenant's name. Required for ServiceAccount and OIDC tokens, which name none.",
+);
+
 pub(super) const MAX_BYTES: Parameter = number("max_bytes", "Maximum page size in bytes, up to 8388608.");
 
 pub(super) const READ_PARAMS: [Parameter; 3] = [CONSISTENCY, MAX_STALENESS, MIN_REVISION];

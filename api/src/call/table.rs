@@ -1,6 +1,7 @@
 //! The table of the data port's endpoints and their errors.
 
 use super::{
+    accounts,
     parameters::*,
     types::{Body, Call, Parameter, ParameterType, Response, ResponseBody},
 };
@@ -550,17 +551,29 @@ pub const CALLS: &[Call] = &[
         }],
         errors: &[TOO_STALE],
     },
+    accounts::CREATE_TOKEN,
+    accounts::LIST_TOKENS,
+    accounts::REVOKE_TOKEN,
+    accounts::REVOKE_ALL_TOKENS,
+    accounts::REGISTER_USER,
+    accounts::LIST_USERS,
+    accounts::UPDATE_USER,
+    accounts::DELETE_USER,
+    accounts::LOGIN,
+    accounts::REFRESH,
+    accounts::LOGOUT,
+    accounts::LIST_AUDIT,
     Call {
         method: "GET",
         path: path::WHOAMI,
         id: "whoami",
-        summary: "Get the token's cluster, tenant and scopes.",
-        query: &[],
+        summary: "Get the token's cluster, tenant, subject and permissions.",
+        query: &[TENANT],
         headers: &[],
         body: Body::None,
         answers: &[Response {
             status: 200,
-            about: "Cluster, tenant and scopes.",
+            about: "The token's identity and permissions.",
             body: ResponseBody::Json("Whoami"),
         }],
         errors: &[],

@@ -14,3 +14,7 @@ tenants:
 - name: cache
   quota: {keys: 2}
   eviction: LeastRecentlyUsed
+- name: team
+  grants:
+  - {name: admin, admin: true}
+  - {name: web, serviceAccount: shop/web, rules: [{scopes: [read, write], prefix: carts/}]}

@@ -33,13 +33,19 @@ PATIENCE = 60.0
 
 @dataclass(frozen=True)
 class Member:
-    """Where a member serves, and the tokens of its tenants."""
+    """Where a member serves, and the tokens of its tenants. A grant's token is under `<tenant>.<grant>`."""
 
     url: str
     tokens: dict[str, str]
+    #: The member's ``--tls-dir``, if it was started by `with_tenants`.
+    certs: Path | None = None
 
     def endpoint(self, tenant: str) -> str:
         return f"{self.url}/api/v1/tenants/{tenant}"
+
+    def admin(self, tenant: str) -> Client:
+        """Returns a client with the token of the tenant's grant `admin`."""
+        return Client(self.endpoint(tenant), self.tokens[f"{tenant}.admin"]).repeating(PATIENCE)
 
     def client(self, tenant: str) -> Client:
         """A client for one of its tenants."""
@@ -105,9 +111,9 @@ def with_tenants() -> Iterator[Member]:
         }
         log = directory / "log"
         with _running([*kvnode, *(f"--{option}={value}" for option, value in arguments.items())], log) as process:
-            wanted = re.findall(r"name: (\w+)", TENANTS.read_text())
+            wanted = [*re.findall(r"^- name: (\w+)", TENANTS.read_text(), re.MULTILINE), "team.admin"]
             tokens = _until(process, log, lambda: _complete(_tokens(directory / "tokens"), wanted))
-            yield _risen(Member(f"http://127.0.0.1:{ports[0]}", tokens), "acme")
+            yield _risen(Member(f"http://127.0.0.1:{ports[0]}", tokens, directory / "certs"), "acme")
 
 
 @contextlib.contextmanager
@@ -129,7 +135,8 @@ def alone(
         # What it prints for people has all that there is to know.
         line = r"^curl .*Bearer ([^']+)'.* '(http://[^/]+)/"
         token, url = _until(process, log, lambda: re.search(line, log.read_text(), re.MULTILINE)).groups()
-        yield _risen(Member(at or url, {"demo": token}), "demo")
+        admin = re.search(r"^Admin token.*: (\S+)$", log.read_text(), re.MULTILINE)
+        yield _risen(Member(at or url, {"demo": token, **({"demo.admin": admin[1]} if admin else {})}), "demo")
 
 
 def _risen(member: Member, tenant: str) -> Member:

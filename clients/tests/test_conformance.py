@@ -1,5 +1,6 @@
 """The Python client does what clients/conformance says. (covers row 37)"""
 
+import contextlib
 import copy
 import dataclasses
 import itertools
@@ -10,7 +11,7 @@ import pytest
 import yaml
 
 import kvfleet
-from kvfleet import Check, Operation
+from kvfleet import Check, Client, Operation, Rule
 from member import PATIENCE, ROOT, clear
 
 SCENARIOS = [
@@ -23,18 +24,28 @@ SCENARIOS = [
 
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_scenario(member, scenario):
-    with member.client(scenario.get("tenant", "acme")) as client:
-        clear(client)
-        kept = {}
+    tenant = scenario.get("tenant", "acme")
+    with member.client(tenant) as own, contextlib.ExitStack() as opened:
+        clear(own)
+        kept, sessions = {}, {}
+
+        def client_as(credential):
+            if "session" in credential:
+                return sessions[credential["session"]]
+            token = credential.get("token") or member.tokens[f"{tenant}.{credential['grant']}"]
+            return opened.enter_context(Client(member.endpoint(tenant), token).repeating(PATIENCE))
+
         for number, step in enumerate(scenario["steps"]):
             step = _filled(copy.deepcopy(step), kept)
+            credential = step.pop("as", scenario.get("as"))
+            client = client_as(credential) if credential else own
             end = time.monotonic() + step.get("within", 0)
-            while complaint := _complaint(client, step, kept):
+            while complaint := _complaint(client, step, kept, sessions):
                 assert time.monotonic() < end, f"step {number}, {step['call']}: {complaint}"
                 time.sleep(0.05)
 
 
-def _complaint(client, step, kept):
+def _complaint(client, step, kept, sessions):
     """What is wrong with the answer to a step; None when all is well."""
     assert not step.keys() - {"call", "with", "gives", "fails", "keep", "within", "key"}, step
     if "key" in step:
@@ -48,6 +59,8 @@ def _complaint(client, step, kept):
         return None if seen == step["fails"] else f"it failed with {seen}"
     if "fails" in step:
         return f"it did not fail: {answer}"
+    if step["call"] == "login":
+        sessions[step["with"]["username"]] = answer
     if "gives" in step and not _has(answer, step["gives"]):
         return f"it gave {answer}"
     for name, field in step.get("keep", {}).items():
@@ -94,6 +107,8 @@ def _arguments(call, given):
         return {"operations": [_operation(one) for one in given["operations"]]}
     if call == "import_records" and "records" in given:
         return {**given, "records": (_operation(one) for one in given["records"])}
+    if "rules" in given:
+        return {**given, "rules": [Rule(**one) for one in given["rules"]]}
     if call == "transaction":
         return {
             "checks": [_check(one) for one in given["checks"]],

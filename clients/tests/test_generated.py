@@ -31,6 +31,7 @@ class Generated:
     """The generated package, connected to one member."""
 
     def __init__(self, member, document):
+        self.member = member
         self.document = document
         self.models = importlib.import_module("generated.models")
         self.client = importlib.import_module("generated").AuthenticatedClient(
@@ -117,6 +118,32 @@ def test_calls_about_the_tenant_and_the_interface(api):
     assert api("get_open_api")["openapi"] == "3.1.0"
     assert "404" in api("get_error_page", "key-not-found")
     assert "<html" in api("get_swagger", "index.html")
+
+
+def test_tokens_users_and_sessions(api):
+    models, own = api.models, api.client
+    with pytest.MonkeyPatch.context() as patch:
+
+        def use(token):
+            patch.setattr(api, "client", type(own)(api.member.url, token, raise_on_unexpected_status=True))
+
+        rules = [models.Rule(scopes=[models.RuleScopesItem.READ], prefix="a/")]
+        use(api.member.tokens["demo.admin"])
+        created = api("create_token", "@me", body=models.NewToken(name="ci", rules=rules), status=201)
+        assert [token.id for token in api("list_tokens", "@me").items] == [created.id]
+        api("revoke_token", "@me", created.id, status=204)
+        api("revoke_all_tokens", "@me", all_=True, status=204)
+        api("register_user", body=models.NewUser(username="ada", password="correct horse", rules=rules), status=201)
+        assert api("update_user", "@me", "ada", body=models.UserUpdate(admin=True)).admin
+        assert api("login", body=models.Login(tenant="demo", username="ada", password="wrong"), status=401).code == "login-failed"
+        use(api("login", body=models.Login(tenant="demo", username="ada", password="correct horse")).refresh_token)
+        use(api("refresh_session").access_token)
+        assert api("whoami").subject == "user:ada"
+        assert [user.username for user in api("list_users", "@me").items] == ["ada"]
+        assert api("list_audit_entries", "@me", limit=1).items[0].target == "user:ada"
+        api("logout", status=204)
+        use(api.member.tokens["demo.admin"])
+        api("delete_user", "@me", "ada", status=204)
 
 
 def members_of(value):

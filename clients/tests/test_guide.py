@@ -137,6 +137,7 @@ def run(member, directory):
     found = [replace(example, page=page) for page in pages for example in examples((GUIDE / page).read_text())]
     script = SHELL + "".join(f"{example.command}\nkeep {number} $?\n" for number, example in enumerate(found))
     environment = {"T": member.endpoint("demo"), "TOKEN": member.tokens["demo"], "PATH": "/usr/local/bin:/usr/bin:/bin"}
+    environment["ADMIN_TOKEN"] = member.tokens["demo.admin"]
     shell = subprocess.run(["bash", "-c", script], check=False, cwd=directory, env=environment, capture_output=True, text=True, timeout=300)
     document = httpx.get(f"{member.url}/api/v1/openapi.json").json()
 
@@ -219,7 +220,9 @@ def test_the_readme_of_the_python_client_works_as_printed(member, monkeypatch, c
         clear(client)
     monkeypatch.setenv("KVFLEET_ENDPOINT", member.endpoint("acme"))
     monkeypatch.setenv("KVFLEET_TOKEN", member.tokens["acme"])
+    monkeypatch.setenv("ADMIN_ENDPOINT", member.endpoint("team"))
+    monkeypatch.setenv("ADMIN_TOKEN", member.tokens["team.admin"])
     for block in blocks:
         exec(compile(block, "README.md", "exec"), {})  # noqa: S102 (what the README says is what is to be tried)
     said = capsys.readouterr().out
-    assert "key-exists 409" in said and "took the lock: True" in said and said.endswith("0 0 acme\n"), said
+    assert "key-exists 409" in said and "took the lock: True" in said and "0 0 acme\nuser:ada\n['user.delete'" in said, said

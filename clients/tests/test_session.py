@@ -55,7 +55,7 @@ def test_early_refresh_starts_in_the_last_third_and_may_fail(monkeypatch):
     monkeypatch.setattr(session.time, "monotonic", lambda: now)
     server = Scripted(pair(1), DELETED, httpx.ConnectError("refused"), DELETED, pair(2), DELETED)
     with server.login() as client:
-        for now in (599, 600, 602):  # noqa: B007 (the clock reads it)
+        for now in (599, 600, 602):
             client.delete("a")
     assert server.tokens == ["", "access-1", "refresh-1", "access-1", "refresh-1", "access-2"]
 

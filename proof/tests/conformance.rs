@@ -19,7 +19,8 @@ use anyhow::{Context, Result, bail, ensure};
 use kvfleet_api::Code;
 use kvfleet_client::data::{
     Ack, AddOptions, Change, ChangedList, ChangesOptions, Check, Client, Consistency, DeleteOptions, End, Error, ExportOptions, GetOptions,
-    Imported, ListOptions, OnConflict, Operation, Patch, Patched, PutOptions, Record, ScanOptions, Transaction, Value, Written,
+    Imported, ListOptions, NewToken, NewUser, OnConflict, Operation, PageOptions, Patch, Patched, Permissions, PutOptions, Record,
+    ScanOptions, Transaction, UserUpdate, Value, Written,
 };
 use kvfleet_local_cluster::{fleet::Binary, group::GroupConfig, ports, process::Process, wait};
 use kvfleet_proof::harness;
@@ -79,6 +80,57 @@ fn an_unknown_code_keeps_its_status_text_and_retry_after() {
         let slow = slow.with_retries(TIMEOUT);
         for _ in 0..2 {
             slow.put("a", "1", &PutOptions::default()).await?;
+        }
+        Ok(())
+    });
+    fs::remove_dir_all(&directory).unwrap();
+}
+
+/// The feed gets a new token for each change: from a file whose previous token is revoked, or from a refresh of its session.
+#[test]
+fn feeds_over_tls_lose_and_repeat_nothing_across_20_renewals() {
+    const PASSWORD: &str = "correct horse battery";
+    let tenants = Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/conformance/tenants.yaml");
+    let directory = std::env::temp_dir().join(format!("kvfleet-renewals-{}", std::process::id()));
+    fs::create_dir_all(&directory).unwrap();
+    harness::run(async {
+        let member = Member::start(&tenants, &directory, ports::find_free(5)?)?;
+        let admin = member.client_as("team", &json!({"grant": "admin"}), &Sessions::new()).await?;
+        let (ca, token_file) = (directory.join("certs/data-ca.crt"), directory.join("token"));
+        fs::write(directory.join("certs/access.json"), r#"{"tls": "Optional"}"#)?;
+        let endpoint = member.endpoint("team").replace("http:", "https:");
+        let rotate = async || -> Result<String> {
+            let created = admin.create_token(&NewToken::new("feed", Permissions::admin())).await?;
+            fs::write(&token_file, created.token.expose())?;
+            Ok(created.info.id)
+        };
+        let mut id = rotate().await?;
+        let from_file = Client::builder(&endpoint).ca_file(&ca).token_file(&token_file).build()?;
+        wait::until(TIMEOUT, async || Ok(from_file.whoami().await?)).await?;
+        admin.register_user(&NewUser::new("ada", PASSWORD, Permissions::admin())).await?;
+        let session = from_file.clone().with_retries(TIMEOUT).login("ada", PASSWORD).await?;
+
+        let since = Some(admin.put("start", "", &PutOptions::default()).await?.revision);
+        let (sender, mut seen) = tokio::sync::mpsc::channel(64);
+        for client in [&from_file, &session] {
+            let (mut feed, sender) = (
+                client.changes(ChangesOptions {
+                    since,
+                    ..ChangesOptions::default()
+                }),
+                sender.clone(),
+            );
+            tokio::spawn(async move { while sender.send(feed.next().await).await.is_ok() {} });
+        }
+        for round in 0..=20 {
+            let previous = std::mem::replace(&mut id, rotate().await?);
+            admin.revoke_token(&previous, Ack::All).await?;
+            wait::until(TIMEOUT, async || Ok(session.renew_token().await?)).await?;
+            let revision = admin.put("key", round.to_string(), &PutOptions::default()).await?.revision;
+            for _ in 0..2 {
+                let change = tokio::time::timeout(TIMEOUT, seen.recv()).await?.context("a change")??;
+                assert_eq!(change.revision, revision);
+            }
         }
         Ok(())
     });
@@ -160,6 +212,9 @@ async fn start_later_server(scenarios: &Path, directory: &Path, member_port: u16
     Ok(process)
 }
 
+/// The client of each user's latest login.
+type Sessions = BTreeMap<String, Client>;
+
 /// A single-member cluster with the scenarios' tenants.
 struct Member {
     group: GroupConfig,
@@ -186,19 +241,38 @@ impl Member {
 
     async fn client(&self, tenant: &str) -> Result<Client> {
         let token = wait::until(TIMEOUT, async || self.group.token(tenant)).await?;
-        let endpoint = format!("http://127.0.0.1:{}/api/v1/tenants/{tenant}", self.port);
-        Ok(Client::new(&endpoint, &token)?)
+        Ok(Client::new(&self.endpoint(tenant), &token)?)
+    }
+
+    fn endpoint(&self, tenant: &str) -> String {
+        format!("http://127.0.0.1:{}/api/v1/tenants/{tenant}", self.port)
+    }
+
+    /// Returns the client for a step's `as`.
+    async fn client_as(&self, tenant: &str, credential: &Json, sessions: &Sessions) -> Result<Client> {
+        if let Some(user) = credential["session"].as_str() {
+            return sessions.get(user).cloned().context("no such session");
+        }
+        let token = match credential["grant"].as_str() {
+            Some(grant) => wait::until(TIMEOUT, async || self.group.token(&format!("{tenant}.{grant}"))).await?,
+            None => credential["token"].as_str().context("a grant, a token or a session")?.to_owned(),
+        };
+        Ok(Client::new(&self.endpoint(tenant), &token)?.with_retries(TIMEOUT))
     }
 
     async fn run_scenario(&self, scenario: &Json) -> Result<()> {
         let tenant = scenario["tenant"].as_str().unwrap_or("acme");
         let client = self.client(tenant).await?.with_retries(TIMEOUT);
         clear(&client).await?;
-        let mut variables = BTreeMap::new();
+        let (mut variables, mut sessions) = (BTreeMap::new(), Sessions::new());
         for (number, step) in scenario["steps"].as_array().context("steps")?.iter().enumerate() {
             let step = substitute(step, &variables);
             let deadline = Instant::now() + Duration::from_secs(step["within"].as_u64().unwrap_or(0));
-            while let Err(error) = run_step(&client, &step, &mut variables).await {
+            let client = match step.get("as").or(scenario.get("as")) {
+                Some(credential) => self.client_as(tenant, credential, &sessions).await?,
+                None => client.clone(),
+            };
+            while let Err(error) = run_step(&client, &step, &mut variables, &mut sessions).await {
                 if Instant::now() >= deadline {
                     return Err(error.context(format!("step {number}, {}", step["call"])));
                 }
@@ -243,16 +317,19 @@ fn substitute(input: &Json, variables: &BTreeMap<String, Json>) -> Json {
 }
 
 /// Executes a step's call and checks its response.
-async fn run_step(client: &Client, step: &Json, variables: &mut BTreeMap<String, Json>) -> Result<()> {
+async fn run_step(client: &Client, step: &Json, variables: &mut BTreeMap<String, Json>, sessions: &mut Sessions) -> Result<()> {
     let step = step.as_object().context("a step")?;
     let unknown = step
         .keys()
-        .find(|name| !["call", "with", "gives", "fails", "keep", "within", "key"].contains(&name.as_str()));
+        .find(|name| !["call", "with", "gives", "fails", "keep", "within", "key", "as"].contains(&name.as_str()));
     ensure!(unknown.is_none(), "unknown step field {unknown:?}");
     let mut args = StepArgs(step.get("with").and_then(Json::as_object).cloned().unwrap_or_default());
     let keyed = step.get("key").and_then(Json::as_str).map(|key| client.with_idempotency_key(key));
     let client = keyed.as_ref().unwrap_or(client);
-    let response = call(client, step["call"].as_str().context("a call")?, &mut args).await;
+    let response = match step["call"].as_str().context("a call")? {
+        "login" => login(client, &mut args, sessions).await,
+        name => call(client, name, &mut args).await,
+    };
     assert!(args.0.is_empty(), "the Rust client does not take {:?}", args.0);
     let response = match (response, step.get("fails")) {
         (Ok(response), None) => response,
@@ -308,7 +385,23 @@ impl StepArgs {
     }
 
     fn key(&mut self) -> String {
-        self.take("key").expect("a key")
+        self.text("key")
+    }
+
+    fn text(&mut self, name: &str) -> String {
+        self.take(name).unwrap_or_else(|| panic!("{name} is missing"))
+    }
+
+    fn permissions(&mut self) -> Option<Permissions> {
+        let (admin, rules) = (self.take("admin"), self.take("rules"));
+        (admin.is_some() || rules.is_some()).then(|| Permissions::new(admin.unwrap_or_default(), rules.unwrap_or_default()))
+    }
+
+    fn page(&mut self) -> PageOptions {
+        let mut page = PageOptions::default();
+        page.cursor = self.take("cursor");
+        page.limit = self.take("limit");
+        page
     }
 
     fn duration(&mut self, name: &str) -> Option<Duration> {
@@ -572,8 +665,49 @@ async fn call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Json> 
         "import_records" => to_json(import(client, args).await?),
         "usage" => to_json(client.usage().await?),
         "whoami" => to_json(client.whoami().await?),
+        other => account_call(client, other, args).await?,
+    })
+}
+
+/// Like [`call`], for tokens, users and sessions.
+async fn account_call(client: &Client, name: &str, args: &mut StepArgs) -> Result<Json> {
+    Ok(match name {
+        "caller" => to_json(client.caller().await?),
+        "create_token" => {
+            let mut token = NewToken::new(args.text("name"), args.permissions().unwrap_or_default());
+            if let Some(ttl) = args.duration("ttl") {
+                token = token.with_ttl(ttl);
+            }
+            to_json(client.create_token(&token).await?)
+        }
+        "list_tokens" => to_json(client.list_tokens(&args.page()).await?),
+        "revoke_token" => to_json(client.revoke_token(&args.text("id"), args.ack()).await?),
+        "revoke_all_tokens" => to_json(client.revoke_all_tokens(args.ack()).await?),
+        "register_user" => {
+            let user = NewUser::new(args.text("username"), args.text("password"), args.permissions().unwrap_or_default());
+            to_json(client.register_user(&user).await?)
+        }
+        "list_users" => to_json(client.list_users(&args.page()).await?),
+        "update_user" => {
+            let mut update = UserUpdate::default();
+            update.password = args.take("password");
+            update.current_password = args.take("current_password");
+            update.permissions = args.permissions();
+            to_json(client.update_user(&args.text("username"), &update, args.ack()).await?)
+        }
+        "delete_user" => to_json(client.delete_user(&args.text("username"), args.ack()).await?),
+        "audit" => to_json(client.audit(&args.page()).await?),
+        "renew_token" => client.renew_token().await?.into(),
+        "logout" => to_json(client.logout().await?),
         other => panic!("the Rust client has no call `{other}`"),
     })
+}
+
+async fn login(client: &Client, args: &mut StepArgs, sessions: &mut Sessions) -> Result<Json> {
+    let username = args.text("username");
+    let session = client.login(&username, args.text("password")).await?;
+    sessions.insert(username, session);
+    Ok(Json::Null)
 }
 
 /// Imports the listed records, or those of an export.

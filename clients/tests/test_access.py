@@ -226,7 +226,7 @@ def test_every_account_response_matches_the_openapi_document(member):
         if response.is_success:
             succeeded.add(definition["operationId"])
             assert bool(response.content) == ("content" in documented)
-            assert response.headers["cache-control"] == "no-store" or definition["operationId"] == "whoami"
+            assert definition["operationId"] == "whoami" or response.headers["cache-control"] == "no-store"
         else:
             codes.add(response.json()["code"])
             assert f"`{response.json()['code']}`" in documented["description"]

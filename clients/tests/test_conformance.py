@@ -37,7 +37,7 @@ def test_scenario(member, scenario):
 
         for number, step in enumerate(scenario["steps"]):
             step = _filled(copy.deepcopy(step), kept)
-            credential = step.pop("as", scenario.get("as"))
+            credential = step.pop("as", None) or _filled(scenario.get("as"), kept)
             client = client_as(credential) if credential else own
             end = time.monotonic() + step.get("within", 0)
             while complaint := _complaint(client, step, kept, sessions):

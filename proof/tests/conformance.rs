@@ -268,8 +268,9 @@ impl Member {
         for (number, step) in scenario["steps"].as_array().context("steps")?.iter().enumerate() {
             let step = substitute(step, &variables);
             let deadline = Instant::now() + Duration::from_secs(step["within"].as_u64().unwrap_or(0));
-            let client = match step.get("as").or(scenario.get("as")) {
-                Some(credential) => self.client_as(tenant, credential, &sessions).await?,
+            let default = || scenario.get("as").map(|credential| substitute(credential, &variables));
+            let client = match step.get("as").cloned().or_else(default) {
+                Some(credential) => self.client_as(tenant, &credential, &sessions).await?,
                 None => client.clone(),
             };
             while let Err(error) = run_step(&client, &step, &mut variables, &mut sessions).await {

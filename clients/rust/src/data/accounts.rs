@@ -5,7 +5,7 @@ use kvfleet_api::{
     path,
     record::Ack,
 };
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Method, RequestBuilder};
 use serde::de::DeserializeOwned;
 
@@ -15,6 +15,9 @@ use super::{
     options::with_ack,
     token::TokenSource,
 };
+
+/// Percent-encodes everything except RFC 3986's unreserved characters.
+const SEGMENT_ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 /// Selects a page of tokens, users or audit entries. The default is the first page, with up to 100 entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -139,7 +142,7 @@ impl Client {
     }
 
     fn named_request(&self, method: Method, resource: &str, name: &str) -> RequestBuilder {
-        self.request(method, &format!("{resource}/{}", utf8_percent_encode(name, NON_ALPHANUMERIC)))
+        self.request(method, &format!("{resource}/{}", utf8_percent_encode(name, SEGMENT_ENCODE_SET)))
     }
 
     async fn listing<T: DeserializeOwned>(&self, resource: &str, page: &PageOptions) -> Result<Listing<T>, Error> {

@@ -170,6 +170,11 @@ ELSEWHERE = {
     "revision-compacted": "it takes changes that are no longer kept: node/src/http/tests/feeds.rs",
     "idempotency-mismatch": "the key must belong to another request: it has a test of its own below",
     "tenant-name-taken": "of the admin port",
+    "login-failed": "it needs a user: clients/conformance/access.yaml",
+    "user-exists": "it needs an admin: clients/conformance/access.yaml",
+    "user-not-found": "it needs an admin: clients/conformance/access.yaml",
+    "too-many-credentials": "it needs 1,000 tokens: node/src/state/tests/accounts/tokens.rs",
+    "tls-required": "it needs a member that requires TLS: node/tests/process/tls.rs",
 }
 
 

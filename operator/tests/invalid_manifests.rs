@@ -111,6 +111,10 @@ async fn examples_are_accepted() -> Result<()> {
             accepted += 1;
         }
     }
+    for (path, text) in manifests("examples/cert-manager")? {
+        let cluster = documents(&text)?.into_iter().find(|document| document["kind"] == "KvCluster");
+        submit(&env, &cluster.context("there is no KvCluster")?).await.context(path)?;
+    }
     ensure!(accepted >= 6, "only {accepted} documents were found");
     Ok(())
 }

@@ -37,4 +37,5 @@ mod simulator;
 mod stale_caches;
 mod stored_values;
 mod tenants;
+mod tls;
 mod workflows;

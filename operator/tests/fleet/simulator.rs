@@ -121,6 +121,7 @@ impl Simulator {
             state.objects.entry(kind).or_default().insert(object.name().to_owned(), object);
             if kind == SECRET {
                 access::check_tokens(state);
+                access::check_clients(state);
             }
         });
     }

@@ -20,6 +20,7 @@ use crate::{
         certificates::{certificate, file},
         state::{PROD, SimState},
     },
+    tls::own_ca_is_served,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,16 +43,20 @@ pub enum Workflow {
     AddShard,
     TenantDeletion,
     ClusterDeletion,
+    TlsRequired,
+    DataCaRotation,
+    TlsOff,
 }
 
 /// Sequences of workflows. Several short ones are used instead of one long one, so that they can run concurrently.
-pub const SCENARIOS: [&[Workflow]; 4] = {
+pub const SCENARIOS: [&[Workflow]; 5] = {
     use Workflow::*;
     [
         &[Formation, TenantCreation, ScaleOut, ScaleIn, Readoption, TenantDeletion],
         &[Formation, TenantCreation, Rollout, Replacement, VolumeExpansion, SigningKeyRotation],
         &[Formation, TenantCreation, TokenRotation, Hibernation, WakeUp, Rebuild],
         &[Formation, TenantCreation, Settings, AddShard, CaRotation, ClusterDeletion],
+        &[Formation, TenantCreation, TlsRequired, DataCaRotation, TlsOff],
     ]
 };
 
@@ -141,6 +146,9 @@ impl Workflow {
                 run.wait_until(&converged).await?;
                 run.create_tenant("late", "Retain").await
             }
+            Workflow::TlsRequired => run.edit_cluster(json!({ "tls": { "mode": "Required", "caOverlap": "1s" } })).await,
+            Workflow::DataCaRotation => run.delete(SECRET, "prod-data-ca").await,
+            Workflow::TlsOff => run.edit_cluster(json!({ "tls": { "mode": "Off" } })).await,
             Workflow::TenantDeletion => {
                 run.delete(TENANT, "retained").await?;
                 run.delete(TENANT, "erased").await
@@ -164,6 +172,7 @@ impl Workflow {
             Workflow::CaRotation => ca_rotated,
             Workflow::SigningKeyRotation => signing_key::rotated,
             Workflow::TokenRotation => token_rotated,
+            Workflow::TlsRequired | Workflow::DataCaRotation => own_ca_is_served,
             Workflow::Hibernation => hibernated,
             Workflow::ClusterDeletion => only_data_remains,
             _ => converged,

@@ -94,7 +94,12 @@ pub fn next(input: &TlsInput) -> TlsPlan {
         _ => since + input.overlap.min(MODE_OVERLAP_SECONDS),
     });
     let mode = served_mode(input, before.mode, mode_time);
-    let has_tls_clients = input.phase != Phase::New && (before.mode != TlsMode::Off || input.served.mode == TlsMode::Required);
+    let has_tls_clients = match (input.phase, before.mode, input.served.mode) {
+        (Phase::New, ..) | (_, TlsMode::Off, TlsMode::Off) => false,
+        // TLS may have been advertised until recently.
+        (_, TlsMode::Off, TlsMode::Optional) => mode_time.is_none_or(|time| input.now < time),
+        _ => true,
+    };
     let (certificate, pending) = match (&input.served.certificate, &input.target) {
         _ if mode == TlsMode::Off => (None, None),
         (Some(own), Some(target)) if has_tls_clients && own != target => match switch_time(input, &before, since, own, target) {
@@ -289,3 +294,6 @@ fn host_of(status: &TlsStatus) -> Option<&str> {
 fn time(seconds: i64) -> Time {
     Time(Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX))
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,7 +1,9 @@
-//! The access files of a simulated member.
+//! The access files of a simulated member, and their effect on clients.
 
+use anyhow::{Result, ensure};
+use k8s_openapi::jiff::Timestamp;
 use kvfleet_api::access::{AccessSettings, TlsMode};
-use kvfleet_identity::{KeySet, Signer, fingerprint};
+use kvfleet_identity::{Certificate, KeySet, ServerCertificate, Signer, fingerprint};
 use serde_json::{Value, json};
 
 use super::{
@@ -46,4 +48,31 @@ pub fn check_tokens(state: &mut SimState) {
         violations.extend(rejecting.map(|process| format!("{} rejects the token in {}", process.name, secret.name())));
     }
     state.violations.extend(violations);
+}
+/// Records a violation if a member would fail a client that follows its Tenant's Secret.
+pub fn check_clients(state: &mut SimState) {
+    let mut violations = Vec::new();
+    for secret in state.all(SECRET).filter(|secret| !secret["data"]["endpoint"].is_null()) {
+        let urls = ["endpoint", "tlsEndpoint"].map(|key| file(&secret["data"], key));
+        for url in urls.iter().filter(|url| !url.is_empty()) {
+            for process in state.processes.values() {
+                if let Err(error) = connect(url, &file(&secret["data"], "ca.crt"), process) {
+                    violations.push(format!("{} has {url}, which fails at {}: {error}", secret.name(), process.name));
+                }
+            }
+        }
+    }
+    state.violations.extend(violations);
+}
+
+fn connect(url: &str, bundle: &str, process: &SimProcess) -> Result<()> {
+    let Some((host, _)) = url.strip_prefix("https://").and_then(|rest| rest.split_once(':')) else {
+        ensure!(mode(process) != TlsMode::Required, "it requires TLS");
+        return Ok(());
+    };
+    ensure!(mode(process) != TlsMode::Off, "it serves no TLS");
+    let [chain, key] = ["data.crt", "data.key"].map(|name| file(&process.certificates, name));
+    let certificate = ServerCertificate::from_pem(&chain, &key, "")?;
+    ensure!(certificate.covers(host), "its certificate does not cover the host");
+    Ok(certificate.verify(&Certificate::all_in(bundle).collect::<Vec<_>>(), Timestamp::now().as_second())?)
 }

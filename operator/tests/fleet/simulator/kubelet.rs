@@ -127,6 +127,7 @@ impl Kubelet {
         self.shared.send_modify(|state| {
             let Some(new) = renewed(state) else { return };
             state.processes.get_mut(self.pod.uid()).unwrap().certificates = new.clone();
+            access::check_clients(state);
             for other in state.processes.values() {
                 if !trusts(&new, &other.certificates) || !trusts(&other.certificates, &new) {
                     state

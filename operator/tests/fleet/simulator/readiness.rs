@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::state::SimState;
+use super::{access, state::SimState};
 use crate::objects::{CLUSTER, JsonExt, ObjectKind, TENANT};
 
 /// Records a violation if the members do not match the spec when the object first reports `Ready` for a generation.
@@ -43,6 +43,8 @@ pub fn check_cluster_applied(state: &SimState, cluster: &Value) -> Result<()> {
     }
     for process in state.processes.values().filter(|process| state.group_of(process).is_some()) {
         ensure_matches(spec.at("/image/tag"), &process.version.as_str().into(), &process.name)?;
+        let mode = json!(access::mode(process));
+        ensure_matches(&json!(spec.at("/tls/mode").as_str().unwrap_or("Off")), &mode, "the TLS mode")?;
     }
     Ok(())
 }

@@ -561,6 +561,9 @@ spec:
               tenantName:
                 description: The tenant's name in URLs.
                 type: string
+              tlsHash:
+                description: A hash of the KvCluster's `status.tls` as last written to the Secrets. A change of TLS waits for it. Absent without TLS.
+                type: string
               usage:
                 description: The tenant's usage.
                 properties:

@@ -55,6 +55,10 @@ pub struct TenantStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials_secret: Option<String>,
 
+    /// A hash of the KvCluster's `status.tls` as last written to the Secrets. A change of TLS waits for it. Absent without TLS.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls_hash: Option<String>,
+
     /// The token that was last written to the Secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "CredentialsStatus")]

@@ -8,6 +8,7 @@ mod data_certificate;
 pub mod issuers;
 mod signing_key;
 mod store;
+mod tenant_secrets;
 mod trust;
 
 use kvfleet_api::access::file::TOKEN_KEY;

@@ -28,6 +28,7 @@ use super::{
 };
 use crate::{
     error::{Error, chain},
+    hash,
     runtime::{apply::controller_of, key::key},
 };
 use grant_secrets::SecretNames;
@@ -71,6 +72,9 @@ async fn write_all(
     };
     let is_own_written = matches!(own, Ok(CredentialsState::Written));
     record_own(outcome, own);
+    if is_own_written {
+        outcome.report.tls_hash = hash::of_tls(cluster.status.as_ref().and_then(|status| status.tls.as_ref()));
+    }
 
     let mut secrets = GrantSecrets::default();
     if may_have_grant_secrets(observed) {

@@ -183,6 +183,7 @@ fn status(tenant: &Tenant, names: &TenantNames, report: &StatusReport, now: &Tim
         quota: stored.map(quota).or(old.quota).filter(|_| has_cluster),
         usage: stored.map(usage).or(old.usage).filter(|_| has_cluster),
         grants: grants::mark_expired(grants, now),
+        tls_hash: report.tls_hash.clone(),
         predecessor_uid: old.predecessor_uid,
         credentials: report.token.clone().or(old.credentials),
         credentials_secret: match &report.credentials {

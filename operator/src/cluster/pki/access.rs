@@ -10,14 +10,17 @@ use kvfleet_crds::{
 };
 use kvfleet_identity::{Pair, ServerCertificate, Signer, fingerprint};
 
-use super::issuers::{self, ResolvedIssuers};
-use super::store::{Files, Origin, SecretManager, StoredSecret, bytes};
+use super::{
+    issuers::{self, ResolvedIssuers},
+    store::{Files, Origin, SecretManager, StoredSecret, bytes},
+    tenant_secrets,
+};
 use crate::{
     cluster::{
         execute::refresh::PodRefresh,
         observe::{LoadedAccess, Observed},
         outcome::TlsOutcome,
-        plan::tls::{self, Phase, Served, TenantSecrets, TlsInput},
+        plan::tls::{self, Phase, Served, TlsInput},
     },
     error::Error,
     runtime::context::Context,
@@ -102,7 +105,7 @@ impl SecretManager<'_> {
             target,
             status: observed.status.tls.clone(),
             pods: mounted_pods(observed).map(|(pod, loaded)| (pod.clone(), loaded.clone())).collect(),
-            tenants: self.tenant_secrets(),
+            tenants: tenant_secrets::state(&self.context.caches, observed),
             phase,
             now,
         });
@@ -146,14 +149,6 @@ impl SecretManager<'_> {
         (settings.kubernetes, settings.issuers) = (issuers.kubernetes.clone(), issuers.oidc.clone());
         let text = serde_json::to_string(&settings).expect("the settings have only string keys");
         bytes([(file::SETTINGS, text)])
-    }
-
-    fn tenant_secrets(&self) -> TenantSecrets {
-        let status = self.observed.cluster.status.as_ref();
-        match status.and_then(|status| status.tenants) {
-            Some(0) => TenantSecrets::None,
-            _ => TenantSecrets::Current,
-        }
     }
 }
 

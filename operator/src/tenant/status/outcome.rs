@@ -44,6 +44,8 @@ pub struct StatusReport {
     pub grants: Option<GrantsReport>,
     /// The tenant's URL, if this reconcile has seen its cluster.
     pub endpoint: Option<String>,
+    /// The hash of the TLS settings in the Secrets.
+    pub tls_hash: Option<String>,
     /// Requeue delay for pending work that the conditions do not show.
     pub requeue: Option<Duration>,
     /// Time until the next grant expires.
@@ -126,6 +128,7 @@ impl ApplyOutcome {
                 token: None,
                 grants: None,
                 endpoint: None,
+                tls_hash: tenant.status.as_ref().and_then(|status| status.tls_hash.clone()),
                 requeue: None,
                 next_expiry: None,
             },

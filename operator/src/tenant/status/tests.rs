@@ -36,6 +36,7 @@ fn ready_report() -> StatusReport {
         shard: 0,
         grants: None,
         endpoint: None,
+        tls_hash: None,
         requeue: None,
         next_expiry: None,
     }

@@ -201,3 +201,19 @@ async fn access_files_survive_ca_rotation_and_lost_secrets() -> Result<()> {
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn no_client_fails_if_the_operator_is_killed_at_every_write() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    fleet.crash_points.arm(fastrand::Rng::new(), 1).await;
+    run.edit_cluster(json!({ "tls": { "mode": "Required", "caOverlap": "0s" } }))
+        .await?;
+    run.wait_until(&own_ca_is_served).await?;
+    run.delete(SECRET, "prod-data-ca").await?;
+    run.wait_until(&own_ca_is_served).await?;
+    let kills = fleet.crash_points.disarm().await;
+    println!("the operator was killed {kills} times");
+    ensure!(kills > 0, "the operator was never killed");
+    Ok(())
+}

@@ -31,15 +31,15 @@ spec:
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
-  name: prod-serving
+  name: secure-serving
 spec:
-  # Do not choose a name that the operator uses: prod-ca, prod-data-ca, prod-jwt, prod-peer-tls or prod-operator-tls.
-  secretName: prod-serving
+  # The operator uses the names secure-ca, secure-data-ca, secure-jwt, secure-peer-tls and secure-operator-tls itself.
+  secretName: secure-serving
   dnsNames:
-  - prod.storage.svc
-  - prod.storage.svc.cluster.local
-  - prod-primary.storage.svc
-  - prod-primary.storage.svc.cluster.local
+  - secure.storage.svc
+  - secure.storage.svc.cluster.local
+  - secure-primary.storage.svc
+  - secure-primary.storage.svc.cluster.local
   usages: [digital signature, server auth]
   privateKey:
     algorithm: ECDSA
@@ -50,10 +50,10 @@ spec:
 apiVersion: kvfleet.dev/v1alpha1
 kind: KvCluster
 metadata:
-  name: prod
+  name: secure
 spec:
   storage:
     size: 10Gi
   tls:
     mode: Required
-    secretName: prod-serving
+    secretName: secure-serving

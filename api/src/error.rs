@@ -133,7 +133,7 @@ pub struct ExtendedCode {
     pub text: &'static str,
     /// A short title that is the same for every occurrence.
     pub title: &'static str,
-    /// The code with the same status and `retryable`, under which metrics and logs count this one.
+    /// The code with the same status and `retryable`, under which metrics count this one.
     pub base: Code,
 }
 

@@ -12,7 +12,7 @@ use axum::{
     response::Response,
 };
 use hyper::body::Body as _;
-use kvfleet_api::Code;
+use kvfleet_api::{Code, error::ExtendedCode};
 
 use super::{
     fallback,
@@ -67,11 +67,13 @@ impl DataPort {
             outcome => outcome,
         };
         let mut sent_bytes = outcome.as_ref().map_or(0, |response| response.body().size_hint().lower());
+        let mut extended = None;
         let (mut response, code) = match outcome {
             Ok(response) if ctx.headers().contains_key(header::ACCEPT_ENCODING) => (compress(&ctx, response).await, None),
             Ok(response) => (response, None),
             Err(Failure(problem)) => {
                 let code = problem.code;
+                extended = ExtendedCode::ALL.iter().find(|extended| extended.text == problem.code_text());
                 let rendered = response::problem::render(&mut ctx, *problem, label);
                 sent_bytes = rendered.body().size_hint().lower();
                 (rendered, Some(code))
@@ -105,7 +107,7 @@ impl DataPort {
             });
         }
         if let Some(code) = code {
-            log_failure(&ctx, &tenant, code, observation);
+            log_failure(&ctx, &tenant, (code, extended), observation);
         }
         response
     }
@@ -118,8 +120,8 @@ fn compress(ctx: &RequestContext, response: Response) -> impl Future<Output = Re
 }
 
 /// Logs at most one line per second for each code; `left_out` counts the lines suppressed since the last one.
-fn log_failure(ctx: &RequestContext, tenant: &str, code: Code, observation: Observation) {
-    let (name, trace_id) = (code.as_str(), ctx.trace.id());
+fn log_failure(ctx: &RequestContext, tenant: &str, (code, extended): (Code, Option<&ExtendedCode>), observation: Observation) {
+    let (name, trace_id) = (extended.map_or(code.as_str(), |extended| extended.text), ctx.trace.id());
     let Observation { method, route, status, .. } = observation;
     // These are expected outcomes, like a cache miss.
     if matches!(code, Code::KeyNotFound | Code::PreconditionFailed) {

@@ -2270,15 +2270,13 @@ spec:
                       rule: self.all(name, name.matches(r'^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
                   mode:
                     default: 'Off'
-                    description: |-
-                      Whether the data port serves plain HTTP ("Off"), both (Optional) or only TLS (Required). Default "Off".
-
-                      Put "Off" in quotes, because YAML reads the bare word as a boolean.
+                    description: Whether the data port serves plain HTTP (Off), both (Optional) or only TLS (Required). Default Off.
                     enum:
                     - 'Off'
                     - Optional
                     - Required
-                    type: string
+                    - false
+                    x-kubernetes-preserve-unknown-fields: true
                   secretName:
                     description: |-
                       A Secret of type `kubernetes.io/tls` in the cluster's namespace, with the certificate to serve. Default: the operator issues one.

@@ -1,8 +1,9 @@
 //! `spec.tls` and `status.tls`: TLS on the data port.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Deserializer, Serialize, de::Error};
+use serde_json::Value;
 
 use super::otlp::secret_name_rules;
 use crate::{
@@ -14,9 +15,9 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Tls {
-    /// Whether the data port serves plain HTTP ("Off"), both (Optional) or only TLS (Required). Default "Off".
-    ///
-    /// Put "Off" in quotes, because YAML reads the bare word as a boolean.
+    /// Whether the data port serves plain HTTP (Off), both (Optional) or only TLS (Required). Default Off.
+    #[serde(deserialize_with = "mode_or_false")]
+    #[schemars(schema_with = "mode_schema")]
     pub mode: TlsMode,
 
     /// A Secret of type `kubernetes.io/tls` in the cluster's namespace, with the certificate to serve. Default: the operator issues one.
@@ -91,9 +92,36 @@ pub struct TlsStatus {
     pub step: Option<String>,
 }
 
+/// kubectl and Helm send an unquoted `Off` as `false`, so the field accepts both and can have no type.
+fn mode_schema(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "x-kubernetes-preserve-unknown-fields": true, "enum": ["Off", "Optional", "Required", false] })
+}
+
+fn mode_or_false<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TlsMode, D::Error> {
+    match Value::deserialize(deserializer)? {
+        Value::Bool(false) => Ok(TlsMode::Off),
+        other => TlsMode::deserialize(other).map_err(D::Error::custom),
+    }
+}
+
 fn dns_name_rules() -> Rules {
     rules::rule(
         r"self.all(name, name.matches(r'^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))",
         "tls.dnsNames must be host names in lower case, without a scheme or a port: kv.example.org, *.kv.example.org or 192.0.2.7",
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn unquoted_off_is_read_as_off() {
+        let mode = |value: Value| serde_json::from_value::<Tls>(json!({ "mode": value })).ok().map(|tls| tls.mode);
+        assert_eq!(mode(json!(false)), Some(TlsMode::Off));
+        assert_eq!(mode(json!("Required")), Some(TlsMode::Required));
+        assert_eq!(mode(json!(true)), None);
+    }
 }

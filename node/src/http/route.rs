@@ -48,7 +48,7 @@ pub(super) enum Resource {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum AccountResource {
     Tokens,
-    /// `/tokens/{id}`, with the id as sent.
+    /// `/tokens/{id}`, with the id decoded, or empty if that fails.
     Token(String),
     Users,
     /// `/users/{name}`, with the name decoded, or empty if that fails.
@@ -117,7 +117,7 @@ impl Route {
                 Some(("keys", key)) => Resource::Key(key.to_owned()),
                 Some(("counters", key)) => Resource::Counter(Some(key.to_owned())),
                 Some(("lists", key)) => Resource::List(Some(key.to_owned())),
-                Some(("tokens", id)) => Resource::Account(AccountResource::Token(id.to_owned())),
+                Some(("tokens", id)) => Resource::Account(AccountResource::Token(key::decode(id).unwrap_or_default())),
                 Some(("users", name)) => Resource::Account(AccountResource::User(key::decode(name).unwrap_or_default())),
                 Some(("deletions", revision)) => Resource::Deletion(revision.to_owned()),
                 _ => return Err(not_found()),

@@ -97,4 +97,8 @@ def test_errors_omit_secrets():
         Scripted(httpx.Response(200, json={"access_token": "hunter2"})).login()
     with pytest.raises(ValueError, match="line break") as invalid:
         Client(ENDPOINT, "hunter2\nhunter2")
-    assert "hunter2" not in f"{unexpected.value!r} {invalid.value!r}"
+    with pytest.raises(ValueError, match="`endpoint` is a token") as swapped:
+        Client("eyJhunter2", ENDPOINT)
+    with pytest.raises(ValueError, match="`token_file` is a token") as misplaced:
+        Client(ENDPOINT, token_file="eyJhunter2")
+    assert "hunter2" not in repr([unexpected.value, invalid.value, swapped.value, misplaced.value])

@@ -109,6 +109,13 @@ impl Authenticator {
         self.inner.trust.load().settings.shards
     }
 
+    /// Returns the names of the OIDC issuers in `access.json`.
+    pub fn issuer_names(&self) -> Vec<String> {
+        let trust = self.inner.trust.load();
+        let oidc = trust.settings.issuers.iter().filter(|known| !known.is_kubernetes);
+        oidc.map(|known| known.issuer.name.clone()).collect()
+    }
+
     /// Reloads the files that have changed, and describes those in use. The data port's certificate is not among them.
     pub fn report(&self) -> AccessReport {
         let mut report = AccessReport::default();
@@ -125,7 +132,9 @@ impl Authenticator {
     pub fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Credential>, AuthError> {
         let token = bearer_token(headers)?;
         if token.len() > MAX_TOKEN_BYTES {
-            return Err(AuthError::Invalid("it is too long"));
+            return Err(AuthError::Invalid(
+                "it exceeds 16 KiB; have its issuer include fewer claims or groups",
+            ));
         }
         let hash = hash_token(token);
         let credential = match self.inner.verified.get(&hash) {
@@ -162,7 +171,10 @@ impl Inner {
         let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
         if files.reload() {
             let trust = Trust::new(Arc::clone(&self.cluster), &files, Some(&self.trust.load()));
-            self.trust.store(Arc::new(trust));
+            let (tls, previous) = (trust.settings.tls, self.trust.swap(Arc::new(trust)).settings.tls);
+            if tls != previous {
+                tracing::warn!(?tls, ?previous, "the TLS mode of the data port has changed");
+            }
         }
         files.errors()
     }

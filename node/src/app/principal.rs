@@ -192,7 +192,8 @@ impl<'a> Rights<'a> {
 }
 
 fn outdated() -> Failure {
-    let detail = "the token is no longer accepted: its tenant was removed or has newer credentials; read the token from the Secret again";
+    let detail = "the token is no longer accepted: it was rotated or revoked, or its grant or tenant was removed; read the token from its \
+                  Secret or file again";
     Failure::new(Code::TokenInvalid, detail)
 }
 

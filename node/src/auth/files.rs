@@ -39,6 +39,16 @@ pub enum KeysError {
     Invalid { path: PathBuf, reason: String },
 }
 
+impl KeysError {
+    /// Returns the name of the setting that locates the file.
+    pub fn setting(&self) -> &'static str {
+        match self {
+            KeysError::Read { .. } | KeysError::Encoding { .. } | KeysError::Unusable { .. } => "tokenKeys",
+            KeysError::Invalid { .. } => "tlsDir",
+        }
+    }
+}
+
 /// The content of `jwks.json`.
 pub(super) struct ClusterKeys {
     pub(super) keys: KeySet,
@@ -79,6 +89,10 @@ impl Files {
 
     /// Reloads the files that have changed. Returns whether any new content is in use.
     pub(super) fn reload(&mut self) -> bool {
+        // Once the settings exist, their loss must not turn TLS off.
+        if self.settings.content.fingerprint.is_some() {
+            self.settings.read = read_existing_settings;
+        }
         [self.cluster_keys.reload(), self.token_key.reload(), self.settings.reload()].contains(&true)
     }
 
@@ -151,7 +165,10 @@ fn decode(path: &Path, bytes: &[u8]) -> Result<String, KeysError> {
 /// Parses a file with `parse`, or returns `None` if it does not exist.
 fn read_optional<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<Option<T>, KeysError> {
     let parsed = match fs::read(path) {
-        Ok(bytes) => parse(&decode(path, &bytes)?).map(Some),
+        Ok(bytes) => encoding::decode(&bytes)
+            .map_err(|problem| format!("it {problem}"))
+            .and_then(|text| parse(&text))
+            .map(Some),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error.to_string()),
     };
@@ -189,6 +206,13 @@ fn read_settings(path: &Path) -> Result<Settings, KeysError> {
         issuers: Vec::new(),
         fingerprint: None,
     }))
+}
+
+fn read_existing_settings(path: &Path) -> Result<Settings, KeysError> {
+    read_optional(path, parse_settings)?.ok_or_else(|| KeysError::Invalid {
+        path: path.to_owned(),
+        reason: "it has been removed; restore it, or write {} to it for the defaults".to_owned(),
+    })
 }
 
 /// Parses `access.json`. The error names the field.

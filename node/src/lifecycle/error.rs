@@ -36,7 +36,7 @@ pub enum LifecycleError {
     Tenants(#[from] TenantsFileError),
     #[error("signingKey: {0}")]
     SigningKey(#[from] SigningKeyError),
-    #[error("tokenKeys: {0}")]
+    #[error("{}: {}", .0.setting(), .0)]
     TokenKeys(#[from] KeysError),
     /// The data of an earlier release cannot be migrated. Never counts as damage: a quarantined member could be replaced, although that
     /// release can still use its data.

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use kvfleet_api::access::Holder;
+
 use super::{error::LifecycleError, open_member::OpenMember, removed, signals::Signals};
 use crate::{
     config::{LogLevel, Mode},
@@ -103,6 +105,23 @@ struct Provisioned<'a> {
     unwritten: Vec<Credential>,
 }
 
+fn warn_of_unknown_issuers(spec: &TenantSpec, known: &[String]) {
+    for grant in &spec.access.grants {
+        if let Holder::Oidc { issuer, .. } = &grant.holder
+            && !known.contains(issuer)
+        {
+            let (tenant, grant) = (&spec.name, &grant.name);
+            tracing::warn!(
+                tenant,
+                grant,
+                issuer,
+                ?known,
+                "the grant applies to nobody until its issuer is in access.json"
+            );
+        }
+    }
+}
+
 /// Configures the tenants as far as the feature level allows, and writes their tokens.
 async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) -> Provisioned<'a> {
     let (cluster, shard) = (open.data_dir.identity().cluster, open.process.config.shard);
@@ -126,12 +145,22 @@ async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) 
                  --hold-level and --max-level"
             );
         }
+        warn_of_unknown_issuers(spec, &open.member.auth.issuer_names());
         if report.status.config != spec.config || report.access != spec.access {
             outcome.incomplete.push(spec);
         }
         let Some((key, directory)) = &open.provisioning.credentials else {
             continue;
         };
+        if !open.member.auth.report().signing_keys.iter().any(|kid| kid == key.key_id()) {
+            let remedy = "use the current jwt.pem, or add its key to jwks.json and restart";
+            tracing::error!(
+                tenant,
+                remedy,
+                "--signing-key is not one of --token-keys, so the tenant's tokens are not written"
+            );
+            continue;
+        }
         let credentials = provision::credentials(key, cluster, shard, spec, &report);
         let Some(directory) = directory else {
             outcome.unwritten = credentials;

@@ -169,6 +169,8 @@ async fn poll(tls: Weak<DataTls>) {
 /// Returns `None` if the file does not exist.
 fn read(directory: &Path, name: &str) -> Result<Option<String>, String> {
     match fs::read(directory.join(name)) {
+        // A DER sequence with a two-byte length.
+        Ok(bytes) if bytes.starts_with(&[0x30, 0x82]) => Err(format!("{name} is in DER form: convert it to PEM with openssl")),
         Ok(bytes) => encoding::decode(&bytes).map(Some).map_err(|problem| format!("{name} {problem}")),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(format!("{name} cannot be read: {error}")),
@@ -192,7 +194,8 @@ fn parse(certificate: &str, key: &str) -> Result<(Arc<CertifiedKey>, u64), Strin
 
 fn check_expiry(expires: u64) -> Result<(), String> {
     if expires <= SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() {
-        return Err(format!("data.crt has expired, at Unix second {expires}: renew it"));
+        let date = (time::OffsetDateTime::UNIX_EPOCH + std::time::Duration::from_secs(expires)).date();
+        return Err(format!("data.crt has expired, on {date}: renew it"));
     }
     Ok(())
 }

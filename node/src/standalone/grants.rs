@@ -9,7 +9,7 @@
 //! - {name: devs, oidc: {issuer: corp, claim: groups, value: shop}, rules: [{scopes: [read]}]}
 //! ```
 
-use kvfleet_api::access::{Grant, Holder, InvalidField, Permissions, Rule, TenantAccess};
+use kvfleet_api::access::{Grant, Holder, InvalidField, Permissions, Rule, Scope, TenantAccess};
 use serde::Deserialize;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
@@ -30,8 +30,22 @@ pub(super) struct GrantEntry {
     #[serde(default)]
     admin: bool,
     #[serde(default)]
-    rules: Vec<Rule>,
+    rules: Vec<RuleEntry>,
     expires_at: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RuleEntry {
+    scopes: Vec<Scope>,
+    /// `None` for `prefix:` without a value, which an unset template variable leaves.
+    #[serde(default = "all_keys")]
+    prefix: Option<String>,
+}
+
+#[allow(clippy::unnecessary_wraps, reason = "the default of an optional field")]
+fn all_keys() -> Option<String> {
+    Some(String::new())
 }
 
 #[derive(Deserialize)]
@@ -66,7 +80,22 @@ fn resolve_grant(entry: GrantEntry) -> Result<Grant, InvalidField> {
             ));
         }
     };
-    let mut grant = Grant::new(entry.name, holder, Permissions::new(entry.admin, entry.rules));
+    let resolve_rule = |(index, RuleEntry { scopes, prefix })| {
+        let missing = || {
+            InvalidField::new(
+                format!("/rules/{index}/prefix"),
+                "has no value; give one, or remove the field for all keys",
+            )
+        };
+        Ok(Rule::new(scopes, prefix.ok_or_else(missing)?))
+    };
+    let rules = entry
+        .rules
+        .into_iter()
+        .enumerate()
+        .map(resolve_rule)
+        .collect::<Result<_, InvalidField>>()?;
+    let mut grant = Grant::new(entry.name, holder, Permissions::new(entry.admin, rules));
     grant.expires_at = entry.expires_at.as_deref().map(unix_seconds).transpose()?;
     Ok(grant)
 }

@@ -348,6 +348,10 @@ mod tests {
             ),
             ("name: b, admin: true, expiresAt: tomorrow", "grants[1].expiresAt"),
             ("name: b, rules: [{scopes: [delete]}]", "grants[1].rules[0].scopes"),
+            (
+                "name: b, rules: [{scopes: [read], prefix: }]",
+                "grants[1].rules[0].prefix: has no value",
+            ),
         ] {
             let text = format!("tenants: [{{name: acme, grants: [{{name: a, admin: true}}, {{{fields}}}]}}]");
             let message = parse(&text).expect_err(fields);

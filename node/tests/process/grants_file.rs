@@ -62,3 +62,34 @@ fn single_member_prints_an_admin_token_and_adds_missing_keys() {
     assert_eq!(member.demo().1.token, demo.token);
     assert!(token_key.exists() && member.stdout().contains(admin));
 }
+
+#[test]
+fn untrusted_signing_key_keeps_the_token_files_and_an_unknown_issuer_is_logged() {
+    let home = tempfile::tempdir().unwrap();
+    let tenants = "- {name: acme, grants: [{name: devs, oidc: {issuer: crop, claim: groups, value: a}, admin: true}]}\n";
+    let (group, port) = (new_group(home.path(), tenants), ports::find_free(5).unwrap());
+    let start = || {
+        Member::in_group(
+            &group,
+            ["a", "a"],
+            port,
+            &group.founder_arguments("a", &format!("a=127.0.0.1:{}", port + 4)),
+        )
+    };
+    let first = start();
+    let token = eventually("a token", || group.token("acme").ok());
+    eventually("the warning", || {
+        first.stderr().contains("until its issuer is in access.json").then_some(())
+    });
+    first.terminate();
+
+    group
+        .replace_file("jwt.pem", kvfleet_identity::Signer::generate().unwrap().as_bytes())
+        .unwrap();
+    let second = start();
+    eventually("the error", || {
+        second.stderr().contains("--signing-key is not one of --token-keys").then_some(())
+    });
+    second.terminate();
+    assert_eq!(group.token("acme").unwrap(), token);
+}

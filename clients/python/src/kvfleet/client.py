@@ -96,6 +96,9 @@ class Client(Accounts):
         Raises ValueError when `endpoint` is no URL of a tenant.
         """
         endpoint = endpoint.strip().rstrip("/")
+        for name, value in (("endpoint", endpoint), ("token_file", token_file)):
+            if str(value).startswith("eyJ"):
+                raise ValueError(f"`{name}` is a token; pass the tenant's URL first, and the token as `token`")
         server, found, tenant = endpoint.partition(_TENANTS)
         if not server.startswith(("http://", "https://")) or not found or not tenant or "?" in tenant:
             raise ValueError(f"endpoint `{endpoint}` is not a URL like http://prod.storage.svc:8080/api/v1/tenants/acme")

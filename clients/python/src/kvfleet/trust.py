@@ -27,7 +27,7 @@ def _from_pem(text: str, name: str) -> ssl.SSLContext:
     if "-----BEGIN" in pem:
         with contextlib.suppress(ssl.SSLError):
             return ssl.create_default_context(cadata=pem)
-    raise ssl.SSLError(ssl.SSL_ERROR_SSL, f"{name} is not a bundle of PEM certificates; use `ca.crt` of the tenant's Secret")
+    raise ssl.SSLError(ssl.SSL_ERROR_SSL, f"{name} is not a bundle of PEM certificates; use the Secret's `ca.crt`, or `data-ca.crt` of `kvnode certs`")
 
 
 class _CaFile(ssl.SSLContext):

@@ -27,7 +27,7 @@ pub enum BuildError {
         error: io::Error,
     },
     /// The CA, which the field names, has no certificate or a damaged one.
-    #[error("{0} is not a bundle of PEM certificates; use `ca.crt` of the tenant's Secret")]
+    #[error("{0} is not a bundle of PEM certificates; use the Secret's `ca.crt`, or `data-ca.crt` of `kvnode certs`")]
     Ca(String),
     /// A required environment variable is missing.
     #[error("set the environment variable {0}")]

@@ -67,7 +67,9 @@ impl Client {
     /// [`Error::Endpoint`] if `endpoint` is not a tenant URL.
     pub fn with_http(endpoint: &str, token: &str, http: reqwest::Client) -> Result<Self, Error> {
         let endpoint = endpoint.trim_end_matches('/');
-        let url = Url::parse(endpoint).map_err(|_| Error::Endpoint(endpoint.to_owned()))?;
+        // The arguments may be swapped, and the error must not reveal a token.
+        let shown = if endpoint.starts_with("eyJ") { "<a token>" } else { endpoint };
+        let url = Url::parse(endpoint).map_err(|_| Error::Endpoint(shown.to_owned()))?;
         if !url.path().starts_with(path::TENANTS) || url.query().is_some() {
             return Err(Error::Endpoint(endpoint.to_owned()));
         }

@@ -297,6 +297,9 @@ async fn unusable_settings_are_reported_and_the_last_ones_stay() {
         assert!(errors.contains("access.json") && errors.contains(expected), "{errors}");
         assert_eq!(pod.get("a/1").await.error(), (404, Code::KeyNotFound));
     }
+    std::fs::remove_file(&path).unwrap();
+    assert!(pod.port.auth.report().errors.join("; ").contains("has been removed"));
+    assert_eq!(pod.get("a/1").await.error(), (404, Code::KeyNotFound));
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
+use kvfleet_api::Code;
 use serde_json::json;
 
 use super::{
@@ -40,6 +41,10 @@ pub(super) async fn login(ctx: &mut RequestContext) -> Result<Response, Failure>
 }
 
 pub(super) async fn refresh(ctx: &mut RequestContext) -> Result<Response, Failure> {
+    if !ctx.headers().contains_key(header::AUTHORIZATION) {
+        let detail = "send the refresh token as `Authorization: Bearer <token>`, and no body";
+        return Err(Failure::new(Code::TokenMissing, detail));
+    }
     let (call, ()) = admit(ctx, (SELF_ALIAS, AccountVerb::Session), |_| Ok(())).await?;
     ctx.body.expect_empty().await?;
     respond(&ctx.port.app.refresh(&call, &ctx.port.auth.trust()).await?)

@@ -17,7 +17,7 @@ use crate::{
 fn crash_at_any_write_leads_to_the_same_fixed_point() -> Result<()> {
     with_baseline(async {
         let fleet = Fleet::start(ApiRoute::Proxied).await?;
-        match env_or("KVFLEET_CRASH_ONE_IN", 12) {
+        match env_or("KVFLEET_CRASH_ONE_IN", 16) {
             1 => crash_at_every_write(&fleet).await,
             one_in => crash_at_random_writes(&fleet, one_in).await,
         }

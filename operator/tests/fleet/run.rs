@@ -136,9 +136,14 @@ impl<'a> TestRun<'a> {
     }
 
     pub async fn wait_until(&self, target: &dyn Fn(&SimState) -> Result<()>) -> Result<()> {
-        let deadline = Instant::now() + Duration::from_secs(env_or("KVFLEET_PATIENCE_SECONDS", 300));
+        let (start, limit) = (Instant::now(), Duration::from_secs(env_or("KVFLEET_PATIENCE_SECONDS", 300)));
+        let (mut deadline, mut operator) = (start + limit, self.fleet.operator.pid());
         let mut changes = self.state.subscribe();
         loop {
+            // Concurrent runs share the operator, so a kill at another run's write delays this one too.
+            if std::mem::replace(&mut operator, self.fleet.operator.pid()) != operator {
+                deadline = (Instant::now() + limit).min(start + 3 * limit);
+            }
             let violations = changes.borrow_and_update().violations.clone();
             ensure!(violations.is_empty(), "{violations:#?}\n{}", self.diagnostics());
             ensure!(!self.fleet.operator.has_exited(), "the operator has exited\n{}", self.diagnostics());

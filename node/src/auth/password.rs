@@ -6,6 +6,7 @@
 use std::{
     collections::VecDeque,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 use argon2::{Argon2, PasswordHasher as _, PasswordVerifier as _};
@@ -16,10 +17,12 @@ use tokio::sync::oneshot;
 use super::issued::random_u128;
 use crate::state::{TenantId, accounts::PasswordHash};
 
-/// Maximum number of queued jobs. The last one waits about a second on an idle machine.
+/// Maximum number of queued jobs. The last one waits about a second on an idle machine, or four if all passwords are wrong.
 const MAX_QUEUED: usize = 32;
 /// With this nice value the thread gets about a tenth of a busy core.
 const NICE: i32 = 10;
+/// Pause after a wrong password, about four times as long as a hash. Even at a low priority, continuous hashing delays other threads.
+const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The share of the queue that a job belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,31 +86,32 @@ impl PasswordHasher {
     /// Hashes a password with a random salt.
     pub async fn hash(&self, lane: Lane, password: &Secret) -> Result<PasswordHash, HasherBusy> {
         let (password, salt) = (normalize(password), random_u128().ok_or(HasherBusy)?);
-        let hash = move || Argon2::default().hash_password_with_salt(password.as_bytes(), &salt.to_be_bytes());
-        let hash = self.run(lane, hash).await?.map_err(|_| HasherBusy)?;
-        Ok(PasswordHash(hash.to_string()))
+        self.run(lane, move || hash(&password, salt)).await?.ok_or(HasherBusy)
     }
 
     /// Returns whether the password matches. Without a hash it does not, but takes as long, so that the time reveals no user names.
-    pub async fn verify(&self, lane: Lane, password: &Secret, hash: Option<&PasswordHash>) -> Result<bool, HasherBusy> {
-        let Some(PasswordHash(hash)) = hash.cloned() else {
-            return self.hash(lane, password).await.map(|_| false);
+    pub async fn verify(&self, lane: Lane, password: &Secret, stored: Option<&PasswordHash>) -> Result<bool, HasherBusy> {
+        let (password, stored) = (normalize(password), stored.cloned());
+        let verify = move || match stored {
+            Some(PasswordHash(stored)) => Argon2::default().verify_password(password.as_bytes(), stored.as_str()).ok(),
+            None => std::hint::black_box(hash(&password, 0)).and(None),
         };
-        let password = normalize(password);
-        let verify = move || Argon2::default().verify_password(password.as_bytes(), hash.as_str()).is_ok();
-        self.run(lane, verify).await
+        Ok(self.run(lane, verify).await?.is_some())
     }
 
-    async fn run<T: Send + 'static>(&self, lane: Lane, work: impl FnOnce() -> T + Send + 'static) -> Result<T, HasherBusy> {
+    /// Runs `work` on the thread, which pauses if it returns `None`.
+    async fn run<T: Send + 'static>(&self, lane: Lane, work: impl FnOnce() -> Option<T> + Send + 'static) -> Result<Option<T>, HasherBusy> {
         let (sender, receiver) = oneshot::channel();
-        self.submit(
-            lane,
-            Box::new(move || {
-                if !sender.is_closed() {
-                    let _ = sender.send(work());
-                }
-            }),
-        )?;
+        let job = move || {
+            if sender.is_closed() {
+                return;
+            }
+            let result = work();
+            let pause = if result.is_some() { Duration::ZERO } else { FAILURE_PAUSE };
+            let _ = sender.send(result);
+            std::thread::sleep(pause);
+        };
+        self.submit(lane, Box::new(job))?;
         receiver.await.map_err(|_| HasherBusy)
     }
 
@@ -135,6 +139,11 @@ impl PasswordHasher {
     fn lock(&self) -> MutexGuard<'_, Queue> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn hash(password: &str, salt: u128) -> Option<PasswordHash> {
+    let hash = Argon2::default().hash_password_with_salt(password.as_bytes(), &salt.to_be_bytes());
+    Some(PasswordHash(hash.ok()?.to_string()))
 }
 
 /// Converts to NFC (RFC 8265), because systems differ in how they encode an accented letter.

@@ -8,10 +8,11 @@ mod sessions;
 mod tokens;
 mod users;
 
-use kvfleet_api::record::Ack;
+use std::time::Duration;
+
+use kvfleet_api::{account::Secret, record::Ack};
 use tokio::time::Instant;
 
-pub use self::{tokens::TokenRequest, users::UserChange};
 use super::{
     action::{Action, Keys, Verb},
     admission::Admission,
@@ -27,6 +28,7 @@ use crate::{
     raft::ProposeError,
     state::{
         Command, Level, Refusal, Response, TenantId, View,
+        access::Permissions,
         accounts::{AccountChange, AccountCommand, AccountOutcome, AccountRefusal, Actor, AuditEntry, Proof},
     },
     storage::StoreError,
@@ -53,6 +55,22 @@ pub enum AccountVerb<'a> {
     UpdateUser(&'a str),
     /// Refresh or log out.
     Session,
+}
+
+/// A validated request for a token.
+#[derive(Clone, Debug)]
+pub struct TokenRequest {
+    pub name: String,
+    pub permissions: Permissions,
+    pub ttl: Duration,
+}
+
+/// A validated change of a user.
+#[derive(Clone, Debug)]
+pub struct UserChange {
+    pub password: Option<Secret>,
+    pub current_password: Option<Secret>,
+    pub permissions: Option<Permissions>,
 }
 
 /// An admitted account request.

@@ -4,24 +4,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kvfleet_api::account::Secret;
 
-use super::{AccountCall, failure};
+use super::{AccountCall, TokenRequest, failure};
 use crate::{
     app::service::App,
     auth::{ClaimedTenant, TokenTemplate, Trust, hash_token, random_u128},
     protocol::problem::Failure,
-    state::{
-        access::Permissions,
-        accounts::{AccountChange, CredentialId, Token},
-    },
+    state::accounts::{AccountChange, CredentialId, Token},
 };
-
-/// A validated request for a token.
-#[derive(Clone, Debug)]
-pub struct TokenRequest {
-    pub name: String,
-    pub permissions: Permissions,
-    pub ttl: Duration,
-}
 
 impl App {
     /// Creates a token for the caller's tenant, which is on `shard`.

@@ -4,7 +4,7 @@ use kvfleet_api::{Code, account::Secret};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    AccountCall, failure,
+    AccountCall, UserChange, failure,
     tokens::{new_id, to_ms, wall_clock},
 };
 use crate::{
@@ -21,14 +21,6 @@ use crate::{
         accounts::{AccountChange, AccountOutcome, AccountRefusal, PasswordHash, User},
     },
 };
-
-/// A validated change of a user.
-#[derive(Clone, Debug)]
-pub struct UserChange {
-    pub password: Option<Secret>,
-    pub current_password: Option<Secret>,
-    pub permissions: Option<Permissions>,
-}
 
 impl App {
     /// Creates a user in the caller's tenant.

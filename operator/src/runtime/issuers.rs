@@ -145,7 +145,7 @@ impl IssuerCache {
     }
 
     /// Waits for the first attempt to fetch the keys of Kubernetes, so that the first pods of a new cluster start with them. Returns at
-    /// once after [`STARTUP_WAIT`].
+    /// once from 3 s after the operator has started.
     pub async fn wait_for_kubernetes(&self) {
         let is_pending = |entry: &Entry| entry.fetched == Fetched::default();
         loop {

@@ -112,6 +112,10 @@ async fn grants_wait_for_the_feature_level(run: &TestRun<'_>) -> Result<()> {
     .await?;
 
     edit(run, json!({ "credentials": null })).await?;
+    // A request of the previous generation would still revoke the token once the members accept it.
+    let is_observed = |tenant: &Value| tenant.number("/status/observedGeneration") == tenant.number("/metadata/generation");
+    run.wait_for("the edit is observed", &|state| state.get(TENANT, "acme").is_some_and(is_observed))
+        .await?;
     run.state.send_modify(|state| state.rejects_grants = false);
     run.wait_until(&converged).await?;
     let state = run.state.borrow();

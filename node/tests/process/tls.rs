@@ -200,7 +200,7 @@ async fn required_tls_rejects_plain_requests_and_feeds_on_open_connections() {
 
     set_mode(&cluster, TlsMode::Optional);
     let mut open = Connection::plain(cluster.port(0, 0)).await.unwrap();
-    for (tenant, status) in [("stranger", 403), ("@me", 404), ("acme", 404)] {
+    for (tenant, status) in [("unknown", 403), ("@me", 404), ("acme", 404)] {
         let get = tls_client::request("GET", &format!("/api/v1/tenants/{tenant}/keys/a"), &cluster.acme.token);
         assert_eq!(open.fetch(get, "").await.unwrap().status(), status);
     }

@@ -84,9 +84,9 @@ async fn matching_grants_add_up_and_external_requests_write_no_entry() {
     }
     assert_eq!(applied(), before);
 
-    let stranger = tenant.with_token(issuers.service_account("other"));
+    let ungranted = tenant.with_token(issuers.service_account("other"));
     let refusals = [
-        stranger.get("a/n").await,
+        ungranted.get("a/n").await,
         pod.at_tenant("none").get("a/n").await,
         pod.at_tenant("@me").get("a/n").await,
     ];

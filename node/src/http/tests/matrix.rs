@@ -134,7 +134,7 @@ enum Kind {
     AccessToken,
     RefreshToken,
     /// Has no access to the tenant.
-    Stranger,
+    Unauthorized,
 }
 
 struct Caller {
@@ -242,7 +242,7 @@ async fn set_up(entry: &Client, homes: [(&Client, u32); 2]) -> (TestTenant, Vec<
         ),
         ("OIDC without the group", issuers.oidc(&["group", "group33"])),
     ] {
-        add(name, token, Kind::Stranger, admin);
+        add(name, token, Kind::Unauthorized, admin);
     }
     (tenant, callers)
 }

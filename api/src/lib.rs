@@ -6,6 +6,7 @@
 pub mod access;
 pub mod account;
 pub mod admin;
+pub mod backup;
 pub mod batch;
 pub mod call;
 pub mod error;

@@ -83,6 +83,24 @@ pub mod admin {
     pub const SETTINGS: &str = "/admin/settings";
     /// The access files that the member uses.
     pub const ACCESS: &str = "/admin/access";
+    /// Lists the tenants to copy.
+    pub const COPY_TENANTS: &str = "/admin/copy/tenants";
+    /// Returns a page of a tenant's records and tombstones.
+    pub const COPY_FULL: &str = "/admin/copy/full";
+    /// Returns the keys that changed after a position.
+    pub const COPY_INCREMENT: &str = "/admin/copy/increment";
+    /// Returns the fingerprint of a tenant or a staged transfer.
+    pub const COPY_FINGERPRINT: &str = "/admin/copy/fingerprint";
+    /// Lists the transfers with an id.
+    pub const TRANSFERS_LIST: &str = "/admin/transfers/list";
+    /// Starts a transfer.
+    pub const TRANSFERS_STAGE: &str = "/admin/transfers/stage";
+    /// Adds records to a staged transfer.
+    pub const TRANSFERS_LOAD: &str = "/admin/transfers/load";
+    /// Makes the records of a staged transfer those of its tenant.
+    pub const TRANSFERS_COMMIT: &str = "/admin/transfers/commit";
+    /// Drops staged transfers.
+    pub const TRANSFERS_DROP: &str = "/admin/transfers/drop";
     /// Human-readable statistics.
     pub const STATS: &str = "/admin/stats";
     /// Prometheus metrics.

@@ -17,6 +17,10 @@ pub enum Role {
     Member,
     /// The cluster's operator. May use only the admin port.
     Operator,
+    /// A backup agent. May copy tenants on the admin port.
+    Backup,
+    /// A restore. May copy and load tenants on the admin port.
+    Transfer,
 }
 
 impl Role {
@@ -26,6 +30,8 @@ impl Role {
         let role = match self {
             Role::Member => "member",
             Role::Operator => "operator",
+            Role::Backup => "backup",
+            Role::Transfer => "transfer",
         };
         format!("{SCHEME}{cluster}/{role}")
     }
@@ -56,7 +62,7 @@ pub enum IdentityError {
         count: usize,
     },
     /// The URI is malformed.
-    #[error("the name `{name}` is not of the form kvfleet://<cluster id>/member or kvfleet://<cluster id>/operator")]
+    #[error("the name `{name}` is not of the form kvfleet://<cluster id>/<role>, with the role member, operator, backup or transfer")]
     BadName {
         /// The name.
         name: String,
@@ -112,6 +118,8 @@ impl FromStr for Identity {
         let role = match role {
             "member" => Role::Member,
             "operator" => Role::Operator,
+            "backup" => Role::Backup,
+            "transfer" => Role::Transfer,
             _ => return Err(invalid()),
         };
         Ok(Identity {
@@ -133,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_member_and_operator_uris_parse() {
+    fn only_uris_of_known_roles_parse() {
         let name = "kvfleet://7b0c3f0e-52a5-4d6e-9b1c-0d9a4c2e8f11/member";
         let identity: Identity = name.parse().unwrap();
         assert_eq!(identity.role, Role::Member);

@@ -1,0 +1,132 @@
+//! The status of a `kvbackup` process. It has no access to the Kubernetes API, so the operator polls it.
+
+use serde::{Deserialize, Serialize};
+
+/// The port of the status server in a pod.
+pub const STATUS_PORT: u16 = 8081;
+/// The path that returns the [`AgentStatus`] of `kvbackup run`, or the [`RestoreReport`] of `restore` and `drill`. It never waits for I/O.
+pub const STATUS_PATH: &str = "/status";
+/// The exit code of a failure that running the command again cannot fix. Other failures exit with 1, and usage errors with 2.
+pub const EXIT_REFUSED: u8 = 3;
+/// Maximum number of chain restarts in a status, and of failures in a report.
+pub const MAX_LISTED: usize = 20;
+/// Maximum size of the file that `--report-file` names, which is the limit of a container's termination message.
+pub const MAX_REPORT_BYTES: usize = 4_096;
+
+/// The status of `kvbackup run`. Times are Unix milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct AgentStatus {
+    /// The age of the newest recovery point of the tenant that is furthest behind, at the time of the response. A point stays current while
+    /// its shard confirms that nothing has changed. A tenant without a point counts from the time at which the agent first saw it. Absent
+    /// until the agent has read the repository and the tenants of every shard.
+    pub lag_ms: Option<u64>,
+    /// The name of that tenant.
+    pub slowest_tenant: Option<String>,
+    /// The number of tenants.
+    pub tenants: u64,
+    /// The number of tenants that have no recovery point yet.
+    pub tenants_without_point: u64,
+    /// The error that currently prevents progress.
+    pub problem: Option<Failure>,
+    /// The time of the earliest recovery point in the repository.
+    pub earliest_point_ms: Option<u64>,
+    /// The time at which the newest full copy was completed.
+    pub last_full_ms: Option<u64>,
+    /// The bytes that this process has written to the repository.
+    pub bytes_written: u64,
+    /// The most recent chain restarts, oldest first.
+    pub restarts: Vec<ChainRestart>,
+}
+
+/// A full copy that was needed because the previous chain of increments could not be continued.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ChainRestart {
+    /// The time in Unix milliseconds. It is unique within the process.
+    pub at_ms: u64,
+    /// A sentence that names the tenant or shard, and the cause.
+    pub message: String,
+}
+
+/// The progress or result of `kvbackup restore` or `kvbackup drill`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RestoreReport {
+    /// Whether the command has ended. It has succeeded if `failures` is empty.
+    pub finished: bool,
+    /// The number of tenants to restore.
+    pub total: u64,
+    /// The number of committed tenants, including those of earlier attempts.
+    pub restored: u64,
+    /// The number of loaded records.
+    pub records: u64,
+    /// The number of records that were left out because they had expired.
+    pub expired: u64,
+    /// The time of the oldest recovery point that was used, in Unix milliseconds.
+    pub oldest_point_ms: Option<u64>,
+    /// The duration so far.
+    pub seconds: u64,
+    /// The first failures.
+    pub failures: Vec<Failure>,
+}
+
+/// An error of `kvbackup`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failure {
+    /// The affected tenant, unless the error affects all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+    /// The kind of error.
+    pub reason: FailureReason,
+    /// The cause and the remedy.
+    pub message: String,
+}
+
+/// The kind of a [`Failure`]. The names are those of the condition reasons.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum FailureReason {
+    /// The repository does not respond, or its bucket or directory does not exist.
+    RepositoryUnreachable,
+    /// The repository rejects the credentials, or there are none.
+    AccessDenied,
+    /// No member of a shard serves the request.
+    ClusterUnavailable,
+    /// A shard is below [`LEVEL_BACKUP`](super::LEVEL_BACKUP).
+    LevelTooLow,
+    /// The repository has no backup of the cluster or the tenant.
+    NoBackup,
+    /// The repository has backups of several clusters, and none was chosen.
+    AmbiguousSource,
+    /// There is no recovery point at or shortly before the requested time.
+    PointNotCovered,
+    /// The target tenant has records, and their loss was not acknowledged.
+    TenantNotEmpty,
+    /// The target tenant belongs to another owner than the one in the backup.
+    OtherOwner,
+    /// The tenant that the records should be restored into does not exist.
+    TargetNotFound,
+    /// No identity decrypts the backup.
+    WrongKey,
+    /// An object is missing or corrupt, or the records do not match their fingerprint.
+    Damaged,
+    /// A member or the temporary directory lacks disk space.
+    InsufficientSpace,
+    /// An argument is invalid, or a file that it names cannot be used.
+    InvalidArgument,
+    /// Any other error, including one that a later version defines.
+    #[serde(other)]
+    Internal,
+}
+
+impl FailureReason {
+    /// Whether the same command may succeed later.
+    pub fn is_transient(self) -> bool {
+        use FailureReason::{AccessDenied, ClusterUnavailable, Internal, LevelTooLow, RepositoryUnreachable};
+        matches!(
+            self,
+            RepositoryUnreachable | AccessDenied | ClusterUnavailable | LevelTooLow | Internal
+        )
+    }
+}

@@ -1,0 +1,2 @@
+//! kvbackup.
+fn main() {}

@@ -190,6 +190,16 @@ impl ClusterNames {
         format!("{}-operator-tls", self.cluster)
     }
 
+    /// The Secret with the certificate and key of backup agents. It is created with the cluster's first KvBackup.
+    pub fn backup_tls_secret(&self) -> String {
+        format!("{}-backup-tls", self.cluster)
+    }
+
+    /// The Secret with the certificate and key of restores. It is created with the cluster's first KvRestore.
+    pub fn transfer_tls_secret(&self) -> String {
+        format!("{}-transfer-tls", self.cluster)
+    }
+
     /// The Secret with the key that signs tokens.
     pub fn jwt_secret(&self) -> String {
         format!("{}-jwt", self.cluster)

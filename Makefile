@@ -34,11 +34,11 @@ demo-local: ## run three members without Kubernetes or root: write a key, kill t
 	@dev/preflight rust curl disk=3
 	dev/cargo build --bin kvnode
 	@dev/demo-local
-test: ## run the script, unit, process and client tests; needs no root, Go or cluster
-	@dev/preflight rust python nginx disk=10
-	@dev/steps test-scripts build-tests unit+test-clients
+test: ## run the script, unit, process and client tests; needs no root or cluster
+	@dev/preflight rust python nginx backup disk=10
+	@dev/steps test-scripts backup-tools build-tests unit+test-clients
 test-all: ## run make test and the compatibility, fuzz, simulation, fault, upgrade, integration, image, installation and e2e tests
-	@dev/preflight rust python nginx fuzz faults api cluster disk=25
+	@dev/preflight rust python nginx backup fuzz faults api cluster disk=25
 	@dev/steps cluster-downloads test test-compat-clients test-compat-members fuzz
 	@dev/beside 'dev/steps cluster-programs image-binaries test-simulation' -- dev/steps faults upgrade integration
 	@dev/steps images test-image test-push test-install e2e
@@ -74,11 +74,16 @@ install: ## install the chart on the cluster of $KUBECONFIG, and wait until the 
 uninstall: ## uninstall the chart from the cluster of $KUBECONFIG; CRDs and data are kept
 	@dev/cluster/uninstall
 
-.PHONY: unit t test-scripts fuzz integration smoke e2e
+.PHONY: backup-tools unit t test-scripts fuzz integration smoke e2e
+backup-tools:
+	@dev/preflight backup
+	@for tool in versitygw age age-keygen; do dev/tool $$tool > /dev/null; done
 # Many tests wait for timers, so they get more threads than there are cores. A process test starts up to three members.
 unit t: export RUST_TEST_THREADS ?= 8
-unit: ## run the Rust tests that need only loopback
+unit: backup-tools ## run the Rust tests that need only loopback
 	$(TEST) --quiet --lib --bins
+	@# The backup tests start the kvnode that is beside kvbackup.
+	dev/cargo build --quiet --bin kvnode
 	$(TEST) --quiet $(call select,$(UNIT_PROGRAMS)) -- --test-threads=4
 	$(TEST) --quiet --doc | sed '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
 t: ## run the library tests whose names contain T, for example make t T=log::

@@ -55,6 +55,16 @@ def test_an_nginx_in_the_tool_cache_is_enough(checkout):
     assert preflight(checkout, "nginx", KIND_CACHE=str(checkout / "cache")) == (0, [])
 
 
+def test_the_backup_tests_need_go_only_to_build_their_tools(checkout):
+    def missing():
+        return [error.split()[1] for error in preflight(checkout, "backup", KIND_CACHE=str(checkout / "cache"))[1]]
+
+    assert missing() == ["zstd", "jq", "flock", "go"]
+    (checkout / "cache/backup").mkdir(parents=True)
+    (checkout / "cache/backup/versitygw").symlink_to(shutil.which("true"))
+    assert missing() == ["zstd", "jq", "flock"]
+
+
 def test_a_disk_that_is_too_full_is_named(checkout):
     status, errors = preflight(checkout, "disk=1000000000")
     assert status == 1

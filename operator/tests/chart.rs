@@ -234,6 +234,10 @@ fn every_write_permission_is_covered_by_a_policy() -> Result<()> {
         "kvclusters/finalizers",
         "tenants/status",
         "tenants/finalizers",
+        "kvbackups/status",
+        "kvbackups/finalizers",
+        "kvrestores/status",
+        "kvrestores/finalizers",
         "leases",
         "events",
     ];

@@ -32,6 +32,14 @@ spec:
           app.kubernetes.io/name: kvnode
     ports:
     - port: 9443
+  # The status of backup agents, restores and drills.
+  - to:
+    - namespaceSelector: {}
+      podSelector:
+        matchLabels:
+          app.kubernetes.io/name: kvbackup
+    ports:
+    - port: 8081
   {{- $ports := list }}
   {{- range .Values.oidc.allowedHosts }}
   {{- $ports = append $ports (regexFind ":[0-9]+$" . | trimPrefix ":" | default "443") }}

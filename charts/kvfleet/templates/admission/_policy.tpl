@@ -67,5 +67,5 @@ matchExpressions:
 {{- define "kvfleet.createsNothingRestored" -}}
 - expression: >-
     request.operation != 'CREATE' || {{ include "kvfleet.restoreLabels" . }}.all(key, !object.metadata.?labels[?key].hasValue())
-  message: the operator of kvfleet may create no RoleBinding or StatefulSet with the label kvfleet.dev/admitted or velero.io/restore-name
+  message: the operator of kvfleet may create no RoleBinding or workload with the label kvfleet.dev/admitted or velero.io/restore-name
 {{- end }}

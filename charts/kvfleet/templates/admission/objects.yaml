@@ -1,17 +1,19 @@
 {{- if .Values.admissionPolicies.enabled }}
 {{- /*
 RBAC grants the operator whole kinds in every watched namespace. These policies restrict it to its own objects, and those objects to what
-members need, so that a stolen token gives control of no other workload or object.
+members and backups need, so that a stolen token gives control of no other workload or object.
 */}}
-{{- $kinds := dict "" (list "services" "configmaps" "serviceaccounts" "secrets") "apps" (list "statefulsets") "policy" (list "poddisruptionbudgets") }}
+{{- $kinds := dict "" (list "services" "configmaps" "serviceaccounts" "secrets") "policy" (list "poddisruptionbudgets") }}
+{{- $kinds = merge $kinds (dict "apps" (list "statefulsets" "deployments") "batch" (list "jobs")) }}
 {{- $kinds = merge $kinds (dict "networking.k8s.io" (list "networkpolicies") "monitoring.coreos.com" (list "podmonitors")) }}
 {{ include "kvfleet.bound" (dict "root" . "name" "objects" "resources" $kinds) }}
   variables:
   - name: written
     expression: "request.operation == 'DELETE' ? '' : request.resource.resource"
-  - name: clusters
+  - name: ownerKinds
     expression: >-
-      object.metadata.?ownerReferences.orValue([]).filter(owner, owner.kind == 'KvCluster' && owner.apiVersion.startsWith('kvfleet.dev/'))
+      variables.written in ['deployments', 'jobs'] ? ['KvBackup', 'KvRestore'] :
+      variables.written == 'networkpolicies' ? ['KvCluster', 'KvBackup', 'KvRestore'] : ['KvCluster']
   validations:
   # Either the label or the owner suffices, so that the operator can restore the other after a manual edit.
   - expression: >-
@@ -20,8 +22,10 @@ members need, so that a stolen token gives control of no other workload or objec
     message: the operator of kvfleet may change and delete no object but its own
   - expression: variables.written == '' || object.metadata.?labels[?'app.kubernetes.io/managed-by'].orValue('') == 'kvfleet-operator'
     message: "the operator of kvfleet may write no object without the label app.kubernetes.io/managed-by: kvfleet-operator"
-  - expression: variables.written in ['', 'secrets'] || size(variables.clusters) > 0
-    message: the operator of kvfleet may write no object that does not go with a KvCluster
+  - expression: >-
+      variables.written in ['', 'secrets']
+      || object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in variables.ownerKinds && owner.apiVersion.startsWith('kvfleet.dev/'))
+    message: the operator of kvfleet may write no object that is not owned by its KvCluster, KvBackup or KvRestore
   # Secrets of other types can receive a service account token or let nodes join.
   - expression: variables.written != 'secrets' || dyn(object).type == 'Opaque'
     message: the operator of kvfleet may write no Secret of another type than Opaque
@@ -32,8 +36,8 @@ members need, so that a stolen token gives control of no other workload or objec
       !(variables.written in ['services', 'networkpolicies', 'poddisruptionbudgets', 'podmonitors']) || (
       variables.written == 'services' ? dyn(object).spec.?selector :
       variables.written == 'networkpolicies' ? dyn(object).spec.?podSelector.?matchLabels : dyn(object).spec.?selector.?matchLabels
-      )[?'app.kubernetes.io/name'].orValue('') == 'kvnode'
-    message: the operator of kvfleet may write no object that selects other pods than members
+      )[?'app.kubernetes.io/name'].orValue('') in (variables.written == 'networkpolicies' ? ['kvnode', 'kvbackup'] : ['kvnode'])
+    message: the operator of kvfleet may write no object that selects other pods than its own
   # With externalIPs, a Service can intercept traffic to any address.
   - expression: >-
       variables.written != 'services' || (dyn(object).spec.type != 'ExternalName' && (!has(dyn(object).spec.externalIPs)

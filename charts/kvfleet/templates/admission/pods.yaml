@@ -27,35 +27,47 @@
   - expression: request.name.matches('-s[0-9]+-[0-9]$')
     message: the operator of kvfleet may evict no pod but members
 
-{{- /* Restricts the pod templates of the operator's StatefulSets. */}}
-{{ include "kvfleet.bound" (dict "root" . "name" "templates" "resources" (dict "apps" (list "statefulsets"))) }}
+{{- /* Restricts the pod templates of the operator's workloads: StatefulSets for members, Deployments and Jobs for kvbackup. */}}
+{{- $workloads := dict "apps" (list "statefulsets" "deployments") "batch" (list "jobs") }}
+{{ include "kvfleet.bound" (dict "root" . "name" "templates" "resources" $workloads) }}
   - name: written
     expression: request.operation != 'DELETE'
   variables:
   - name: pod
     expression: object.spec.template.spec
+  - name: containers
+    expression: variables.pod.containers + variables.pod.?initContainers.orValue([])
+  - name: members
+    expression: request.resource.resource == 'statefulsets'
   validations:
   - expression: >-
       !variables.pod.?hostNetwork.orValue(false) && !variables.pod.?hostPID.orValue(false) && !variables.pod.?hostIPC.orValue(false)
-      && variables.pod.containers.all(container, container.?ports.orValue([]).all(port, !has(port.hostPort)))
+      && variables.containers.all(container, container.?ports.orValue([]).all(port, !has(port.hostPort)))
     message: the operator of kvfleet may start no pod with a part of its node
   # A projected volume could contain a token.
   - expression: >-
       !variables.pod.?automountServiceAccountToken.orValue(true)
-      && variables.pod.?volumes.orValue([]).all(volume, has(volume.configMap) || has(volume.secret) || has(volume.emptyDir))
-      && object.spec.?volumeClaimTemplates.orValue([]).all(claim, claim.metadata.name == 'data' && object.metadata.name.matches('-s[0-9]+$')
+      && variables.pod.?volumes.orValue([]).all(volume, has(volume.configMap) || has(volume.secret) || has(volume.emptyDir)
+      || (!variables.members && has(volume.persistentVolumeClaim)))
+      && dyn(object).spec.?volumeClaimTemplates.orValue([]).all(claim, claim.metadata.name == 'data' && object.metadata.name.matches('-s[0-9]+$')
       && !has(claim.spec.volumeName) && !has(claim.spec.dataSource) && !has(claim.spec.dataSourceRef))
-    message: the operator of kvfleet may start no pod with the token of an account, or with a volume that is not a member's
+    message: the operator of kvfleet may start no pod with the token of an account, or with a kind of volume that it does not need
   - expression: >-
-      !has(variables.pod.initContainers) && variables.pod.?securityContext.?runAsNonRoot.orValue(false)
-      && variables.pod.containers.all(container, !container.?securityContext.?allowPrivilegeEscalation.orValue(true)
+      (request.resource.resource == 'jobs' || !has(variables.pod.initContainers)) && variables.pod.?securityContext.?runAsNonRoot.orValue(false)
+      && variables.containers.all(container, !container.?securityContext.?allowPrivilegeEscalation.orValue(true)
       && container.?securityContext.?runAsNonRoot.orValue(true) && size(container.?securityContext.?capabilities.?add.orValue([])) == 0)
     message: the operator of kvfleet may start no pod as root or with a privilege
+  # With another selector, a workload could adopt foreign pods or ReplicaSets, and delete them.
+  - expression: >-
+      variables.members || (object.spec.template.metadata.?labels[?'app.kubernetes.io/name'].orValue('') == 'kvbackup'
+      && (request.resource.resource == 'jobs' ? !dyn(object).spec.?manualSelector.orValue(false)
+      : object.spec.selector.?matchLabels[?'app.kubernetes.io/name'].orValue('') == 'kvbackup'))
+    message: the operator of kvfleet may write no Deployment or Job for other pods than those of kvbackup
   {{- include "kvfleet.createsNothingRestored" . | nindent 2 }}
 
 {{- /*
-A StatefulSet with the operator's label requires a KvCluster in its namespace. Matches by label, not by account: the API server resolves the
-parameter before it evaluates conditions, and would reject everyone's StatefulSets. Only creation is matched, so that a namespace can be deleted.
+A workload with the operator's label requires a KvCluster in its namespace. Matches by label, not by account: the API server resolves the
+parameter before it evaluates conditions, and would reject everyone's workloads. Only creation is matched, so that a namespace can be deleted.
 */}}
 {{ include "kvfleet.policy" (dict "root" $ "name" "statefulsets" "notFound" "Deny") }}
   failurePolicy: Fail
@@ -68,11 +80,13 @@ parameter before it evaluates conditions, and would reject everyone's StatefulSe
         app.kubernetes.io/managed-by: kvfleet-operator
       {{- include "kvfleet.notRestored" . | nindent 6 }}
     resourceRules:
-    - apiGroups: [apps]
+    {{- range $group, $resources := $workloads }}
+    - apiGroups: [{{ $group }}]
       apiVersions: ["*"]
       operations: [CREATE]
-      resources: [statefulsets]
+      resources: {{ toJson $resources }}
+    {{- end }}
   validations:
   - expression: params.metadata.namespace == object.metadata.namespace
-    message: "a StatefulSet with the label app.kubernetes.io/managed-by: kvfleet-operator belongs only in a namespace that holds a KvCluster"
+    message: "a workload with the label app.kubernetes.io/managed-by: kvfleet-operator belongs only in a namespace that holds a KvCluster"
 {{- end }}

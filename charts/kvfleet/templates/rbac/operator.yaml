@@ -4,18 +4,18 @@ to the operator's own objects.
 */}}
 {{- define "kvfleet.rules" -}}
 - apiGroups: [kvfleet.dev]
-  resources: [kvclusters]
+  resources: [kvclusters, kvbackups, kvrestores]
   verbs: [get, list, watch]
 # Patch adds the finalizer to a Tenant with `deletionPolicy: Delete`.
 - apiGroups: [kvfleet.dev]
   resources: [tenants]
   verbs: [get, list, watch, patch]
 - apiGroups: [kvfleet.dev]
-  resources: [kvclusters/status, tenants/status]
+  resources: [kvclusters/status, tenants/status, kvbackups/status, kvrestores/status]
   verbs: [patch]
 # Required to set blockOwnerDeletion in owner references.
 - apiGroups: [kvfleet.dev]
-  resources: [kvclusters/finalizers, tenants/finalizers]
+  resources: [kvclusters/finalizers, tenants/finalizers, kvbackups/finalizers, kvrestores/finalizers]
   verbs: [update]
 - apiGroups: [""]
   resources: [services]
@@ -27,6 +27,13 @@ to the operator's own objects.
 # When volumes grow, the StatefulSet is recreated without deleting its pods, because its claim template is immutable.
 - apiGroups: [apps]
   resources: [statefulsets]
+  verbs: [get, list, watch, create, patch, delete]
+# The agent of a KvBackup, and the Jobs of restores and drills.
+- apiGroups: [apps]
+  resources: [deployments]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [batch]
+  resources: [jobs]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]

@@ -8,6 +8,7 @@
 mod auth;
 mod image;
 mod inherited;
+mod initial_restore;
 mod monitoring;
 mod network_policy;
 mod otlp;
@@ -32,6 +33,7 @@ use serde::{Deserialize, Serialize};
 pub use auth::{Auth, AuthStatus, IssuerStatus, KUBERNETES_ISSUER, OidcIssuer};
 pub use image::{Image, PullPolicy, PullSecret};
 pub use inherited::InheritedMetadata;
+pub use initial_restore::InitialRestoreStatus;
 pub use monitoring::Monitoring;
 pub use network_policy::NetworkPolicy;
 pub use otlp::Otlp;
@@ -293,6 +295,16 @@ pub struct KvClusterSpec {
     /// shows the result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<Rebuild>,
+
+    /// A KvRestore in this namespace that fills a new cluster. Tenants and backups wait until it has completed. Default: none.
+    ///
+    /// It applies only if it is set when the cluster is first formed, so it may stay in the manifest. Removing it ends the wait.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), extend("x-kubernetes-validations" = rules::rule(
+        "self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')",
+        "initialRestore must be the name of a KvRestore in this namespace: lower-case letters, digits and `-`",
+    )))]
+    pub initial_restore: Option<String>,
 
     /// While true, this KvCluster, its volume claims and its namespace cannot be deleted. Default false.
     #[serde(default)]

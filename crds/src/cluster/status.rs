@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rollout::{Rollout, WindowStatus};
-use super::{auth::AuthStatus, rebuild::RebuildStatus, tls::TlsStatus, trust::TrustStatus};
+use super::{auth::AuthStatus, initial_restore::InitialRestoreStatus, rebuild::RebuildStatus, tls::TlsStatus, trust::TrustStatus};
 use crate::quantity::Quantity;
 
 /// The observed state of the cluster. It holds no values that change with traffic.
@@ -69,6 +69,11 @@ pub struct KvClusterStatus {
     /// Whether `maintenance.window` is open, and when it opens next. Absent without that field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub maintenance_window: Option<WindowStatus>,
+
+    /// The KvRestore that Tenants and backups wait for. Absent unless they wait for `spec.initialRestore`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "InitialRestoreStatus")]
+    pub initial_restore: Option<InitialRestoreStatus>,
 
     /// The shards, by index.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -99,6 +99,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
         volume_size: Volumes::of(observed).smallest().map(Into::into),
         auth: outcome.auth.as_ref().map(|auth| &auth.status).or(previous.auth.as_ref()).cloned(),
         maintenance_window: window::status(&cluster.spec, observed.now),
+        initial_restore: previous.initial_restore.clone(),
         shards: vec![ShardStatus {
             index: observed.shard,
             // `merge` fills in both.

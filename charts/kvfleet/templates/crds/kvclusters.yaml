@@ -885,6 +885,16 @@ spec:
                     - message: 'inheritedMetadata.labels may not set kvfleet.dev/ labels, StatefulSet labels, or app.kubernetes.io/name, instance and managed-by: selectors depend on them, so choose other keys'
                       rule: self.all(key, !key.startsWith('kvfleet.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by', 'controller-revision-hash', 'statefulset.kubernetes.io/pod-name', 'apps.kubernetes.io/pod-index']))
                 type: object
+              initialRestore:
+                description: |-
+                  A KvRestore in this namespace that fills a new cluster. Tenants and backups wait until it has completed. Default: none.
+
+                  It applies only if it is set when the cluster is first formed, so it may stay in the manifest. Removing it ends the wait.
+                maxLength: 253
+                type: string
+                x-kubernetes-validations:
+                - message: 'initialRestore must be the name of a KvRestore in this namespace: lower-case letters, digits and `-`'
+                  rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
               limits:
                 default:
                   longPoll: 30s
@@ -2476,6 +2486,19 @@ spec:
               endpoint:
                 description: The address of the data port inside the Kubernetes cluster.
                 type: string
+              initialRestore:
+                description: The KvRestore that Tenants and backups wait for. Absent unless they wait for `spec.initialRestore`.
+                properties:
+                  message:
+                    description: The reason for the wait, and its remedy.
+                    type: string
+                  name:
+                    description: The name of the KvRestore.
+                    type: string
+                required:
+                - message
+                - name
+                type: object
               maintenanceWindow:
                 description: Whether `maintenance.window` is open, and when it opens next. Absent without that field.
                 properties:

@@ -43,6 +43,7 @@ mod tenants;
 #[cfg(test)]
 mod tests;
 mod tombstone;
+pub mod transfers;
 mod usage;
 mod view;
 mod write;
@@ -72,7 +73,7 @@ pub use refusal::Refusal;
 pub use request_id::RequestId;
 pub use response::{OpOutcome, Response, WritePart};
 pub(crate) use tenants::commands::first_level_limits;
-pub use tenants::{Tenant, TenantId};
+pub use tenants::{Restored, Tenant, TenantId};
 pub(crate) use usage::encode_usage;
 pub use view::{
     View,

@@ -20,6 +20,7 @@
 //!           'g' tenant:u32                             raw: reap cursor of a deleted tenant. A key of keyspace records that no row
 //!                                                      precedes, or tenant, 0xff and a request id once only requests remain
 //!           'r' tenant:u32 revision:u64                pending range delete
+//!           's' tenant:u32                             staged transfer
 //! usage     tenant:u32                                 bytes and rows, including expired records that have not been swept
 //! records   tenant:u32 key:UTF-8                       record header: everything except a value above 1 KiB
 //! ttl       expires_ms:u64 tenant:u32 key:UTF-8        revision of the record
@@ -67,6 +68,7 @@ pub const DIGEST: &[u8] = b"digest";
 const TENANT_CONFIG: u8 = b'c';
 const TENANT_TOMBSTONE: u8 = b'g';
 const RANGE_DELETE: u8 = b'r';
+const STAGED_TRANSFER: u8 = b's';
 
 /// `tenants`: a tenant's configuration.
 pub fn tenant_config(tenant: TenantId) -> Vec<u8> {
@@ -83,6 +85,11 @@ pub fn range_delete(tenant: TenantId, revision: u64) -> Vec<u8> {
     [tagged(RANGE_DELETE, tenant).as_slice(), &revision.to_be_bytes()].concat()
 }
 
+/// `tenants`: a staged transfer.
+pub fn staged_transfer(storage_id: TenantId) -> Vec<u8> {
+    tagged(STAGED_TRANSFER, storage_id)
+}
+
 pub(super) fn tagged(tag: u8, tenant: TenantId) -> Vec<u8> {
     [&[tag], tenant.0.to_be_bytes().as_slice()].concat()
 }
@@ -94,6 +101,7 @@ pub enum TenantRow {
     /// A deleted tenant.
     Tombstone(TenantId),
     Range(TenantId),
+    Staged(TenantId),
 }
 
 /// Converts a parse failure into a corruption error.
@@ -110,6 +118,7 @@ pub fn parse_tenant(key: &[u8]) -> Result<TenantRow, StoreError> {
     let row = match key.split_first() {
         Some((&TENANT_CONFIG, id)) => tenant_id(id).map(TenantRow::Config),
         Some((&TENANT_TOMBSTONE, id)) => tenant_id(id).map(TenantRow::Tombstone),
+        Some((&STAGED_TRANSFER, id)) => tenant_id(id).map(TenantRow::Staged),
         Some((&RANGE_DELETE, rest)) => {
             let (id, _revision) = rest.split_at_checked(4).filter(|(_, revision)| revision.len() == 8).unzip();
             id.and_then(tenant_id).map(TenantRow::Range)

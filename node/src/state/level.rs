@@ -30,8 +30,10 @@ impl Level {
     pub const SHARDS: Level = Level(kvfleet_api::admin::LEVEL_SHARDS);
     /// Grants, tokens, users and the audit trail.
     pub const ACCESS: Level = Level(kvfleet_api::access::LEVEL_ACCESS);
+    /// Copies and transfers of tenants, for backups and restores.
+    pub const BACKUP: Level = Level(kvfleet_api::backup::LEVEL_BACKUP);
     /// The highest level that this binary supports.
-    pub const NEWEST: Level = Level::ACCESS;
+    pub const NEWEST: Level = Level::BACKUP;
 
     pub fn next(self) -> Level {
         Level(self.0.saturating_add(1))

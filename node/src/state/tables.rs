@@ -11,6 +11,7 @@ use super::{
     accounts::table::AccountTable,
     change::ChangeCounts,
     checkpoint::{CHECKPOINT_INTERVAL, Checkpoint, Checkpoints},
+    codec::fields,
     digest::Digest,
     keys::{self, TenantRow},
     level::Level,
@@ -18,6 +19,7 @@ use super::{
     ranges::{RangeDelete, RangeDeletes},
     tenants::{Tenant, TenantId, Tenants},
     tombstone,
+    transfers::table::Transfers,
     usage::{QuotaUsage, Usage, UsageTable},
 };
 use crate::storage::{Direction, KeyRange, Keyspace, Reader, StoreError};
@@ -43,6 +45,7 @@ pub(super) struct Tables {
     pub(super) tenants: Arc<Tenants>,
     /// Pending range deletes.
     pub(super) ranges: Arc<RangeDeletes>,
+    pub(super) transfers: Transfers,
     pub(super) usage: UsageTable,
     pub(super) accounts: AccountTable,
     /// No row of keyspace `ttl` precedes this key.
@@ -88,6 +91,7 @@ impl Tables {
             })),
             tenants: Arc::default(),
             ranges: Arc::default(),
+            transfers: Transfers::default(),
             usage: UsageTable::default(),
             accounts: AccountTable::load(reader)?,
             ttl_cursor: reader.get(Keyspace::Meta, keys::TTL_CURSOR)?.unwrap_or_default().to_vec(),
@@ -160,6 +164,11 @@ impl Tables {
                     tenants.insert(Tenant::decode(id, &value).map_err(|error| StoreError::damaged(Keyspace::Tenants, error))?)
                 }
                 TenantRow::Tombstone(id) => tenants.set_tombstone(id, Some(value.to_vec())),
+                TenantRow::Staged(id) => {
+                    let staged =
+                        fields::decode("a staged transfer", &value).map_err(|error| StoreError::damaged(Keyspace::Tenants, error))?;
+                    Arc::make_mut(&mut self.transfers.staged).insert(id, staged);
+                }
                 TenantRow::Range(id) => ranges.insert(
                     id,
                     RangeDelete::decode(&value).map_err(|error| StoreError::damaged(Keyspace::Tenants, error))?,

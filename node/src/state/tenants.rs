@@ -18,7 +18,7 @@ use super::codec::{
     numbered::message,
 };
 
-/// A tenant id. The state machine allocates ids and never reuses them.
+/// A storage id or a permanent id of a tenant. The state machine allocates both from one counter and never reuses them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TenantId(pub u32);
 
@@ -35,6 +35,8 @@ impl Field for TenantId {
 /// A tenant. It is replaced as a whole when its configuration changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tenant {
+    /// The storage id, under which the records, their usage and their history are stored. A restore changes it; see
+    /// [`Tenant::permanent_id`].
     pub id: TenantId,
     /// The name used in URLs.
     pub name: String,
@@ -45,7 +47,22 @@ pub struct Tenant {
     /// The time of the entry that introduced the current credential generation, in Unix seconds.
     pub credential_issued_at: u64,
     pub access: TenantAccess,
+    /// The last restore, if any.
+    pub restored: Option<Restored>,
 }
+
+/// The effects of a restore on a tenant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Restored {
+    /// See [`Tenant::permanent_id`].
+    pub permanent_id: TenantId,
+    /// The revision of the commit. The tenant's history starts after it.
+    pub revision: u64,
+    /// Whether the restore created the tenant and no Tenant object has adopted it yet.
+    pub awaits_owner: bool,
+}
+
+message!(Restored { 1 = permanent_id, 2 = revision, 3 = awaits_owner });
 
 message!(Tenant {
     1 = id,
@@ -55,13 +72,19 @@ message!(Tenant {
     5 = revision,
     6 = credential_issued_at,
     7 = access or TenantAccess::default(),
+    8 = restored,
 });
 
 impl Tenant {
+    /// Returns the id that tokens name and under which accounts are stored. It equals the storage id until the first restore.
+    pub fn permanent_id(&self) -> TenantId {
+        self.restored.map_or(self.id, |restored| restored.permanent_id)
+    }
+
     pub(super) fn status(&self, usage: Used) -> TenantStatus {
         TenantStatus {
             name: self.name.clone(),
-            id: self.id.0,
+            id: self.permanent_id().0,
             state: self.state,
             revision: self.revision,
             config: self.config.clone(),

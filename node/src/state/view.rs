@@ -147,6 +147,16 @@ impl View {
         self.tables.tenants.by_name(name).cloned()
     }
 
+    /// Looks up a tenant by storage id, including released tenants. No I/O.
+    pub fn tenant_by_id(&self, id: TenantId) -> Option<Arc<Tenant>> {
+        self.tables.tenants.by_id(id).cloned()
+    }
+
+    /// Whether `id` is the storage id of a staged transfer. No I/O.
+    pub fn is_staged(&self, id: TenantId) -> bool {
+        self.tables.transfers.staged.contains_key(&id)
+    }
+
     /// Returns a tenant's limits, or `None` if it does not exist. No I/O.
     pub fn limits(&self, tenant: TenantId) -> Option<&TenantLimits> {
         self.tables.tenants.by_id(tenant).map(|tenant| &tenant.config.limits)

@@ -82,6 +82,7 @@ pub(crate) fn put(
         revision,
         credential_issued_at,
         access,
+        restored: stored.as_ref().and_then(|stored| stored.restored),
     };
     batch.put_tenant(tenant.clone());
     accounts::commands::tenant_stored(batch, stored.as_deref(), &tenant)?;

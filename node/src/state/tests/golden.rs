@@ -238,6 +238,7 @@ fn row_encoding_is_stable() {
         revision: 8,
         credential_issued_at: 7,
         access: Default::default(),
+        restored: None,
     };
     let usage = Usage {
         bytes: 300,

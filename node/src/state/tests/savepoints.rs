@@ -74,6 +74,7 @@ fn step(batch: &mut Batch, number: u64) {
                 revision,
                 credential_issued_at: number,
                 access: Default::default(),
+                restored: None,
             });
         }
         13 => {

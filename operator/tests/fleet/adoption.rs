@@ -1,5 +1,5 @@
 //! Tests that orphaned and restored objects are adopted, and that the data, the Raft group and the tokens survive
-//! (docs/operations/restore.md).
+//! (docs/operations/adoption.md).
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join;

@@ -1,0 +1,224 @@
+//! The chains of one tenant in one timeline.
+//!
+//! A chain is a full copy and increments that cover every position from its first page to a recovery point. Each entry is the state of
+//! its key in some view, so increments may overlap: applied in order, the last entry of a key is one that was read after the key's last
+//! change. Nothing in a chain was read after its point.
+
+use kvfleet_api::backup::Position;
+
+use super::index::{Increment, TenantIndex, TimelineIndex};
+use crate::{
+    clock,
+    error::{Error, Reason, Result},
+    repository::names::{FullFile, FullId, Moment, Object, TenantKey, Timeline},
+};
+
+/// Everything that a recovery point of a tenant needs.
+#[derive(Clone, Debug)]
+pub struct Chain<'a> {
+    pub index: &'a TimelineIndex,
+    pub tenant: &'a TenantKey,
+    pub full: FullId,
+    /// The moment of the full copy's last page.
+    pub completed: Moment,
+    /// The size of the full copy in the repository.
+    pub full_bytes: u64,
+    /// In the order in which they apply. The last one is `point`.
+    pub increments: Vec<&'a Increment>,
+    pub point: &'a Increment,
+}
+
+impl Chain<'_> {
+    pub fn timeline(&self) -> &Timeline {
+        &self.index.timeline
+    }
+
+    /// Returns the time of the recovery point, in Unix milliseconds.
+    pub fn point_ms(&self) -> u64 {
+        self.point.id.read_at_ms
+    }
+
+    pub fn manifest_name(&self) -> String {
+        self.name(FullFile::Manifest(self.completed))
+    }
+
+    /// Returns the name of the marker that records a passed drill.
+    pub fn verified_name(&self) -> String {
+        self.name(FullFile::Verified(self.point.moment()))
+    }
+
+    fn name(&self, file: FullFile) -> String {
+        self.timeline().name(&Object::Full(self.tenant.clone(), self.full, file))
+    }
+}
+
+/// The extent to which increments continue a full copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Coverage {
+    pub full: FullId,
+    pub completed: Moment,
+    /// The tenant's changes are stored without a gap from the full copy up to this position.
+    pub reach: Position,
+    /// The first and the last recovery point.
+    pub points: Option<(Moment, Moment)>,
+}
+
+/// A tenant of a timeline, with the increments that cover it.
+pub struct TenantHistory<'a> {
+    index: &'a TimelineIndex,
+    key: &'a TenantKey,
+    tenant: &'a TenantIndex,
+    /// Ordered by `from`.
+    increments: Vec<&'a Increment>,
+}
+
+impl TimelineIndex {
+    /// Takes time in proportion to the number of increments.
+    pub fn history(&self, key: &TenantKey) -> Option<TenantHistory<'_>> {
+        let (key, tenant) = self.tenants.get_key_value(key)?;
+        let start = tenant.fulls.keys().next().map(|full| full.from);
+        let covers = |increment: &&Increment| {
+            start.is_some_and(|start| increment.id.to >= start)
+                && !increment.omitted.contains(&key.id)
+                && tenant
+                    .end
+                    .is_none_or(|(_, end)| increment.is_own || increment.view() <= end.position)
+        };
+        let mut increments: Vec<_> = self.increments.iter().chain(&tenant.increments).filter(covers).collect();
+        increments.sort_by_key(|increment| increment.id);
+        Some(TenantHistory {
+            index: self,
+            key,
+            tenant,
+            increments,
+        })
+    }
+
+    pub fn histories(&self) -> impl Iterator<Item = TenantHistory<'_>> {
+        self.tenants.keys().filter_map(|key| self.history(key))
+    }
+}
+
+/// Whether `increment` is a recovery point for a full copy whose last page was read at `completed`.
+fn completes(increment: &Increment, completed: Moment) -> bool {
+    increment.is_point() && increment.id.to >= completed.position && increment.id.read_at_ms >= completed.time_ms
+}
+
+impl<'a> TenantHistory<'a> {
+    pub fn key(&self) -> &'a TenantKey {
+        self.key
+    }
+
+    pub fn tenant(&self) -> &'a TenantIndex {
+        self.tenant
+    }
+
+    /// Iterates over the complete full copies, oldest first.
+    fn fulls(&self) -> impl DoubleEndedIterator<Item = (FullId, Moment)> + 'a {
+        self.tenant.fulls.iter().filter_map(|(id, full)| Some((*id, full.completed?)))
+    }
+
+    /// Returns the coverage of each complete full copy, oldest first.
+    pub fn coverages(&self) -> Vec<Coverage> {
+        self.fulls().map(|(full, completed)| self.coverage(full, completed)).collect()
+    }
+
+    pub fn coverage(&self, full: FullId, completed: Moment) -> Coverage {
+        let (mut reach, mut points) = (full.from, None::<(Moment, Moment)>);
+        for increment in &self.increments {
+            if increment.id.from > reach {
+                break;
+            }
+            reach = reach.max(increment.id.to);
+            if completes(increment, completed) {
+                let point = increment.moment();
+                points = Some(points.map_or((point, point), |(first, last)| (first.min(point), last.max(point))));
+            }
+        }
+        Coverage {
+            full,
+            completed,
+            reach,
+            points,
+        }
+    }
+
+    /// Returns the increments that claim to be recovery points of the tenant, newest first. [`Self::chain`] may still find a gap.
+    pub fn points(&self) -> Vec<&'a Increment> {
+        let mut points = self.increments.clone();
+        points.retain(|increment| self.fulls().any(|(_, completed)| completes(increment, completed)));
+        points.sort_by_key(|point| std::cmp::Reverse((point.id.read_at_ms, point.id.to)));
+        points
+    }
+
+    /// Returns the chain from the newest usable full copy to `point`.
+    ///
+    /// Returns `None` if an increment on the way omitted the tenant, and none of its own makes up for it.
+    ///
+    /// # Errors
+    /// [`Reason::Damaged`] if an increment is missing.
+    pub fn chain(&self, point: &'a Increment) -> Result<Option<Chain<'a>>> {
+        let Some((full, completed)) = self.fulls().rfind(|(_, completed)| completes(point, *completed)) else {
+            return Ok(None);
+        };
+        let usable = |increment: &&&Increment| increment.view() <= point.id.to && increment.id.to > full.from;
+        let mut candidates = self.increments.iter().filter(usable).peekable();
+        let (mut increments, mut reach) = (Vec::new(), full.from);
+        while reach < point.id.from {
+            let starting = std::iter::from_fn(|| candidates.next_if(|increment| increment.id.from <= reach));
+            match starting
+                .max_by_key(|increment| increment.id.to)
+                .filter(|furthest| furthest.id.to > reach)
+            {
+                Some(furthest) => {
+                    increments.push(*furthest);
+                    reach = furthest.id.to;
+                }
+                None => return self.explain_gap(reach).map(|()| None),
+            }
+        }
+        increments.push(point);
+        Ok(Some(Chain {
+            index: self.index,
+            tenant: self.key,
+            full,
+            completed,
+            full_bytes: self.tenant.fulls.get(&full).map_or(0, |full| full.bytes),
+            increments,
+            point,
+        }))
+    }
+
+    /// The shard's increments have no gap, so one of them must span `position`, even if it does not serve this tenant.
+    fn explain_gap(&self, position: Position) -> Result<()> {
+        let spans = |increment: &Increment| increment.id.from <= position && position < increment.id.to;
+        if self.index.increments.iter().any(spans) {
+            return Ok(());
+        }
+        let (revision, time) = (position.revision, clock::format(position.time_ms));
+        let message = format!(
+            "the increment that follows revision {revision} ({time}) is missing from {}/changes, or was pruned; recover it from a copy of \
+             the repository, or choose another time",
+            self.index.timeline
+        );
+        Err(Error::new(Reason::Damaged, message))
+    }
+
+    /// Returns the chain of the newest recovery point that satisfies `filter`.
+    pub fn newest_chain(&self, filter: impl Fn(&Increment) -> bool) -> Result<Option<Chain<'a>>> {
+        let coverages = self.coverages();
+        let mut has_explained_gap = false;
+        for point in self.points().into_iter().filter(|point| filter(point)) {
+            // Skips the points beyond a gap without building a chain for each.
+            let coverage = coverages.iter().rfind(|coverage| completes(point, coverage.completed));
+            if has_explained_gap && coverage.is_none_or(|coverage| point.id.from > coverage.reach) {
+                continue;
+            }
+            match self.chain(point)? {
+                Some(chain) => return Ok(Some(chain)),
+                None => has_explained_gap = true,
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,134 @@
+//! Chooses a tenant's recovery point among all shards and timelines of a cluster.
+
+use std::collections::BTreeSet;
+
+use super::{
+    chain::{Chain, TenantHistory},
+    index::TimelineIndex,
+};
+use crate::{
+    clock,
+    error::{Error, Reason, Result},
+    repository::{
+        Repository,
+        names::{EndCause, Timeline},
+    },
+};
+
+/// A recovery point serves a requested time that is at most this much later. An idle shard has a point every minute.
+pub const MAX_POINT_AGE_MS: u64 = 120_000;
+
+/// The timelines of one cluster.
+#[derive(Clone, Debug)]
+pub struct Catalog {
+    pub timelines: Vec<TimelineIndex>,
+}
+
+impl Catalog {
+    pub async fn load(repository: &Repository, timelines: &[Timeline]) -> Result<Self> {
+        let mut indexes = Vec::new();
+        for timeline in timelines {
+            indexes.push(TimelineIndex::load(repository, timeline).await?);
+        }
+        Ok(Catalog { timelines: indexes })
+    }
+
+    /// Returns the names of all tenants that have an object, including deleted ones.
+    pub fn names(&self) -> BTreeSet<&str> {
+        let keys = self.timelines.iter().flat_map(|index| index.tenants.keys());
+        keys.map(|key| key.name.as_str()).collect()
+    }
+
+    /// Returns every directory of a tenant.
+    pub fn histories<'a>(&'a self, name: &str) -> impl Iterator<Item = TenantHistory<'a>> {
+        self.timelines.iter().flat_map(move |index| {
+            let keys = index.tenants.keys().filter(move |key| key.name == name);
+            keys.filter_map(|key| index.history(key))
+        })
+    }
+
+    /// Returns the tenants that existed at a time, or at the end of the backup. A tenant is known from its first full copy on, even if
+    /// that is incomplete.
+    pub fn names_at(&self, time_ms: Option<u64>) -> BTreeSet<&str> {
+        let time_ms = time_ms.unwrap_or(u64::MAX);
+        let mut events = std::collections::BTreeMap::<&str, (u64, bool)>::new();
+        for index in &self.timelines {
+            for (key, tenant) in &index.tenants {
+                let started = |from_ms: u64| (from_ms.max(index.timeline.started_ms), true);
+                let copies = tenant
+                    .fulls
+                    .iter()
+                    .map(|(id, full)| started(full.completed.map_or(id.from.time_ms, |last| last.time_ms)));
+                let deleted = tenant.end.filter(|(cause, _)| *cause == EndCause::Deleted);
+                let known = copies.chain(deleted.map(|(_, end)| (end.time_ms, false)));
+                if let Some(latest) = known.filter(|(at_ms, _)| *at_ms <= time_ms).max() {
+                    events
+                        .entry(&key.name)
+                        .and_modify(|other| *other = latest.max(*other))
+                        .or_insert(latest);
+                }
+            }
+        }
+        events
+            .into_iter()
+            .filter(|(_, (_, exists))| *exists)
+            .map(|(name, _)| name)
+            .collect()
+    }
+
+    /// Returns the highest revision of a shard in any of its timelines.
+    pub fn newest_revision(&self, shard: u32) -> u64 {
+        let timelines = self.timelines.iter().filter(|index| index.timeline.shard == shard);
+        timelines.map(TimelineIndex::newest_revision).max().unwrap_or_default()
+    }
+
+    /// Returns the chain of a tenant's newest recovery point, or of the newest one at or before a time.
+    pub fn select(&self, name: &str, time_ms: Option<u64>) -> Result<Chain<'_>> {
+        let limit_ms = time_ms.unwrap_or(u64::MAX);
+        let newest_claim = |history: &TenantHistory<'_>| {
+            let mut times = history.points().into_iter().map(|point| point.id.read_at_ms);
+            times.find(|at_ms| *at_ms <= limit_ms)
+        };
+        let mut histories: Vec<_> = self.histories(name).map(|history| (newest_claim(&history), history)).collect();
+        histories.sort_by_key(|(claim, _)| std::cmp::Reverse(*claim));
+        let earliest_ms = time_ms.map_or(0, |time_ms| time_ms.saturating_sub(MAX_POINT_AGE_MS));
+        let mut best: Option<Chain<'_>> = None;
+        for (claim, history) in &histories {
+            // Damage in a directory that cannot have the newest point does not matter.
+            let floor_ms = best.as_ref().map_or(earliest_ms, |best| best.point_ms() + 1);
+            if claim.is_some_and(|claim| claim >= floor_ms) {
+                best = history
+                    .newest_chain(|point| (floor_ms..=limit_ms).contains(&point.id.read_at_ms))?
+                    .or(best);
+            }
+        }
+        best.ok_or_else(|| self.not_covered(name, time_ms))
+    }
+
+    fn not_covered(&self, name: &str, time_ms: Option<u64>) -> Error {
+        let mut times = Vec::new();
+        for history in self.histories(name) {
+            let spans: Vec<_> = history.coverages().into_iter().filter_map(|coverage| coverage.points).collect();
+            let points = history.points().into_iter().map(|point| point.id.read_at_ms);
+            times.extend(points.filter(|at_ms| spans.iter().any(|(first, last)| (first.time_ms..=last.time_ms).contains(at_ms))));
+        }
+        let Some(time_ms) = time_ms.filter(|_| !times.is_empty()) else {
+            let names = self.names();
+            let remedy = match names.contains(name) {
+                true => "its first full copy is incomplete".to_owned(),
+                false if names.is_empty() => "the backup has no tenants".to_owned(),
+                false => format!("its tenants include {}", names.into_iter().take(10).collect::<Vec<_>>().join(", ")),
+            };
+            return Error::new(
+                Reason::NoBackup,
+                format!("the backup has no recovery point of the tenant {name:?}: {remedy}"),
+            );
+        };
+        let before = times.iter().filter(|at_ms| **at_ms <= time_ms).max();
+        let after = times.iter().filter(|at_ms| **at_ms > time_ms).min();
+        let nearest: Vec<String> = before.into_iter().chain(after).map(|at_ms| clock::format(*at_ms)).collect();
+        let (time, nearest) = (clock::format(time_ms), nearest.join(" or "));
+        let message = format!("the tenant {name:?} has no recovery point in the 2 minutes up to {time}; use the nearest one: {nearest}");
+        Error::new(Reason::PointNotCovered, message)
+    }
+}

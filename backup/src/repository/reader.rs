@@ -1,0 +1,78 @@
+//! Reads the lines of a sequence of parts.
+
+use bytes::Bytes;
+use futures::{StreamExt, stream};
+use tokio::sync::mpsc;
+
+use super::{
+    Repository,
+    keys::Identities,
+    part::{PartDecoder, PartRef},
+};
+use crate::error::{Error, Reason, Result};
+
+/// A day's chain has thousands of small objects, so the latency of each request must overlap with others.
+const CONCURRENT_DOWNLOADS: usize = 8;
+
+/// A blocking reader. A task downloads the parts ahead of it, and ends when the reader is dropped.
+///
+/// A part is fully verified only at its end, so a line may be corrupt until the reader has moved on to the next part.
+pub struct LineReader {
+    downloads: mpsc::Receiver<Result<(PartRef, Bytes)>>,
+    remaining: usize,
+    identities: Identities,
+    decoder: Option<PartDecoder>,
+    line: Vec<u8>,
+}
+
+impl LineReader {
+    /// Must be called within a Tokio runtime.
+    pub fn new(repository: &Repository, parts: Vec<PartRef>, identities: &Identities) -> Self {
+        let (sender, downloads) = mpsc::channel(1);
+        let (repository, remaining) = (repository.clone(), parts.len());
+        tokio::spawn(async move {
+            // Each download is a task, so that it completes while the reader is busy, instead of timing out.
+            let download = |part: PartRef| {
+                let repository = repository.clone();
+                tokio::spawn(async move { repository.get(&part.name).await.map(|content| (part, content)) })
+            };
+            let mut results = stream::iter(parts).map(download).buffered(CONCURRENT_DOWNLOADS);
+            while let Some(Ok(result)) = results.next().await {
+                if sender.send(result).await.is_err() {
+                    break;
+                }
+            }
+        });
+        LineReader {
+            downloads,
+            remaining,
+            identities: identities.clone(),
+            decoder: None,
+            line: Vec::new(),
+        }
+    }
+
+    /// Returns the next line without its line break, or `None` after the last part. Blocks, so it must not run on an async thread.
+    pub fn next_line(&mut self) -> Result<Option<&[u8]>> {
+        loop {
+            if let Some(decoder) = &mut self.decoder
+                && decoder.next_line(&mut self.line)?
+            {
+                return Ok(Some(&self.line));
+            }
+            self.decoder = None;
+            let Some(remaining) = self.remaining.checked_sub(1) else {
+                return Ok(None);
+            };
+            let interrupted = || Error::new(Reason::Internal, "the download was interrupted");
+            let (part, content) = self.downloads.blocking_recv().ok_or_else(interrupted)??;
+            self.decoder = Some(PartDecoder::new(part, content, &self.identities)?);
+            self.remaining = remaining;
+        }
+    }
+
+    /// Returns the name of the part that the last line came from.
+    pub fn part_name(&self) -> &str {
+        self.decoder.as_ref().map_or("", |decoder| &decoder.part.name)
+    }
+}

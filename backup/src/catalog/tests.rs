@@ -1,1 +1,211 @@
+//! Builds repositories of empty objects, and checks the chains that their names give.
 
+use kvfleet_api::backup::Position;
+
+use super::*;
+use crate::repository::{
+    names::*,
+    tests::{CLUSTER, in_memory, tenant, timeline},
+};
+
+/// Writes the names of one timeline. Revision n is at n times `step_ms` after the timeline's start.
+pub(crate) struct Names {
+    pub(crate) repository: Repository,
+    pub(crate) timeline: Timeline,
+    step_ms: u64,
+}
+
+impl Names {
+    pub(crate) fn new(repository: &Repository, started_ms: u64, step_ms: u64) -> Self {
+        let (repository, timeline) = (repository.clone(), timeline(started_ms));
+        Names {
+            repository,
+            timeline,
+            step_ms,
+        }
+    }
+
+    pub(crate) fn moment(&self, revision: u64) -> Moment {
+        let time_ms = self.timeline.started_ms + revision * self.step_ms;
+        let position = Position { revision, time_ms };
+        Moment { position, time_ms }
+    }
+
+    fn id(&self, from: u64, to: u64) -> IncrementId {
+        IncrementId {
+            from: self.moment(from).position,
+            to: self.moment(to).position,
+            read_at_ms: self.moment(to).time_ms,
+            nonce: 0,
+        }
+    }
+
+    pub(crate) async fn put(&self, object: Object) -> String {
+        let name = self.timeline.name(&object);
+        self.repository.mark(&name).await.unwrap();
+        name
+    }
+
+    pub(crate) async fn increment(&self, owner: Option<&TenantKey>, from: u64, to: u64, view: u64) -> String {
+        let ending = if view == to {
+            Ending::Point
+        } else {
+            Ending::Cut(self.moment(view).position)
+        };
+        let (number, last, encrypted) = (0, Some(ending), false);
+        let file = IncrementFile::Part { number, last, encrypted };
+        self.put(Object::Increment(owner.cloned(), self.id(from, to), file)).await
+    }
+
+    pub(crate) async fn point(&self, from: u64, to: u64) -> String {
+        self.increment(None, from, to, to).await
+    }
+
+    pub(crate) async fn point_without(&self, from: u64, to: u64, omitted: &TenantKey) {
+        self.put(Object::Increment(None, self.id(from, to), IncrementFile::Without(omitted.id)))
+            .await;
+        self.point(from, to).await;
+    }
+
+    pub(crate) async fn full_file(&self, key: &TenantKey, from: u64, file: FullFile) -> String {
+        let (from, nonce) = (self.moment(from).position, 0);
+        self.put(Object::Full(key.clone(), FullId { from, nonce }, file)).await
+    }
+
+    /// Returns the name of the copy's part.
+    pub(crate) async fn full(&self, key: &TenantKey, from: u64, to: u64) -> String {
+        self.full_file(key, from, FullFile::Manifest(self.moment(to))).await;
+        self.full_file(
+            key,
+            from,
+            FullFile::Part {
+                number: 0,
+                encrypted: false,
+            },
+        )
+        .await
+    }
+
+    pub(crate) async fn end(&self, key: &TenantKey, cause: EndCause, revision: u64) {
+        let mut moment = self.moment(revision);
+        moment.time_ms += 1;
+        self.put(Object::End(key.clone(), cause, moment)).await;
+    }
+}
+
+pub(crate) async fn load(repository: &Repository) -> Catalog {
+    Catalog::load(repository, &timelines(repository, CLUSTER).await.unwrap())
+        .await
+        .unwrap()
+}
+
+/// Returns the revision of the full copy, followed by the last revision of each increment.
+pub(crate) async fn select(repository: &Repository, name: &str, time_ms: Option<u64>) -> Result<Vec<u64>> {
+    let catalog = load(repository).await;
+    let chain = catalog.select(name, time_ms)?;
+    let increments = chain.increments.iter().map(|increment| increment.id.to.revision);
+    Ok([chain.full.from.revision].into_iter().chain(increments).collect())
+}
+
+#[tokio::test]
+async fn chain_starts_at_the_newest_full_that_ended_before_the_point() {
+    let (names, acme) = (Names::new(&in_memory(), 0, 1_000), tenant("acme", 1));
+    for from in [0, 10, 20, 30, 40] {
+        names.point(from, from + 10).await;
+    }
+    names.full(&acme, 5, 12).await;
+    names.full(&acme, 25, 41).await;
+    let at = |time_ms| select(&names.repository, "acme", time_ms);
+    assert_eq!(at(None).await.unwrap(), [25, 30, 40, 50]);
+    assert_eq!(at(Some(49_999)).await.unwrap(), [5, 10, 20, 30, 40]);
+    assert_eq!(at(Some(170_000)).await.unwrap(), [25, 30, 40, 50]);
+    for (time_ms, nearest) in [(19_999, "1970-01-01T00:00:20Z"), (170_001, "1970-01-01T00:00:50Z")] {
+        let error = at(Some(time_ms)).await.unwrap_err();
+        assert!(
+            error.reason == Reason::PointNotCovered && error.message.ends_with(nearest),
+            "{error}"
+        );
+    }
+    let error = select(&names.repository, "other", None).await.unwrap_err();
+    assert!(error.reason == Reason::NoBackup && error.message.ends_with("acme"), "{error}");
+}
+
+#[tokio::test]
+async fn chain_has_nothing_that_was_read_after_its_point() {
+    let (names, acme) = (Names::new(&in_memory(), 0, 1_000), tenant("acme", 1));
+    names.full(&acme, 0, 0).await;
+    names.increment(None, 0, 18, 30).await;
+    names.point(18, 30).await;
+    // A second agent.
+    for (from, to) in [(0, 5), (5, 15), (15, 20)] {
+        names.point(from, to).await;
+    }
+    assert_eq!(select(&names.repository, "acme", Some(20_000)).await.unwrap(), [0, 5, 15, 20]);
+    assert_eq!(select(&names.repository, "acme", None).await.unwrap(), [0, 18, 30]);
+}
+
+#[tokio::test]
+async fn missing_increment_is_damage_and_an_omission_is_not() {
+    let names = Names::new(&in_memory(), 0, 1_000);
+    let (large, small) = (tenant("large", 1), tenant("small", 2));
+    names.full(&large, 0, 0).await;
+    names.full(&small, 0, 0).await;
+    let first = names.point(0, 10).await;
+    names.point_without(10, 20, &large).await;
+    names.point(20, 30).await;
+    names.point(30, 40).await;
+    assert_eq!(select(&names.repository, "small", None).await.unwrap(), [0, 10, 20, 30, 40]);
+    assert_eq!(select(&names.repository, "large", None).await.unwrap(), [0, 10]);
+    names.increment(Some(&large), 10, 25, 25).await;
+    assert_eq!(select(&names.repository, "large", None).await.unwrap(), [0, 10, 25, 30, 40]);
+
+    names.repository.delete(&first).await.unwrap();
+    for name in ["small", "large"] {
+        let error = select(&names.repository, name, None).await.unwrap_err();
+        assert!(
+            error.reason == Reason::Damaged && error.message.contains("follows revision 0"),
+            "{error}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn tenant_is_followed_across_restores_timelines_and_its_deletion() {
+    let repository = in_memory();
+    let (old, new) = (Names::new(&repository, 0, 1_000), Names::new(&repository, 100_000, 1_000));
+    let (first, restored, deleted) = (tenant("acme", 1), tenant("acme", 3), tenant("deleted", 2));
+    old.full(&first, 0, 0).await;
+    old.full(&deleted, 0, 0).await;
+    old.point(0, 10).await;
+    old.end(&first, EndCause::Replaced, 10).await;
+    old.end(&deleted, EndCause::Deleted, 10).await;
+    old.point(10, 20).await;
+    old.full(&restored, 21, 21).await;
+    old.point(20, 30).await;
+    assert_eq!(select(&repository, "acme", Some(29_000)).await.unwrap(), [0, 10]);
+    assert_eq!(select(&repository, "deleted", None).await.unwrap(), [0, 10]);
+
+    // The old timeline serves until the new one has a point.
+    new.full(&first, 2, 2).await;
+    assert_eq!(select(&repository, "acme", None).await.unwrap(), [21, 30]);
+    new.point(0, 5).await;
+    assert_eq!(select(&repository, "acme", None).await.unwrap(), [2, 5]);
+
+    let catalog = load(&repository).await;
+    assert_eq!(catalog.names_at(Some(10_000)), ["acme", "deleted"].into());
+    assert_eq!(catalog.names_at(None), ["acme"].into());
+    assert_eq!(catalog.newest_revision(0), 30);
+}
+
+#[tokio::test]
+async fn source_cluster_must_be_unambiguous() {
+    let (repository, other) = (in_memory(), "00000000-52a5-4d6e-9b1c-0d9a4c2e8f11");
+    repository.mark("lost+found/file").await.unwrap();
+    assert_eq!(source_cluster(&repository, None).await.unwrap_err().reason, Reason::NoBackup);
+    repository.mark(&format!("{CLUSTER}/0/object")).await.unwrap();
+    assert_eq!(source_cluster(&repository, None).await.unwrap(), CLUSTER);
+    assert_eq!(source_cluster(&repository, Some(other)).await.unwrap_err().reason, Reason::NoBackup);
+    repository.mark(&format!("{other}/0/object")).await.unwrap();
+    assert_eq!(source_cluster(&repository, None).await.unwrap_err().reason, Reason::AmbiguousSource);
+    assert_eq!(source_cluster(&repository, Some(&format!(" {other}\n"))).await.unwrap(), other);
+}

@@ -1,12 +1,13 @@
-//! The admin port: membership, group formation, tenants, settings, leadership and stats.
+//! The admin port: membership, group formation, tenants, settings, leadership, stats, and the copies that backups are made of.
 //!
-//! Requests arrive over mTLS and carry the identity of the client certificate. Members and the operator may read; only the operator may
-//! write. Writes are proposed to the group, through the leader if this member is a follower. The types are in `kvfleet_api::admin`. No
-//! route gives access to a tenant's records.
+//! Requests arrive over mTLS and carry the identity of the client certificate, whose role `access` checks. Writes are proposed to the group,
+//! through the leader if this member is a follower. The types are in `kvfleet_api::admin` and `kvfleet_api::backup`.
 
 mod access;
 mod access_report;
 mod context;
+mod copier;
+mod copy;
 mod epoch;
 mod failure;
 mod fenced;
@@ -23,6 +24,7 @@ mod stats;
 mod tenants;
 
 pub use context::AdminContext;
+pub use copier::Copier;
 pub use quarantined::{QuarantineContext, ReleaseReply, router as quarantined_router};
 pub use router::router;
 pub use server::serve;

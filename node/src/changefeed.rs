@@ -23,6 +23,7 @@
 //! same disk as the store.
 
 mod cache;
+mod changed_keys;
 mod compactor;
 mod feeds;
 mod files;
@@ -39,8 +40,10 @@ mod segment;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
+mod timeline;
 mod writer;
 
+pub use changed_keys::{ChangedKey, KeyHistory, KeyHistoryError};
 pub use feeds::{FeedStats, Feeds, Subscriber, TooManyFeeds};
 pub(crate) use frame::{decode_batch, encode_batch};
 pub use page::{CacheRead, ChangePage, Compacted, ReadLimits};

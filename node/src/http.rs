@@ -17,7 +17,6 @@ mod route;
 mod server;
 #[cfg(test)]
 mod tests;
-mod time;
 
 pub use port::DataPort;
 pub(crate) use server::watchdog;

@@ -1,7 +1,9 @@
-//! HTTP conventions shared by all ports: problem documents, JSON bodies and content negotiation.
+//! HTTP conventions shared by all ports: problem documents, JSON bodies, record envelopes, times and content negotiation.
 
 pub(crate) mod accept;
+pub(crate) mod item;
 pub(crate) mod json;
 pub(crate) mod legacy_client;
 pub mod problem;
+pub(crate) mod time;
 pub(crate) mod trace_id;

@@ -77,6 +77,7 @@ pub use tenants::{Restored, Tenant, TenantId};
 pub(crate) use usage::encode_usage;
 pub use view::{
     View,
+    copy::KeyState,
     eviction::{Capacity, RecordStat},
     expired::ExpiredKeys,
     ranges::{HiddenKeys, RangeBacklog},

@@ -6,6 +6,7 @@ use kvfleet_api::admin::LevelRange;
 use prometheus_client::registry::Registry;
 use tokio::{sync::Notify, time::Instant};
 
+use super::copier::Copier;
 use crate::{
     auth::Authenticator,
     data_dir::{DataDir, MemberIdentity},
@@ -22,6 +23,7 @@ pub struct AdminContext {
     pub group: Group,
     pub views: Views,
     pub log: Wal,
+    pub copier: Arc<Copier>,
     pub tls: TlsDirectory,
     pub auth: Authenticator,
     pub data_tls: Arc<DataTls>,

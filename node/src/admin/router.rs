@@ -13,6 +13,7 @@ use kvfleet_api::path::admin as path;
 use super::{
     access, access_report,
     context::AdminContext,
+    copy,
     epoch::{self, EpochFence},
     failure, fenced, formation, members, membership, rebuild, settings, shard, stats, tenants,
 };
@@ -41,6 +42,10 @@ pub fn router(member: AdminContext) -> Router {
         .route(path::TENANT, get(tenants::read).put(tenants::put).delete(tenants::delete))
         .route(path::SETTINGS, get(settings::read).put(settings::put))
         .route(path::ACCESS, get(access_report::read))
+        .route(path::COPY_TENANTS, post(copy::tenants))
+        .route(path::COPY_FULL, post(copy::full))
+        .route(path::COPY_INCREMENT, post(copy::increment))
+        .route(path::COPY_FINGERPRINT, post(copy::fingerprint))
         .route(path::STATS, get(stats::read))
         .route(path::METRICS, get(scrape))
         .fallback(problem::route_not_found)

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use axum::{Extension, Router};
+use axum::{Extension, Router, body::Body};
 use hyper::{
     body::Incoming,
     server::conn::http1,
@@ -21,7 +21,7 @@ use crate::{
     http::watchdog,
     logging::LogSampler,
     net::{
-        connections::{ConnectionLimiter, ConnectionSlot, TrackedStream},
+        connections::{ConnectionLimiter, ConnectionSlot, StreamedBody, TrackedStream},
         tls::TlsDirectory,
     },
 };
@@ -99,9 +99,9 @@ impl Server {
                     // The connection was shed while this request head arrived.
                     return std::future::pending().await;
                 };
-                let response = response.await;
-                activity.response_ready();
-                response
+                // A copy may pause between chunks for minutes, and must not be shed as idle meanwhile.
+                let track = |body| Body::new(StreamedBody::new(body, activity));
+                response.await.map(|response| response.map(track))
             }
         });
         let serving = http1::Builder::new()

@@ -12,7 +12,6 @@ use std::{
 use kvfleet_api::Code;
 use tokio::time::Instant;
 
-use super::failure;
 use crate::{
     limits::fair_share::{Share, SharePool},
     protocol::problem::Failure,
@@ -102,7 +101,7 @@ pub(super) async fn read_in_slot<T: Send + 'static>(
     });
     match tokio::time::timeout_at(deadline, task).await {
         Ok(Ok(Ok(Some(value)))) => Ok(value),
-        Ok(Ok(Err(error))) => Err(failure::store_error(&error)),
+        Ok(Ok(Err(error))) => Err(Failure::from(&error)),
         Ok(Err(_)) => Err(Failure::new(
             Code::Internal,
             "the member failed while it read its store; please report this",

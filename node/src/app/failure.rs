@@ -10,7 +10,6 @@ use crate::{
     protocol::problem::Failure,
     raft::NotFullyApplied,
     state::{Refusal, Response},
-    storage::StoreError,
 };
 
 fn with_limit(code: Code, limit: u64, detail: impl Into<String>) -> Failure {
@@ -292,17 +291,4 @@ pub(super) fn range_delete_not_applied(revision: u64, applied: u64) -> Failure {
             "this member has applied revision {applied}, and the range delete has {revision}: try again or try another member, or check the address"
         ),
     )
-}
-
-/// Converts an error of a store read.
-pub(super) fn store_error(error: &StoreError) -> Failure {
-    match error {
-        StoreError::Closed => Failure::new(Code::Draining, "the member is shutting down; try another one"),
-        StoreError::Reopening => Failure::new(Code::NoLeader, error.to_string()),
-        _ => {
-            // Log the cause for administrators. A tenant can only retry.
-            tracing::error!(%error, "a read of the store failed");
-            Failure::new(Code::Internal, "the member cannot read its store; try again")
-        }
-    }
 }

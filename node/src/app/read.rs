@@ -121,7 +121,7 @@ impl App {
         let cached = point
             .view
             .get_cached(tenant, key, clock_ms)
-            .map_err(|error| failure::store_error(&error))?;
+            .map_err(|error| Failure::from(&error))?;
         let mut record = match cached {
             Some(record) => record,
             None => Box::pin(self.read_record(&point, tenant, key, deadline)).await?,

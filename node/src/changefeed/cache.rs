@@ -8,7 +8,11 @@ use std::collections::{HashMap, VecDeque};
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use super::page::{CacheRead, ChangePage, ReadLimits};
+use super::{
+    footer::Position,
+    page::{CacheRead, ChangePage, ReadLimits},
+    timeline::Timeline,
+};
 use crate::state::{Change, ChangeBatch, TenantId};
 
 /// Size limit of the cache. The latest batch is kept even if it exceeds the limit, so that subscribers that keep up can read it.
@@ -47,6 +51,9 @@ pub(super) struct ChangeCache {
     end: u64,
     closed: bool,
     max_bytes: u64,
+    timeline: Timeline,
+    /// The revision of each tenant's last evicted change. Unlike a queue, it remains while the tenant is idle.
+    evicted: HashMap<TenantId, u64>,
 }
 
 fn cost(change: &Change) -> u64 {
@@ -64,8 +71,11 @@ fn detach(value: Bytes) -> Bytes {
 }
 
 impl ChangeCache {
-    pub(super) fn new(revision: u64, has_files: HasFiles) -> Self {
+    pub(super) fn new(start: Position, has_files: HasFiles) -> Self {
+        let revision = start.revision;
         ChangeCache {
+            timeline: Timeline::new(start),
+            evicted: HashMap::new(),
             queues: HashMap::new(),
             order: VecDeque::new(),
             bytes: 0,
@@ -97,6 +107,7 @@ impl ChangeCache {
 
     pub(super) fn add(&mut self, changes: ChangeBatch) {
         self.end = changes.after;
+        self.timeline.record(&changes);
         let batch_len = changes.changes.len();
         let mut woken: Vec<TenantId> = Vec::new();
         for mut change in changes.changes {
@@ -127,12 +138,14 @@ impl ChangeCache {
             self.bytes -= cost(&change);
             queue.complete_after = change.revision;
             self.complete_after = change.revision;
+            self.evicted.insert(tenant, change.revision);
         }
         self.remove_if_unused(tenant);
     }
 
     /// Drops all changes of a deleted tenant.
     pub(super) fn remove_tenant(&mut self, tenant: TenantId) {
+        self.evicted.remove(&tenant);
         if let Some(queue) = self.queues.get_mut(&tenant) {
             self.bytes -= queue.changes.drain(..).map(|change| cost(&change)).sum::<u64>();
             self.order.retain(|other| *other != tenant);
@@ -150,8 +163,11 @@ impl ChangeCache {
         }
     }
 
-    /// Empties the cache and restarts it at `revision`.
-    pub(super) fn reset(&mut self, revision: u64) {
+    /// Empties the cache and restarts it at `start`.
+    pub(super) fn reset(&mut self, start: Position) {
+        let revision = start.revision;
+        self.timeline = Timeline::new(start);
+        self.evicted.clear();
         self.order.clear();
         self.bytes = 0;
         (self.complete_after, self.end) = (revision, revision);
@@ -188,6 +204,37 @@ impl ChangeCache {
     /// Returns the revision after which all of a tenant's changes are cached.
     pub(super) fn complete_after(&self, tenant: TenantId) -> u64 {
         self.queues.get(&tenant).map_or(self.complete_after, |queue| queue.complete_after)
+    }
+
+    /// Whether all of a tenant's changes after `revision` are cached, also if only other tenants' changes have been evicted.
+    pub(super) fn covers(&self, tenant: TenantId, revision: u64) -> bool {
+        self.timeline.start() <= revision && self.evicted.get(&tenant).is_none_or(|evicted| *evicted <= revision)
+    }
+
+    /// Whether the change with this revision, if there is one, is cached.
+    pub(super) fn includes(&self, revision: u64) -> bool {
+        self.complete_after < revision
+    }
+
+    /// Whether a revision up to that of `position` is known to be later than its time.
+    pub(super) fn contradicts(&self, position: Position) -> bool {
+        let is_later = |queue: &TenantQueue| {
+            let next = queue.changes.partition_point(|change| change.revision <= position.revision);
+            queue
+                .changes
+                .range(..next)
+                .next_back()
+                .is_some_and(|change| change.time_ms > position.time_ms)
+        };
+        self.timeline.contradicts(position) || self.queues.values().any(is_later)
+    }
+
+    /// Iterates over a tenant's cached changes after a revision.
+    pub(super) fn changes_after(&self, tenant: TenantId, revision: u64) -> impl Iterator<Item = &Change> {
+        self.queues.get(&tenant).into_iter().flat_map(move |queue| {
+            let first = queue.changes.partition_point(|change| change.revision <= revision);
+            queue.changes.range(first..)
+        })
     }
 
     /// Adds a subscriber, unless the tenant already has `limit`.

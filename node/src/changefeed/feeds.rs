@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use super::{
     cache::{ChangeCache, HasFiles},
     files::{Query, SegmentFiles},
+    footer::Position,
     page::{CacheRead, ChangePage, Compacted, ReadLimits},
 };
 use crate::state::TenantId;
@@ -42,10 +43,10 @@ pub struct FeedStats {
 }
 
 impl FeedState {
-    pub(super) fn new(revision: u64, has_files: HasFiles) -> Arc<Self> {
+    pub(super) fn new(start: Position, has_files: HasFiles) -> Arc<Self> {
         Arc::new(FeedState {
             files: SegmentFiles::default(),
-            cache: Mutex::new(ChangeCache::new(revision, has_files)),
+            cache: Mutex::new(ChangeCache::new(start, has_files)),
         })
     }
 
@@ -86,6 +87,11 @@ impl Feeds {
             shared: Arc::clone(&self.0),
             tenant,
         }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn set_cache_bytes(&self, max_bytes: u64) {
+        self.0.cache().set_max_bytes(max_bytes);
     }
 
     pub fn stats(&self) -> FeedStats {

@@ -342,6 +342,19 @@ impl SegmentIndex {
         self.tenants.get(&tenant).map(|history| history.dropped_through).unwrap_or_default()
     }
 
+    /// Returns the segments from the one that holds `revision`, or all if that one is gone.
+    pub(super) fn segments_around(&self, revision: u64) -> Vec<Arc<Segment>> {
+        let first = self.entries.partition_point(|entry| entry.segment.first.revision < revision);
+        let entries = self.entries.iter().skip(first.saturating_sub(1));
+        entries.map(|entry| Arc::clone(&entry.segment)).collect()
+    }
+
+    /// Whether the segments hold all of a tenant's changes in `after + 1..=through`.
+    pub(super) fn covers(&self, tenant: TenantId, after: u64, through: u64) -> bool {
+        let reaches = self.entries.back().is_some_and(|entry| entry.through.revision >= through);
+        reaches && self.oldest().max(self.dropped_through(tenant).revision) <= after
+    }
+
     /// Builds the error for a request for changes that are no longer stored.
     pub(super) fn compacted_error(&self, tenant: TenantId) -> Compacted {
         Compacted {

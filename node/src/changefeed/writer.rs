@@ -74,7 +74,7 @@ pub fn open(
     time_ms: u64,
 ) -> (HistoryWriter, Feeds) {
     let has_files = if limits.bytes > 0 { HasFiles::Yes } else { HasFiles::No };
-    let shared = FeedState::new(revision, has_files);
+    let shared = FeedState::new(Position { revision, time_ms }, has_files);
     let start = || Compactor::start(Arc::clone(&shared), directory.clone(), limits.segment_bytes(), limits.bytes);
     let compactor = (limits.bytes > 0).then(start).transpose().unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot start the history compaction thread; keeping only recent changes in memory");
@@ -327,7 +327,7 @@ impl ChangeSink for HistoryWriter {
         self.applied = Position { revision, time_ms };
         self.reset_files(self.applied);
         self.shared.files.index().advance(self.applied);
-        self.shared.cache().reset(revision);
+        self.shared.cache().reset(self.applied);
     }
 
     fn flush(&mut self) {

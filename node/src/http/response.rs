@@ -4,7 +4,6 @@ pub(super) mod body;
 pub(super) mod change;
 pub(super) mod compression;
 pub(super) mod headers;
-pub(super) mod item;
 pub(super) mod page;
 pub(super) mod problem;
 pub(super) mod rate;

@@ -11,7 +11,6 @@ mod plain;
 mod request_body;
 mod shutdown;
 mod socket;
-mod streamed;
 mod tls;
 
 use std::{
@@ -49,13 +48,12 @@ pub(super) use plain::check_tls;
 use request_body::BodyState;
 use shutdown::Shutdown;
 use socket::Socket;
-use streamed::StreamedBody;
 pub use tls::PortTls;
 use tls::{Peer, Protocols};
 
 use crate::{
     http::relay::Forwarded,
-    net::connections::{ConnectionActivity, ConnectionLimiter, ConnectionSlot, TrackedStream},
+    net::connections::{ConnectionActivity, ConnectionLimiter, ConnectionSlot, StreamedBody, TrackedStream},
     protocol::problem::Failure,
 };
 

@@ -27,6 +27,7 @@ pub(super) fn register(
         member.views.clone(),
         member.log.clone(),
     );
+    let copier = Arc::clone(&member.copier);
     metrics.set_source(move || {
         let mut metrics = state_metrics(false, health.is_ready(), &usage);
         metrics.extend(disk.metrics());
@@ -36,6 +37,7 @@ pub(super) fn register(
         metrics.extend(components::log(&log.metrics()));
         metrics.extend(components::storage(flushes.stats()));
         metrics.extend(components::peers(transport.traffic(), transport.refused_hellos()));
+        metrics.extend(copier.metrics());
         metrics.extend(relay.metrics());
         metrics.extend(port_tls.metrics());
         metrics

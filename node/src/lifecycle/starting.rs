@@ -137,6 +137,7 @@ async fn open_locked(
         group: group.clone(),
         views,
         log,
+        copier: admin::Copier::new(feeds.clone()),
         tls: tls.clone(),
         auth,
         data_tls,

@@ -10,6 +10,7 @@
 mod activity;
 mod bind;
 mod limiter;
+mod streamed_body;
 mod tracked_stream;
 
 use std::{io, os::fd::AsFd, time::Duration};
@@ -18,6 +19,7 @@ pub use activity::ConnectionActivity;
 pub(crate) use activity::WRITE_TIMEOUT;
 pub(crate) use bind::bind;
 pub use limiter::{ConnectionLimiter, ConnectionSlot, ConnectionStats};
+pub(crate) use streamed_body::StreamedBody;
 pub(crate) use tracked_stream::TrackedStream;
 
 /// Idle time before TCP keepalive starts probing for a dead client (power loss, unplugged cable).

@@ -90,7 +90,7 @@ impl TlsDirectory {
         self.current_configs().peer
     }
 
-    /// Returns the server configuration for the admin port, which accepts `/operator` and `/member`. Use
+    /// Returns the server configuration for the admin port, which accepts every role. Use
     /// [`Identity::of`](kvfleet_identity::Identity::of) on the connection's first certificate to distinguish them.
     pub fn admin_port(&self) -> Arc<ServerConfig> {
         self.current_configs().admin
@@ -149,7 +149,7 @@ impl TlsConfigs {
         Ok(TlsConfigs {
             client: Arc::new(material.client(cluster).map_err(unusable)?),
             peer: port(&[Role::Member])?,
-            admin: port(&[Role::Operator, Role::Member])?,
+            admin: port(&[Role::Operator, Role::Member, Role::Backup, Role::Transfer])?,
             trust: Trust {
                 bundle: fingerprint(&authority),
                 certificate: fingerprint(&certificate),

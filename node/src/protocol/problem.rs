@@ -1,6 +1,6 @@
 //! Renders a [`Problem`] as an `application/problem+json` response.
 //!
-//! It also maps the errors of `raft` to problems, so that every port uses the same wording. Refusals of the state machine are mapped where
+//! It also maps the errors of `raft` and `storage` to problems, so that every port uses the same wording. Refusals of the state machine are mapped where
 //! they occur.
 
 use axum::{
@@ -13,7 +13,10 @@ use kvfleet_api::{
 };
 
 use super::trace_id::new_trace_id;
-use crate::raft::{ProposeError, ReadError};
+use crate::{
+    raft::{ProposeError, ReadError},
+    storage::StoreError,
+};
 
 /// The error type of handlers. The trace id is added when the response is built.
 #[derive(Debug)]
@@ -89,6 +92,21 @@ impl From<ReadError> for Failure {
             _ => error.to_string(),
         };
         Failure::new(code, detail)
+    }
+}
+
+/// Converts an error of a store read.
+impl From<&StoreError> for Failure {
+    fn from(error: &StoreError) -> Self {
+        match error {
+            StoreError::Closed => Failure::new(Code::Draining, "the member is shutting down; try another one"),
+            StoreError::Reopening => Failure::new(Code::NoLeader, error.to_string()),
+            _ => {
+                // Log the cause for administrators. A tenant can only retry.
+                tracing::error!(%error, "a read of the store failed");
+                Failure::new(Code::Internal, "the member cannot read its store; try again")
+            }
+        }
     }
 }
 

@@ -10,9 +10,12 @@
 //! data.crt data.key           the certificate of the data port
 //! token.key                   signs the tokens that members issue
 //! access.json                 the TLS mode and the token issuers
+//!
+//! backup/ transfer/           ca.crt, tls.crt and tls.key of these two roles, for `kvbackup --certs`
 //! ```
 //!
-//! The first group is generated as a whole, and only in a directory that has none of its files. The others are added if they are missing.
+//! The first group is generated as a whole, and only in a directory that has none of its files. The others are added if they are missing;
+//! the last group needs `ca.key`.
 
 use std::{
     fs::{self, OpenOptions},
@@ -40,12 +43,17 @@ const CLUSTER_FILES: [&str; 8] = [
     "jwt.pem",
     "jwks.json",
 ];
+/// The roles of `kvbackup`, each with its copy of the authority's certificate, its certificate and its key.
+const ROLE_FILES: [(Role, [&str; 3]); 2] = [
+    (Role::Backup, ["backup/ca.crt", "backup/tls.crt", "backup/tls.key"]),
+    (Role::Transfer, ["transfer/ca.crt", "transfer/tls.crt", "transfer/tls.key"]),
+];
 /// Names that the data port's certificate always has.
 const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 #[derive(Debug, thiserror::Error)]
 pub enum CertificatesError {
-    #[error("every file already exists in {}, and none is replaced: for a new cluster, choose another --out; for a new certificate of the data port, delete data.crt and data.key first", directory.display())]
+    #[error("every file already exists in {}, and none is replaced: for a new cluster, choose another --out; for a new certificate of the data port, delete data.crt and data.key first; the directories backup and transfer are added only where ca.key is", directory.display())]
     Complete { directory: PathBuf },
     #[error("{} already exists, but tls.crt is missing: restore it, or choose another --out", path.display())]
     Incomplete { path: PathBuf },
@@ -93,7 +101,10 @@ pub fn existing_cluster(directory: &Path) -> Result<Option<ClusterId>, Certifica
 /// valid in a certificate.
 pub fn write(out: &Path, cluster: ClusterId, hosts: &[String]) -> Result<Vec<&'static str>, CertificatesError> {
     let mut files = match existing_cluster(out)? {
-        None => cluster_files(cluster, hosts)?,
+        None => cluster_files(out, cluster, hosts)?,
+        Some(found) if found == cluster && out.join("ca.key").exists() => {
+            missing_role_files(out, cluster, || load_authority(out, "ca.crt", "ca.key"))?
+        }
         Some(found) if found == cluster => Vec::new(),
         Some(found) => {
             let path = out.join("tls.crt");
@@ -108,7 +119,7 @@ pub fn write(out: &Path, cluster: ClusterId, hosts: &[String]) -> Result<Vec<&'s
     Ok(files.into_iter().map(|(name, _)| name).collect())
 }
 
-fn cluster_files(cluster: ClusterId, hosts: &[String]) -> Result<Vec<NewFile>, CertificatesError> {
+fn cluster_files(directory: &Path, cluster: ClusterId, hosts: &[String]) -> Result<Vec<NewFile>, CertificatesError> {
     // No expiry, because nothing renews these certificates.
     let authority = Authority::create(cluster, None)?;
     let member = authority.issue(Role::Member.identity(cluster), hosts, None)?;
@@ -116,7 +127,7 @@ fn cluster_files(cluster: ClusterId, hosts: &[String]) -> Result<Vec<NewFile>, C
     let pem = Signer::generate().map_err(CertificatesError::Key)?;
     let keys = Signer::from_pem(&pem).map_err(CertificatesError::Key)?.published();
     let Pair { certificate, key } = authority.pair().clone();
-    Ok(vec![
+    let mut files = vec![
         ("ca.crt", certificate),
         ("ca.key", key),
         ("tls.crt", member.certificate),
@@ -125,17 +136,58 @@ fn cluster_files(cluster: ClusterId, hosts: &[String]) -> Result<Vec<NewFile>, C
         ("operator.key", operator.key),
         ("jwt.pem", pem),
         ("jwks.json", to_json(&keys)),
-    ])
+    ];
+    // Certificates of an earlier authority would be useless with this one.
+    if let Some(path) = ROLE_FILES
+        .iter()
+        .flat_map(|(_, names)| names)
+        .map(|name| directory.join(name))
+        .find(|path| path.exists())
+    {
+        return Err(CertificatesError::Incomplete { path });
+    }
+    files.extend(missing_role_files(directory, cluster, || Ok(authority))?);
+    Ok(files)
+}
+
+/// Issues the certificates of `kvbackup` that are missing. Calls `authority` only if there are any.
+fn missing_role_files(
+    directory: &Path,
+    cluster: ClusterId,
+    authority: impl FnOnce() -> Result<Authority, CertificatesError>,
+) -> Result<Vec<NewFile>, CertificatesError> {
+    let mut missing = Vec::new();
+    for (role, names @ [_, certificate, key]) in ROLE_FILES {
+        if !has_pair(directory, certificate, key)? {
+            missing.push((role, names));
+        }
+    }
+    if missing.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (authority, mut files) = (authority()?, Vec::new());
+    for (role, [bundle, certificate, key]) in missing {
+        if !directory.join(bundle).exists() {
+            files.push((bundle, authority.pair().certificate.clone()));
+        }
+        let issued = authority.issue(role.identity(cluster), &[], None)?;
+        files.extend([(certificate, issued.certificate), (key, issued.key)]);
+    }
+    Ok(files)
+}
+
+fn load_authority(directory: &Path, certificate: &str, key: &str) -> Result<Authority, CertificatesError> {
+    let path = directory.join(certificate);
+    let problem = format!("it must be a certificate in PEM form, and {key} its unencrypted private key");
+    let (certificate, key) = (read(&path)?, read(&directory.join(key))?);
+    Authority::load(Pair { certificate, key }).map_err(|_| unusable(&path, problem))
 }
 
 fn missing_access_files(directory: &Path, cluster: ClusterId, hosts: &[String]) -> Result<Vec<NewFile>, CertificatesError> {
     let mut files = Vec::new();
     if !has_pair(directory, file::DATA_CERTIFICATE, file::DATA_KEY)? {
         let authority = if has_pair(directory, DATA_CA, DATA_CA_KEY)? {
-            let path = directory.join(DATA_CA);
-            let (certificate, key) = (read(&path)?, read(&directory.join(DATA_CA_KEY))?);
-            let problem = "it must be a certificate in PEM form, and data-ca.key its unencrypted private key";
-            Authority::load(Pair { certificate, key }).map_err(|_| unusable(&path, problem))?
+            load_authority(directory, DATA_CA, DATA_CA_KEY)?
         } else {
             let created = Authority::create(format!("{cluster} data"), None)?;
             let Pair { certificate, key } = created.pair().clone();
@@ -169,9 +221,10 @@ fn has_pair(directory: &Path, certificate: &'static str, key: &'static str) -> R
 
 /// Creates the files. Only the owner can read a private key.
 fn create(directory: &Path, files: &[NewFile]) -> Result<(), CertificatesError> {
-    fs::create_dir_all(directory).map_err(write_error(directory))?;
     for (name, content) in files {
         let path = directory.join(name);
+        let parent = path.parent().unwrap_or(directory);
+        fs::create_dir_all(parent).map_err(write_error(parent))?;
         let is_public = path.extension().is_some_and(|extension| extension == "crt" || extension == "json");
         let mode = if is_public { 0o644 } else { 0o600 };
         let created = OpenOptions::new().write(true).create_new(true).mode(mode).open(&path);

@@ -344,6 +344,20 @@ pub fn tombstone(tenant: TenantId, key: &str) -> Vec<u8> {
     [tagged(TOMBSTONE, tenant).as_slice(), key.as_bytes()].concat()
 }
 
+/// `tombstones`: a tenant's tombstones, starting at the key `from`.
+pub fn tombstones_of(tenant: TenantId, from: &str) -> KeyRange {
+    KeyRange {
+        start: Bound::Included(tombstone(tenant, from)),
+        end: prefix_end(&tagged(TOMBSTONE, tenant)).map_or(Bound::Unbounded, Bound::Excluded),
+    }
+}
+
+/// Parses the record key from a key built by [`tombstone`].
+pub fn parse_tombstone(row: &[u8]) -> Result<&str, StoreError> {
+    let parsed = row.strip_prefix(&[TOMBSTONE]).and_then(tenant_and_key);
+    or_damaged(Keyspace::Tombstones, parsed.map(|(_, key)| key))
+}
+
 /// `tombstones`: the index row of a tombstone, ordered by creation time.
 pub fn tombstone_by_age(tenant: TenantId, since_ms: u64, key: &str) -> Vec<u8> {
     [tagged(TOMBSTONE_BY_AGE, tenant).as_slice(), &since_ms.to_be_bytes(), key.as_bytes()].concat()

@@ -5,6 +5,7 @@
 //! `raft`, and authorisation to `app`.
 
 mod accounts;
+pub(super) mod copy;
 pub(super) mod eviction;
 pub(super) mod expired;
 mod get_many;

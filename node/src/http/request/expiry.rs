@@ -6,7 +6,10 @@ use std::time::Duration;
 use kvfleet_api::{Code, tenant::bounds};
 
 use super::{query::Query, reject};
-use crate::{http::time, protocol::problem::Failure, state::Ttl};
+use crate::{
+    protocol::{problem::Failure, time},
+    state::Ttl,
+};
 
 /// Parses the expiry of a write. `now_ms` is called only for `expires_at`.
 pub(crate) fn from_query(query: &mut Query, now_ms: impl FnOnce() -> u64) -> Result<Ttl, Failure> {

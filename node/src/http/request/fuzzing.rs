@@ -25,12 +25,9 @@ use super::{
 };
 use crate::{
     app::TenantMemory,
-    http::{
-        route::{Resource, Route},
-        time,
-    },
+    http::route::{Resource, Route},
     limits::fair_share::SharePool,
-    protocol::{json, problem::Failure},
+    protocol::{json, problem::Failure, time},
     state::{Command, Condition, Operation, Proposal, ScanPosition, ScanRange, TenantId, Ttl, each_element},
 };
 

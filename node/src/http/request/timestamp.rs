@@ -4,10 +4,7 @@
 use std::ops::Range;
 
 use super::{query::Query, reject};
-use crate::{
-    http::time,
-    protocol::{json, problem::Failure},
-};
+use crate::protocol::{json, problem::Failure, time};
 
 const FORMAT_HINT: &str = "write a time in RFC 3339 (2026-01-31T12:00:00.25Z) or as a number (Unix milliseconds, not seconds)";
 const SECONDS_HINT: &str = "the time is before 1974 (a number is Unix milliseconds, not seconds); multiply it by 1000, or write RFC 3339";

@@ -15,13 +15,14 @@ use crate::{
     http::{
         port::DataPort,
         request::{context::RequestContext, headers},
-        response::{
-            body,
-            item::{self, Detail},
-        },
+        response::body,
     },
     limits::{fair_share::Share, rate::RateScope},
-    protocol::{json::OneLine, problem::Failure},
+    protocol::{
+        item::{self, Detail},
+        json::OneLine,
+        problem::Failure,
+    },
     state::{Header, PageSink, Record, ScanPosition, ScanRange},
 };
 

@@ -18,11 +18,14 @@ use crate::{
         response::{
             body,
             headers::{VARY_BY_FORMAT, etag, set_expiry},
-            item::{self, Detail},
         },
     },
     limits::fair_share::Share,
-    protocol::{accept, problem::Failure},
+    protocol::{
+        accept,
+        item::{self, Detail},
+        problem::Failure,
+    },
     state::Record,
 };
 

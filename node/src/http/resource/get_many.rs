@@ -16,13 +16,10 @@ use crate::{
             headers, key, kind,
             operations::{BoundedList, check_key},
         },
-        response::{
-            item::Detail,
-            page::{Continuation, PAGE_OVERHEAD, PageOptions, PageWriter, SizeMeasure},
-        },
+        response::page::{Continuation, PAGE_OVERHEAD, PageOptions, PageWriter, SizeMeasure},
     },
     limits::fair_share::Share,
-    protocol::{json, problem::Failure},
+    protocol::{item::Detail, json, problem::Failure},
 };
 
 #[derive(Deserialize)]

@@ -9,9 +9,9 @@ use crate::{
     app::{unexpected, value_too_large},
     http::{
         request::{context::RequestContext, operations::RawListChange},
-        response::{body, item},
+        response::body,
     },
-    protocol::{json, problem::Failure},
+    protocol::{item, json, problem::Failure},
     state::{OpResponse, list_text_limit},
 };
 

@@ -10,11 +10,10 @@ use crate::{
         request::{context::RequestContext, cursor, headers, query::Query, reject},
         response::{
             body,
-            item::Detail,
             page::{Continuation, PAGE_OVERHEAD, PageOptions, PageWriter, SizeMeasure},
         },
     },
-    protocol::problem::Failure,
+    protocol::{item::Detail, problem::Failure},
     state::{PageSink, Record, ScanPosition, ScanRange},
 };
 

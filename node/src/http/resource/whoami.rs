@@ -9,9 +9,8 @@ use crate::{
     http::{
         request::{context::RequestContext, headers},
         response::body,
-        time,
     },
-    protocol::problem::Failure,
+    protocol::{problem::Failure, time},
     state::access::Scope,
 };
 

@@ -16,10 +16,9 @@ use crate::{
         response::{
             body,
             headers::{etag, set_written},
-            item,
         },
     },
-    protocol::problem::Failure,
+    protocol::{item, problem::Failure},
     state::{OpResponse, PutResult},
 };
 

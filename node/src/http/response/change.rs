@@ -3,10 +3,13 @@
 
 use std::io::Write;
 
-use super::item::{self, ByteCounter, Detail};
 use crate::{
-    http::time,
-    protocol::{json::OneLine, problem::Failure},
+    protocol::{
+        item::{self, ByteCounter, Detail},
+        json::OneLine,
+        problem::Failure,
+        time,
+    },
     state::{Change, ChangeKind, Record},
 };
 

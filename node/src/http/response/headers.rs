@@ -6,10 +6,7 @@ use axum::{
 };
 use kvfleet_api::{header as kv, path};
 
-use crate::{
-    http::{request::context::RequestContext, time},
-    state::PutResult,
-};
+use crate::{http::request::context::RequestContext, protocol::time, state::PutResult};
 
 /// `Vary` of a response that has several formats. Any other successful read varies only by its content coding.
 pub(in crate::http) const VARY_BY_FORMAT: &str = "accept, accept-encoding";

@@ -6,12 +6,10 @@ use std::io::Write;
 
 use axum::response::Response;
 
-use super::{
-    body::{self, ChunkedBuf},
-    item::{self, Detail},
-};
+use super::body::{self, ChunkedBuf};
 use crate::{
     limits::fair_share::Share,
+    protocol::item::{self, Detail},
     state::{Header, PageSink, Record},
 };
 

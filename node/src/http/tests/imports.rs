@@ -113,7 +113,7 @@ async fn record_that_expires_during_the_import_is_skipped() {
     let imports = ["overwrite", "skip"].map(async |conflict| {
         let app = client.member.app.clone();
         let expires_ms = app.now_ms() + 1_300;
-        let line = json!({"key": "short", "value": "v", "expires_at": crate::http::time::format(expires_ms)});
+        let line = json!({"key": "short", "value": "v", "expires_at": crate::protocol::time::format(expires_ms)});
         let first = futures::stream::once(async move { format!("{line}\n") });
         let second = futures::stream::once(async move {
             while app.now_ms() + 900 < expires_ms {

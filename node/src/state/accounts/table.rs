@@ -17,11 +17,12 @@ const SWEEP_DELAY_MS: u64 = 60_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Entry {
     revoked: u64,
+    has_users: bool,
     /// No token or session expires earlier.
     expiry_ms: Option<u64>,
 }
 
-/// Cheap to clone. It is copied only for a revocation or a change of a tenant's earliest expiry.
+/// Cheap to clone. It is copied only for a revocation, a first user or a change of a tenant's earliest expiry.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AccountTable(Arc<BTreeMap<TenantId, Entry>>);
 
@@ -38,6 +39,7 @@ impl AccountTable {
     pub(super) fn update(&mut self, tenant: TenantId, summary: &AccountSummary) {
         let entry = Entry {
             revoked: summary.revoked,
+            has_users: summary.users > 0,
             expiry_ms: summary.token_expiry_ms.into_iter().chain(summary.session_expiry_ms).min(),
         };
         if entry == self.get(tenant) {
@@ -58,6 +60,10 @@ impl AccountTable {
     /// Returns the revision of the tenant's last revocation, or 0.
     pub(crate) fn revoked(&self, tenant: TenantId) -> u64 {
         self.get(tenant).revoked
+    }
+
+    pub(crate) fn has_users(&self, tenant: TenantId) -> bool {
+        self.get(tenant).has_users
     }
 
     /// Returns the tenant whose sweep has been due for the longest time.

@@ -6,8 +6,8 @@ use serde::Serialize;
 use super::{listing::Page, steps::admit};
 use crate::{
     app::AccountVerb,
-    http::{request::context::RequestContext, time},
-    protocol::problem::Failure,
+    http::request::context::RequestContext,
+    protocol::{problem::Failure, time},
     state::accounts::AuditEntry,
 };
 

@@ -17,9 +17,8 @@ use crate::{
     http::{
         request::{context::RequestContext, query::Query, reject},
         response::body,
-        time,
     },
-    protocol::problem::Failure,
+    protocol::{problem::Failure, time},
     state::accounts::{Token, format_id, parse_id},
 };
 

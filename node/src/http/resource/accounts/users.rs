@@ -17,9 +17,8 @@ use crate::{
     http::{
         request::{context::RequestContext, reject},
         response::body,
-        time,
     },
-    protocol::problem::Failure,
+    protocol::{problem::Failure, time},
     state::{
         access::Permissions,
         accounts::{User, format_id},

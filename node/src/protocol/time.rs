@@ -3,7 +3,7 @@
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 /// Formats a time as `2026-11-21T12:00:00.5Z`. A time after the year 9999 is formatted as its number.
-pub(super) fn format(unix_ms: u64) -> String {
+pub(crate) fn format(unix_ms: u64) -> String {
     let datetime = OffsetDateTime::from_unix_timestamp_nanos(i128::from(unix_ms) * 1_000_000).ok();
     datetime
         .and_then(|datetime| datetime.format(&Rfc3339).ok())
@@ -11,7 +11,7 @@ pub(super) fn format(unix_ms: u64) -> String {
 }
 
 /// Parses RFC 3339 or Unix milliseconds. Fractions of a millisecond are dropped, and a time before 1970 becomes 0.
-pub(super) fn parse(text: &str) -> Option<u64> {
+pub(crate) fn parse(text: &str) -> Option<u64> {
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().ok();
     }

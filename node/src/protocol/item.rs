@@ -8,14 +8,14 @@ use std::io::{self, Write};
 use base64::{engine::general_purpose::STANDARD, write::EncoderWriter};
 use bytes::Bytes;
 
-use crate::{
-    http::time,
-    protocol::json::{self, OneLine},
-    state::{Kind, ListResult, Record},
+use super::{
+    json::{self, OneLine},
+    time,
 };
+use crate::state::{Kind, ListResult, Record};
 
 /// Encodes the full envelope.
-pub(in crate::http) fn encode(key: &str, record: &Record, now_ms: u64) -> Vec<u8> {
+pub(crate) fn encode(key: &str, record: &Record, now_ms: u64) -> Vec<u8> {
     let length = encoded_len(key, record, now_ms, Detail::Full);
     let mut json = Vec::with_capacity(usize::try_from(length).unwrap_or_default());
     write(&mut json, key, record, now_ms, Detail::Full);
@@ -24,7 +24,7 @@ pub(in crate::http) fn encode(key: &str, record: &Record, now_ms: u64) -> Vec<u8
 
 /// Encodes the envelope of a changed list. It has the element count instead of the elements, and the popped elements, which `result` holds
 /// as comma-separated JSON strings.
-pub(in crate::http) fn encode_list(key: &str, result: ListResult, now_ms: u64) -> Vec<u8> {
+pub(crate) fn encode_list(key: &str, result: ListResult, now_ms: u64) -> Vec<u8> {
     let ListResult { header, count, popped, .. } = result;
     let mut json = Vec::new();
     let value = Bytes::new();
@@ -40,7 +40,7 @@ pub(in crate::http) fn encode_list(key: &str, result: ListResult, now_ms: u64) -
 
 /// The fields of a record that an envelope includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::http) enum Detail {
+pub(crate) enum Detail {
     Full,
     /// Everything but the elements of a list.
     List {
@@ -54,16 +54,16 @@ pub(in crate::http) enum Detail {
     Export,
 }
 
-pub(in crate::http) fn encoded_len(key: &str, record: &Record, now_ms: u64, detail: Detail) -> u64 {
+pub(crate) fn encoded_len(key: &str, record: &Record, now_ms: u64, detail: Detail) -> u64 {
     ByteCounter::count(|length| write(length, key, record, now_ms, detail))
 }
 
 /// A writer that only counts bytes.
-pub(super) struct ByteCounter(u64);
+pub(crate) struct ByteCounter(u64);
 
 impl ByteCounter {
     /// The number of bytes that `write` produces.
-    pub(super) fn count(write: impl FnOnce(&mut ByteCounter)) -> u64 {
+    pub(crate) fn count(write: impl FnOnce(&mut ByteCounter)) -> u64 {
         let mut length = ByteCounter(0);
         write(&mut length);
         length.0
@@ -82,7 +82,7 @@ impl Write for ByteCounter {
 }
 
 /// Appends an envelope. The writer must be in memory, because errors are ignored.
-pub(in crate::http) fn write(json: &mut impl Write, key: &str, record: &Record, now_ms: u64, detail: Detail) {
+pub(crate) fn write(json: &mut impl Write, key: &str, record: &Record, now_ms: u64, detail: Detail) {
     match detail {
         Detail::Export => write_envelope(&mut OneLine(json), key, record, now_ms, detail),
         _ => write_envelope(json, key, record, now_ms, detail),
@@ -188,7 +188,7 @@ fn raw(json: &mut impl Write, bytes: &[u8]) {
 }
 
 /// Writes a JSON string.
-pub(in crate::http) fn string(json: &mut impl Write, text: &str) {
+pub(crate) fn string(json: &mut impl Write, text: &str) {
     let _ = serde_json::to_writer(json, text);
 }
 

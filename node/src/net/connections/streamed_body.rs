@@ -10,16 +10,16 @@ use axum::body::Body;
 use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
 
-use crate::net::connections::ConnectionActivity;
+use super::activity::ConnectionActivity;
 
 /// Reports the end of the response to `activity` when dropped.
-pub(super) struct StreamedBody {
+pub(crate) struct StreamedBody {
     body: Body,
     activity: Arc<ConnectionActivity>,
 }
 
 impl StreamedBody {
-    pub(super) fn new(body: Body, activity: Arc<ConnectionActivity>) -> Self {
+    pub(crate) fn new(body: Body, activity: Arc<ConnectionActivity>) -> Self {
         StreamedBody { body, activity }
     }
 }

@@ -1,0 +1,128 @@
+//! Handlers for `/admin/copy`, which reads tenants for a backup. `kvfleet_api::backup` describes the requests and their streams.
+//!
+//! Every member serves them, from a view that it gets through a read barrier. The history only names the keys that changed, and their
+//! state always comes from that view.
+
+mod error;
+mod increment;
+mod key_set;
+mod lines;
+mod page;
+mod stream;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use axum::{Json, body::Bytes, extract::State, response::Response};
+use kvfleet_api::backup::{Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, ShardTenants, TenantSummary};
+use serde::de::DeserializeOwned;
+use tokio::{sync::oneshot, time::Instant};
+
+use self::{
+    error::CopyError,
+    increment::{Increment, IncrementLimits},
+    lines::LineWriter,
+};
+use super::{
+    context::AdminContext,
+    copier::{self, CopyClass},
+};
+use crate::{
+    protocol::{json, problem::Failure},
+    raft::{ProposeError, ReadPoint},
+    state::{Level, TenantId},
+};
+
+/// Maximum time for which entries are read from one view. A view keeps old rows on disk.
+const ENTRIES_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum time for which fingerprints are read from one view.
+const FINGERPRINT_TIMEOUT: Duration = Duration::from_secs(600);
+/// A page ends with the entry that brings it to this size.
+const PAGE_BYTES: u64 = 4 << 20;
+
+pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<ShardTenants>, Failure> {
+    let ReadPoint { view, now_ms, .. } = read_point(&member).await?;
+    let tenants = view.all_tenants().map(|tenant| {
+        let (bytes, keys) = view.stored_size(tenant.id);
+        TenantSummary {
+            id: tenant.id.0,
+            name: tenant.name.clone(),
+            uid: tenant.config.uid.clone(),
+            owner: tenant.config.owner.clone(),
+            bytes,
+            keys,
+        }
+    });
+    Ok(Json(ShardTenants {
+        shard: member.identity.shard,
+        view: view.position(),
+        read_at_ms: now_ms,
+        tenants: tenants.collect(),
+    }))
+}
+
+pub(super) async fn full(State(member): State<AdminContext>, body: Bytes) -> Result<Response, Failure> {
+    let FullRequest { tenant, after } = parse(body)?;
+    let slot = member.copier.acquire(CopyClass::Scan).await?;
+    let point = read_point(&member).await?;
+    let tenant = point.view.tenant_by_id(TenantId(tenant)).ok_or(CopyError::UnknownTenant(tenant))?;
+    stream::respond(&member.copier, slot, ENTRIES_TIMEOUT, move |output| {
+        page::write(&point, &tenant, after.as_deref(), PAGE_BYTES, &mut LineWriter::new(output))
+    })
+    .await
+}
+
+pub(super) async fn increment(State(member): State<AdminContext>, body: Bytes) -> Result<Response, Failure> {
+    let request: IncrementRequest = parse(body)?;
+    let slot = member.copier.acquire(CopyClass::Increment).await?;
+    let point = read_point(&member).await?;
+    let (feeds, views) = (member.copier.feeds.clone(), member.views.clone());
+    stream::respond(&member.copier, slot, ENTRIES_TIMEOUT, move |output| {
+        let mut increment = Increment::collect(&point, &feeds, &views, &request, IncrementLimits::DEFAULT)?;
+        let mut lines = LineWriter::new(output);
+        increment.write_sections(&mut lines)?;
+        if !request.fingerprints.is_empty() {
+            copier::lower_priority();
+            lines.output().extend_deadline(FINGERPRINT_TIMEOUT);
+            let is_needed = lines.output().watch();
+            increment.write_fingerprints(&request.fingerprints, &is_needed, &mut lines)?;
+        }
+        lines.end(None)
+    })
+    .await
+}
+
+pub(super) async fn fingerprint(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Fingerprint>, Failure> {
+    let FingerprintRequest { tenant, outlive_ms } = parse(body)?;
+    let slot = member.copier.acquire(CopyClass::Scan).await?;
+    let view = read_point(&member).await?.view;
+    let id = TenantId(tenant);
+    if view.tenant_by_id(id).is_none() && !view.is_staged(id) {
+        return Err(CopyError::UnknownTenant(tenant).into());
+    }
+    if view.clock_ms() > outlive_ms {
+        return Err(CopyError::OutliveTimePassed { clock_ms: view.clock_ms() }.into());
+    }
+    let (sender, result) = oneshot::channel();
+    let deadline = Instant::now() + FINGERPRINT_TIMEOUT;
+    slot.spawn(move || {
+        let found = view.fingerprint(id, outlive_ms, &|| !sender.is_closed() && Instant::now() < deadline);
+        let _ = sender.send(found);
+    })?;
+    let found = result.await.unwrap_or(Ok(None)).map_err(CopyError::Store)?;
+    Ok(Json(found.ok_or(CopyError::Interrupted)?))
+}
+
+fn parse<T: DeserializeOwned>(body: Bytes) -> Result<T, Failure> {
+    json::parse(&json::to_utf8(body)?)
+}
+
+async fn read_point(member: &AdminContext) -> Result<ReadPoint, Failure> {
+    let point = member.group.read_barrier(member.deadline()).await?;
+    let (needs, level) = (Level::BACKUP, point.view.level());
+    if level < needs {
+        return Err(ProposeError::NotYetSupported { needs, level }.into());
+    }
+    Ok(point)
+}

@@ -8,6 +8,7 @@
 #![allow(missing_docs, reason = "not a public library")]
 
 pub mod access;
+pub mod backup;
 pub mod bare;
 pub mod cluster;
 pub mod compare;

@@ -5,7 +5,7 @@ mod operation;
 mod template;
 
 pub use kvfleet::{PUSH_BATCH, TenantAuth};
-pub use operation::{Operation, VALUE_BYTES};
+pub use operation::{BATCH_SIZE, Operation, VALUE_BYTES};
 pub use template::Template;
 
 #[cfg(test)]

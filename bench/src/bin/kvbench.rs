@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use kvfleet_bench::{
-    access, bare,
+    access, backup, bare,
     cluster::System,
     compare, feeds,
     kvfleet::TenantKind,
@@ -63,6 +63,8 @@ enum Command {
     Neighbours(Neighbours),
     /// Cost of TLS, tokens and logins, and the delay of a revocation (kvfleet).
     Access(Access),
+    /// Time, memory and side effects of a backup and a restore, and the writes lost with a cluster (kvfleet).
+    Backup(Backup),
     /// Compare `kvnode` binaries with the first one, in short alternating rounds.
     Beside(CompareArgs),
     /// Overhead of change feeds (kvfleet).
@@ -153,6 +155,14 @@ struct Access {
 }
 
 #[derive(Args)]
+struct Backup {
+    #[command(flatten)]
+    plan: backup::BackupOptions,
+    #[command(flatten)]
+    programs: Launcher,
+}
+
+#[derive(Args)]
 struct All {
     #[command(flatten)]
     plan: SuiteOptions,
@@ -185,6 +195,7 @@ fn main() -> Result<()> {
         Command::Deletes(args) => run(&args, Operation::Deletes),
         Command::Neighbours(Neighbours { programs, plan }) => neighbours::run(&programs, &plan),
         Command::Access(Access { programs, plan }) => access::run(&programs, &plan),
+        Command::Backup(Backup { programs, plan }) => backup::run(&programs, &plan),
         Command::Beside(beside) => compare(beside),
         Command::Feeds(feeds) => {
             println!("{}", feeds::run(&feeds.programs, &feeds.plan)?);

@@ -1,0 +1,50 @@
+#!/usr/bin/env python3
+"""read-backup.py TENANT_DIRECTORY [AGE_IDENTITY]: prints a tenant's newest records, using only the age and zstd commands."""
+import json
+import subprocess
+import sys
+import time
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+
+def read(parts: list[Path]) -> list[tuple[dict[str, Any], bytes]]:
+    lines: list[bytes] = []
+    for part in parts:
+        content = subprocess.check_output(["age", "-d", "-i", sys.argv[2], part]) if part.suffix == ".age" else part.read_bytes()
+        lines += subprocess.check_output(["zstd", "-dc"], input=content).split(b"\n")[1:-2]
+    return [(json.loads(line), line) for line in lines]
+
+
+tenant = Path(sys.argv[1]).resolve()
+storage_id = int(tenant.suffix[1:])
+manifest = max(tenant.glob("full/*/manifest_*.json"))
+reach, last_page = manifest.parent.name.split("_")[0], manifest.name.split("_")[1]
+full = read([manifest.parent / part["file"] for part in json.loads(manifest.read_text())["parts"]])
+pending, records, ranges = [item for item in full if "key" in item[0]], {}, None
+for last in sorted([*tenant.parents[1].glob("changes/*.*.ndjson.*"), *tenant.glob("changes/*.*.ndjson.*")], key=lambda path: path.name):
+    start, end, *_ = last.name.split("_")
+    if not start <= reach <= end:
+        continue
+    lines = read(sorted(last.parent.glob(last.name.rsplit("_", 1)[0] + "_[0-9]*")))
+    begin, section, ours = lines[0][0]["begin"], {}, False
+    if storage_id not in begin["tenants"] or any(omitted["id"] == storage_id for omitted in begin.get("omitted", [])):
+        continue
+    for fields, line in lines:
+        if "tenant" in fields:
+            ours = fields["tenant"]["id"] == storage_id
+            section = fields["tenant"] if ours else section
+        elif ours and "key" in fields:
+            pending.append((fields, line))
+    reach = end
+    if begin["to"] == begin["view"] and end >= last_page:
+        records.update({fields["key"]: (fields, line) for fields, line in pending})
+        pending, ranges, point = [], section.get("ranges", []), begin["readAtMs"]
+if ranges is None:
+    sys.exit("the newest full copy has no recovery point")
+print(f"recovery point: {datetime.fromtimestamp(point / 1000).astimezone()}", file=sys.stderr)
+for key, (fields, line) in sorted(records.items()):
+    expired = fields.get("expires_at") and datetime.fromisoformat(fields["expires_at"].replace("Z", "+00:00")).timestamp() <= time.time()
+    if "kind" in fields and not expired and not any(key.startswith(r["prefix"]) and fields["revision"] < r["revision"] for r in ranges):
+        sys.stdout.buffer.write(line + b"\n")

@@ -28,19 +28,19 @@ for last in sorted([*tenant.parents[1].glob("changes/*.*.ndjson.*"), *tenant.glo
     if not start <= reach <= end:
         continue
     lines = read(sorted(last.parent.glob(last.name.rsplit("_", 1)[0] + "_[0-9]*")))
-    begin, section, ours = lines[0][0]["begin"], {}, False
+    begin, ours = lines[0][0]["begin"], False
     if storage_id not in begin["tenants"] or any(omitted["id"] == storage_id for omitted in begin.get("omitted", [])):
         continue
     for fields, line in lines:
         if "tenant" in fields:
             ours = fields["tenant"]["id"] == storage_id
-            section = fields["tenant"] if ours else section
         elif ours and "key" in fields:
             pending.append((fields, line))
     reach = end
     if begin["to"] == begin["view"] and end >= last_page:
         records.update({fields["key"]: (fields, line) for fields, line in pending})
-        pending, ranges, point = [], section.get("ranges", []), begin["readAtMs"]
+        sections = [fields["tenant"] for fields, _ in lines if fields.get("tenant", {}).get("id") == storage_id]
+        pending, ranges, point = [], sections[0].get("ranges", []) if sections else [], begin["readAtMs"]
 if ranges is None:
     sys.exit("the newest full copy has no recovery point")
 print(f"recovery point: {datetime.fromtimestamp(point / 1000).astimezone()}", file=sys.stderr)

@@ -37,6 +37,7 @@ pub use initial_restore::InitialRestoreStatus;
 pub use monitoring::Monitoring;
 pub use network_policy::NetworkPolicy;
 pub use otlp::Otlp;
+pub(crate) use pods::resource_rules;
 pub use pods::{MAX_CORES, MIN_LIMIT_MIB, Resources, Spread};
 pub use rebuild::{Rebuild, RebuildPhase, RebuildSource, RebuildStatus};
 pub use rollout::{KnownImage, RestartStatus, Rollout, StuckStatus, Template, Window, WindowStatus};

@@ -1,4 +1,4 @@
-//! Condition types and reasons of both resources, and the function that updates a condition list. Following the Kubernetes conventions,
+//! Condition types and reasons of all resources, and the function that updates a condition list. Following the Kubernetes conventions,
 //! `lastTransitionTime` changes only with the status.
 
 use std::fmt;
@@ -23,9 +23,13 @@ impl ConditionType {
     pub const ACCEPTED: Self = Self("Accepted");
     /// Tenant: its own Secret is up to date.
     pub const CREDENTIALS_READY: Self = Self("CredentialsReady");
-    /// Both: not Ready, but expected to recover without user action. Present only while true, as kstatus expects.
+    /// KvBackup: every tenant has a recovery point within `maxLag`.
+    pub const CURRENT: Self = Self("Current");
+    /// KvBackup: the last drill passed, and the next is not overdue.
+    pub const VERIFIED: Self = Self("Verified");
+    /// All kinds: not Ready, but expected to recover without user action. Present only while true, as kstatus expects.
     pub const RECONCILING: Self = Self("Reconciling");
-    /// Both: not Ready until the user acts. Present only while true, as kstatus expects.
+    /// All kinds: not Ready until the user acts. Present only while true, as kstatus expects.
     pub const STALLED: Self = Self("Stalled");
 
     /// Returns the value as written in status.
@@ -173,6 +177,38 @@ impl Reason {
     pub const DELETING: Self = Self("Deleting");
 }
 
+/// Reasons of a KvBackup's conditions.
+impl Reason {
+    /// Current: every tenant has a recovery point within `maxLag`.
+    pub const UP_TO_DATE: Self = Self("UpToDate");
+    /// Not Current: a tenant has no recovery point yet.
+    pub const FIRST_FULL: Self = Self("FirstFull");
+    /// Not Current: a tenant's newest recovery point is older than `maxLag`.
+    pub const BEHIND: Self = Self("Behind");
+    /// Not Current: the repository does not respond, or does not exist.
+    pub const REPOSITORY_UNREACHABLE: Self = Self("RepositoryUnreachable");
+    /// Not Current: the repository rejects the credentials.
+    pub const ACCESS_DENIED: Self = Self("AccessDenied");
+    /// Not Current: the agent does not run, or does not respond to the operator.
+    pub const AGENT_SILENT: Self = Self("AgentSilent");
+    /// Not Current: a shard's feature level does not support backups yet.
+    pub const LEVEL_TOO_LOW: Self = Self("LevelTooLow");
+    /// Not Current: `suspend` is true.
+    pub const SUSPENDED: Self = Self("Suspended");
+    /// Verified: the last drill passed.
+    pub const DRILL_PASSED: Self = Self("DrillPassed");
+    /// Not Verified: the last drill failed.
+    pub const DRILL_FAILED: Self = Self("DrillFailed");
+    /// Not Verified: a drill has been due for a whole interval without ending.
+    pub const DRILL_OVERDUE: Self = Self("DrillOverdue");
+    /// Verified is unknown: no drill has ended yet.
+    pub const NOT_YET: Self = Self("NotYet");
+    /// Verified is unknown: the backup is encrypted, and drills have no identity.
+    pub const NO_IDENTITY: Self = Self("NoIdentity");
+    /// Verified is unknown: `drill.every` is 0s.
+    pub const DISABLED: Self = Self("Disabled");
+}
+
 impl Reason {
     /// Returns the value as written in status.
     pub fn as_str(self) -> &'static str {
@@ -184,6 +220,8 @@ impl Reason {
 const STALLING: &[Reason] = &[
     Reason::APPLY_FAILED,
     Reason::CHANGE_REFUSED,
+    Reason::DRILL_FAILED,
+    Reason::DRILL_OVERDUE,
     Reason::EXCEEDS_CEILING,
     Reason::FOREIGN_VOLUMES,
     Reason::FORMATION_LOST,
@@ -208,17 +246,22 @@ const SUSPENDED: &[Reason] = &[
     Reason::PAUSED,
     Reason::CLUSTER_HIBERNATED,
     Reason::CLUSTER_PAUSED,
+    Reason::SUSPENDED,
 ];
 /// Reasons of Ready that may resolve by themselves, for example through an autoscaler, a registry or a node that recovers. They count as
 /// stalled after the progress deadline.
 const STALLING_AFTER_DEADLINE: &[Reason] = &[
+    Reason::ACCESS_DENIED,
+    Reason::AGENT_SILENT,
     Reason::CERTIFICATE_UNUSABLE,
     Reason::CLOCK_SKEW,
     Reason::ISSUER_UNREACHABLE,
     Reason::FEATURE_LEVEL_TOO_LOW,
+    Reason::LEVEL_TOO_LOW,
     Reason::POD_BLOCKED,
     Reason::QUARANTINED,
     Reason::QUORUM_LOST,
+    Reason::REPOSITORY_UNREACHABLE,
     Reason::STORAGE_LOW,
 ];
 /// Equal to a Deployment's default.

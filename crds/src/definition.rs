@@ -4,13 +4,14 @@
 use kube::CustomResourceExt;
 use serde_json::{Map, Value};
 
-use crate::{KvCluster, Tenant, cluster, rules::Rules, tenant};
+use crate::{KvBackup, KvCluster, Tenant, backup, cluster, rules::Rules, tenant};
 
-/// Returns the CRDs of KvCluster and Tenant, in that order.
-pub fn all() -> [Value; 2] {
+/// Returns all CRDs. Those of KvCluster and Tenant come first, in that order.
+pub fn all() -> [Value; 3] {
     [
         definition::<KvCluster>(cluster::object_rules()),
         definition::<Tenant>(tenant::object_rules()),
+        definition::<KvBackup>(backup::object_rules()),
     ]
 }
 

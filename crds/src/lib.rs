@@ -1,10 +1,11 @@
-//! The Kubernetes API of kvfleet: the custom resources `KvCluster` and `Tenant` of `kvfleet.dev/v1alpha1`.
+//! The Kubernetes API of kvfleet: the custom resources of `kvfleet.dev/v1alpha1`.
 //!
 //! The crate contains the typed resources, their conditions and reasons, the names and labels of the objects created for them, and the
 //! quantity and duration types. The `crdgen` binary generates the CRDs. The wire types of the data and admin ports are in `kvfleet-api`.
 //!
 //! A field is in the schema only if this release implements it. The API server rejects all others.
 
+pub mod backup;
 pub mod cluster;
 pub mod conditions;
 pub mod definition;
@@ -17,13 +18,14 @@ pub mod tenant;
 
 use serde::Serialize;
 
+pub use backup::{KvBackup, KvBackupSpec, KvBackupStatus};
 pub use cluster::{KvCluster, KvClusterSpec, KvClusterStatus};
 pub use tenant::{Tenant, TenantSpec, TenantStatus};
 
-/// The API group of both resources.
+/// The API group of all resources.
 pub const GROUP: &str = "kvfleet.dev";
 
-/// The API version of both resources.
+/// The API version of all resources.
 pub const VERSION: &str = "v1alpha1";
 
 /// Returns the name of an enum value as written in a manifest, such as `IfNotPresent`.

@@ -9,6 +9,8 @@ pub const LABEL_APPLICATION: &str = "app.kubernetes.io/name";
 pub const LABEL_INSTANCE: &str = "app.kubernetes.io/instance";
 /// The label with the manager of an object, whose value is [`MANAGER`].
 pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
+/// The label with the purpose of a kvbackup pod: `backup`, `restore` or `drill`.
+pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
 /// The label with the shard's index.
 pub const LABEL_SHARD: &str = "kvfleet.dev/shard";
 /// The label of a shard's primary pod, with the value [`ROLE_PRIMARY`]. It is a hint for users and for the `<cluster>-primary` Service.
@@ -17,6 +19,8 @@ pub const LABEL_ROLE: &str = "kvfleet.dev/role";
 pub const LABEL_CLUSTER_ID: &str = "kvfleet.dev/cluster-id";
 /// The label of a credentials Secret with the name of its Tenant's KvCluster.
 pub const LABEL_CLUSTER: &str = "kvfleet.dev/cluster";
+/// The label of a kvbackup pod with the name of its KvBackup or KvRestore.
+pub const LABEL_OWNER: &str = "kvfleet.dev/owner";
 /// The label of a grant's Secret with the uid of its Tenant.
 pub const LABEL_GRANT_OF: &str = "kvfleet.dev/grant-of";
 /// The annotation of a grant's Secret with the grant's name.
@@ -34,11 +38,16 @@ pub const ANNOTATION_INHERITED_LABELS: &str = "kvfleet.dev/inherited-labels";
 /// The annotation with the keys of the annotations that an object has from `inheritedMetadata`, separated by commas.
 pub const ANNOTATION_INHERITED_ANNOTATIONS: &str = "kvfleet.dev/inherited-annotations";
 
+/// The annotation of a KvBackup that starts a drill each time its value changes.
+pub const ANNOTATION_DRILL_REQUESTED: &str = "kvfleet.dev/drill-requested-at";
+
 /// The finalizer of a Tenant whose data is to be destroyed with it.
 pub const FINALIZER_TENANT_DATA: &str = "kvfleet.dev/tenant-data";
 
 /// The application label of members.
 pub const NODE_APPLICATION: &str = "kvnode";
+/// The application label of the pods that back up and restore.
+pub const BACKUP_APPLICATION: &str = "kvbackup";
 /// The managed-by label of every object that the operator creates.
 pub const MANAGER: &str = "kvfleet-operator";
 /// The role label of a pod that leads its shard.

@@ -7,12 +7,13 @@ use serde_json::Value;
 use crate::definition;
 
 /// Fields whose types Kubernetes documents. Their subfields are not listed.
-const KUBERNETES_FIELDS: [(&str, &str); 9] = [
+const KUBERNETES_FIELDS: [(&str, &str); 10] = [
     ("podSecurityContext", "as in a Pod"),
     ("containerSecurityContext", "as in a Pod"),
     ("dataFrom", "as in a NetworkPolicy"),
     ("metricsFrom", "as in a NetworkPolicy"),
     ("otlpTo", "as in a NetworkPolicy"),
+    ("egress", "as in a NetworkPolicy"),
     ("affinity", "as in a Pod"),
     ("tolerations", "as in a Pod"),
     ("topologySpreadConstraints", "as in a Pod"),

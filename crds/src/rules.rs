@@ -80,6 +80,25 @@ pub(crate) fn duration(field: &str, min: &str, max: &str) -> Rules {
     )
 }
 
+/// Like [`duration`], but also accepts zero.
+pub(crate) fn duration_or_zero(field: &str, min: &str, max: &str) -> Rules {
+    rule(
+        &format!(
+            "self != '' && self.matches(r'{DURATION}') && [{}].all(n, n == 0 || (n >= int(duration('{min}')) && n <= int(duration('{max}'))))",
+            nanoseconds("self")
+        ),
+        &format!("{field} must be 0s, or a duration from {min} to {max} with the units w, d, h, m or s, largest first: 90m, 1d12h"),
+    )
+}
+
+/// Requires `field` to be the name of an object of this kind.
+pub(crate) fn object_name(field: &str, kind: &str) -> Rules {
+    rule(
+        r"self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')",
+        &format!("{field} must be the name of a {kind}: lower-case letters, digits, `-` and `.`"),
+    )
+}
+
 /// Requires `larger` to be at least `times` the duration `smaller`. Both must always be set. As in [`duration_order`], malformed values are
 /// left to their own rules.
 pub(crate) fn duration_ratio(larger: &str, times: usize, smaller: &str, message: &str) -> Rules {

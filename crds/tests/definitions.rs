@@ -4,7 +4,7 @@
 
 use std::{fs, path::Path};
 
-use kvfleet_crds::{KvCluster, Tenant, cluster, definition, reference};
+use kvfleet_crds::{KvBackup, KvCluster, Tenant, cluster, definition, reference};
 use serde_json::{Value, json};
 
 fn checkout() -> &'static Path {
@@ -92,7 +92,7 @@ fn each_definition_is_under_256_kib() {
 #[test]
 fn generated_files_are_up_to_date() {
     let files = definition::files(reference::page).unwrap();
-    assert_eq!(files.len(), 5);
+    assert_eq!(files.len(), 1 + 2 * definition::all().len());
     for (path, content) in files {
         let found = fs::read_to_string(checkout().join(&path)).unwrap_or_default();
         assert!(
@@ -127,7 +127,7 @@ fn schema_defaults_match_serde_defaults() {
         }
         object
     }
-    let [cluster, tenant] = definition::all();
+    let [cluster, tenant, backup, ..] = definition::all();
     let input = json!({ "storage": { "size": "1Gi" } });
     let typed: cluster::KvClusterSpec = serde_json::from_value(input.clone()).unwrap();
     let spec = definition::schema(&cluster).pointer("/properties/spec").unwrap();
@@ -136,6 +136,11 @@ fn schema_defaults_match_serde_defaults() {
     let input = json!({ "clusterRef": { "name": "demo" } });
     let typed: kvfleet_crds::TenantSpec = serde_json::from_value(input.clone()).unwrap();
     let spec = definition::schema(&tenant).pointer("/properties/spec").unwrap();
+    assert_eq!(serde_json::to_value(typed).unwrap(), with_defaults(spec, &input));
+
+    let input = json!({ "clusterRef": { "name": "demo" }, "repository": { "volume": { "claimName": "backups" } } });
+    let typed: kvfleet_crds::KvBackupSpec = serde_json::from_value(input.clone()).unwrap();
+    let spec = definition::schema(&backup).pointer("/properties/spec").unwrap();
     assert_eq!(serde_json::to_value(typed).unwrap(), with_defaults(spec, &input));
 }
 
@@ -179,6 +184,7 @@ fn examples_round_trip() {
             let read = match input.get("kind").and_then(Value::as_str) {
                 Some("KvCluster") => serde_json::to_value(serde_json::from_value::<KvCluster>(input.clone()).unwrap()),
                 Some("Tenant") => serde_json::to_value(serde_json::from_value::<Tenant>(input.clone()).unwrap()),
+                Some("KvBackup") => serde_json::to_value(serde_json::from_value::<KvBackup>(input.clone()).unwrap()),
                 Some("Namespace") => continue,
                 other => panic!("{name}: unexpected kind {other:?}"),
             };

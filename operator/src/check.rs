@@ -16,6 +16,8 @@ use crate::{
 /// Time for newly applied CRDs to be published, and for a newly started operator to acquire the Lease.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// The operator also runs without the CRDs of the other kinds.
+const REQUIRED_KINDS: [&str; 2] = ["KvCluster", "Tenant"];
 
 /// Checks that the API server knows every field that this operator reads and writes. The API server prunes unknown fields, including the
 /// status that keeps the operator from repeating a step. Newer CRDs pass.
@@ -30,6 +32,10 @@ pub async fn crds(client: &Client, timeout: Duration) -> Result<(), Error> {
         for definition in &expected {
             let kind = definition.pointer("/spec/names/kind").and_then(Value::as_str).unwrap_or_default();
             let schema = served.pointer(&format!("/components/schemas/dev.kvfleet.{VERSION}.{kind}"));
+            if schema.is_none() && !REQUIRED_KINDS.contains(&kind) {
+                tracing::warn!(kind, "this kind is not reconciled until its CRD is installed");
+                continue;
+            }
             find_missing(definition::schema(definition), schema, kind, &mut missing);
         }
         if missing.is_empty() {
@@ -122,7 +128,7 @@ mod tests {
 
     #[test]
     fn older_crd_fails_and_newer_crd_passes() {
-        let [cluster, _] = definition::all();
+        let [cluster, ..] = definition::all();
         let newer = definition::schema(&cluster);
         let mut older = newer.clone();
         let shard = older.pointer_mut("/properties/status/properties/shards/items/properties").unwrap();

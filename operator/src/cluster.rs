@@ -9,7 +9,7 @@ mod execute;
 #[cfg(test)]
 pub(crate) mod fixtures;
 mod notation;
-mod objects;
+pub(crate) mod objects;
 mod observe;
 mod outcome;
 mod pki;
@@ -37,6 +37,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kvfleet_crds::{KvCluster, KvClusterStatus, cluster::Formation};
 
+pub(crate) use self::observe::{blockers::latest_warning, pod_state::PodState};
 use self::{
     observe::{Observed, members::is_level_raise_pending},
     outcome::Outcome,

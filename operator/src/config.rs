@@ -70,6 +70,9 @@ pub struct RunArguments {
     /// The architectures that the image is built for, such as amd64. Members are scheduled only on these. Default: all.
     #[arg(long, env = "KVFLEET_NODE_IMAGE_ARCHITECTURES", value_delimiter = ',')]
     pub node_image_architectures: Vec<String>,
+    /// The default image of backup, restore and drill pods. It shares the pull policy, pull secrets and architectures of the member image.
+    #[arg(long, env = "KVFLEET_BACKUP_IMAGE")]
+    pub backup_image: Option<String>,
     /// The namespace that the operator runs in.
     #[arg(long, env = "KVFLEET_NAMESPACE")]
     pub namespace: Option<String>,
@@ -135,6 +138,8 @@ pub struct Config {
     pub node_image_pull_secrets: Vec<String>,
     /// The architectures that the image is built for. Empty means all.
     pub node_image_architectures: Vec<String>,
+    /// The default kvbackup image.
+    pub backup_image: Option<String>,
     /// The operator's own namespace.
     pub namespace: String,
     /// The operator's own ServiceAccount, the subject of the RoleBindings.
@@ -193,6 +198,7 @@ impl Config {
             node_image_pull_policy,
             node_image_pull_secrets,
             node_image_architectures,
+            backup_image,
             namespace,
             service_account,
             pod_name,
@@ -229,6 +235,7 @@ impl Config {
             node_image_pull_policy,
             node_image_pull_secrets,
             node_image_architectures,
+            backup_image: backup_image.filter(|image| !image.is_empty()),
             namespace: required(namespace, "--namespace", "KVFLEET_NAMESPACE")?,
             service_account: required(service_account, "--service-account", "KVFLEET_SERVICE_ACCOUNT")?,
             pod_name: required(pod_name, "--pod-name", "POD_NAME")?,

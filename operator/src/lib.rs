@@ -12,6 +12,7 @@ pub mod error;
 pub mod hash;
 pub mod health;
 mod http_server;
+pub mod kvbackup;
 pub mod lift_finalizers;
 pub mod logging;
 pub mod runtime;

@@ -47,8 +47,5 @@ fn endpoint_rules() -> Rules {
 }
 
 pub(super) fn secret_name_rules(field: &str) -> Rules {
-    rules::rule(
-        r"self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')",
-        &format!("{field} must be the name of a Secret: lower-case letters, digits, `-` and `.`"),
-    )
+    rules::object_name(field, "Secret")
 }

@@ -84,7 +84,7 @@ fn amount_rules(part: &str) -> Rules {
 }
 
 /// Kubernetes rejects a pod whose request exceeds its limit.
-pub(super) fn resource_rules() -> Rules {
+pub(crate) fn resource_rules() -> Rules {
     let within_limit = |name: &str| {
         let [request, limit] = ["requests", "limits"].map(|part| format!("string(self.{part}['{name}'])"));
         let rule = format!(

@@ -22,6 +22,7 @@ pub(crate) fn config() -> Config {
         node_image_pull_policy: "IfNotPresent".to_owned(),
         node_image_pull_secrets: Vec::new(),
         node_image_architectures: Vec::new(),
+        backup_image: Some("example.org/kvbackup:1.0.0".to_owned()),
         namespace: "kvfleet-system".to_owned(),
         service_account: "kvfleet".to_owned(),
         pod_name: "kvfleet-0".to_owned(),

@@ -5,14 +5,14 @@
 mod config_map;
 mod disruption_budget;
 pub mod inherited;
-mod metadata;
-mod network_policy;
+pub mod metadata;
+pub mod network_policy;
 mod otlp;
 mod paths;
-mod placement;
+pub mod placement;
 mod pod;
 pub mod pod_monitor;
-mod security;
+pub mod security;
 mod service_account;
 mod services;
 mod stateful_set;

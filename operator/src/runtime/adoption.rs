@@ -3,11 +3,11 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::{
     Api, Resource,
-    api::{Patch, PatchParams},
+    api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams},
     core::NamespaceResourceScope,
 };
 use kvfleet_crds::{
-    KvCluster, Tenant,
+    GROUP, VERSION,
     names::{LABEL_APPLICATION, LABEL_CLUSTER_ID, LABEL_INSTANCE, LABEL_MANAGED_BY, Labels, MANAGER},
 };
 use serde::de::DeserializeOwned;
@@ -55,20 +55,18 @@ where
     Ok(())
 }
 
-/// Checks, bypassing the cache, that the KvCluster or Tenant exists and is not being deleted. Otherwise the garbage collector would delete
+/// Checks, bypassing the cache, that the owner exists and is not being deleted. Otherwise the garbage collector would delete
 /// an object that it has just orphaned.
 ///
 /// # Errors
 /// [`Error::Pending`] if the owner is deleted or being deleted.
 pub async fn confirm_owner(context: &Context, namespace: &str, owner: &OwnerReference) -> Result<(), Error> {
     let (client, OwnerReference { kind, name, uid, .. }) = (context.client.clone(), owner);
-    let live = if *kind == Tenant::kind(&()) {
-        let read = Api::<Tenant>::namespaced(client, namespace).get_metadata_opt(name).await;
-        read.map(|live| live.map(|live| live.metadata))
-    } else {
-        let read = Api::<KvCluster>::namespaced(client, namespace).get_metadata_opt(name).await;
-        read.map(|live| live.map(|live| live.metadata))
-    };
+    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(GROUP, VERSION, kind));
+    let read = Api::<DynamicObject>::namespaced_with(client, namespace, &resource)
+        .get_metadata_opt(name)
+        .await;
+    let live = read.map(|live| live.map(|live| live.metadata));
     match live.map_err(Error::kubernetes(format!("read {kind} {namespace}/{name}")))? {
         Some(live) if live.uid.as_ref() == Some(uid) && live.deletion_timestamp.is_none() => Ok(()),
         _ => Err(Error::Pending(format!("the {kind} {name} is being deleted"))),

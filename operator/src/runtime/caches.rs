@@ -1,16 +1,18 @@
-//! Watch caches shared by all controllers: KvClusters, Tenants, trimmed pods and PVCs, and the metadata of the other managed objects.
+//! Watch caches shared by all controllers: the custom resources, trimmed pods and PVCs, and the metadata of the other managed objects.
 //!
 //! There is one set of watches per watched namespace, or one for all namespaces. Changes are sent to [`super::triggers`]. Secrets are not
 //! cached: they are read on demand.
 
 mod claims;
 mod nodes;
+mod optional;
 pub mod packed;
 pub mod scope;
 pub mod stores;
 pub mod tenants;
 pub mod typed;
 mod unreadable;
+pub mod workloads;
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -23,13 +25,14 @@ use k8s_openapi::api::{
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod},
 };
 use kube::{Client, Resource, api::PartialObjectMeta, runtime::reflector::Store};
-use kvfleet_crds::{KvCluster, Tenant};
+use kvfleet_crds::{KvBackup, KvCluster, Tenant};
 use tokio::sync::watch;
 
 use self::{
     scope::Scope,
     stores::Stores,
     typed::{TypedCache, WatchTask},
+    workloads::WorkloadCaches,
 };
 use super::{key::Key, triggers::Triggers};
 
@@ -90,6 +93,9 @@ fn required_stores(stores: &Stores) -> Vec<BoxFuture<'static, ()>> {
         // Only the Tenant controller waits for these, so a stalled Tenant list blocks no KvCluster.
         tenants: _,
         tenant_index: _,
+        // Their CRDs or permissions may be missing.
+        backups: _,
+        workloads: _,
         // Only lets a primary transfer leadership before it is evicted.
         cordoned: _,
         // These only save reads of objects that are up to date.
@@ -128,6 +134,20 @@ impl Caches {
     /// Returns the Tenant cache of each scope.
     pub fn tenant_caches(&self) -> Vec<TypedCache<Tenant>> {
         self.scopes.iter().map(|stores| stores.tenants.clone()).collect()
+    }
+
+    /// Returns the KvBackup cache of each scope.
+    pub fn backup_caches(&self) -> Vec<TypedCache<KvBackup>> {
+        self.scopes.iter().map(|stores| stores.backups.clone()).collect()
+    }
+
+    pub fn backup(&self, backup: &Key) -> Option<Arc<KvBackup>> {
+        self.stores(&backup.0)?.backups.get(backup)
+    }
+
+    /// Returns the caches of kvbackup's objects, or `None` until they have synced. The first call starts their watches.
+    pub fn workloads(&self, namespace: &str) -> Option<&WorkloadCaches> {
+        Some(&self.stores(namespace)?.workloads).filter(|workloads| workloads.start())
     }
 
     pub fn cluster(&self, cluster: &Key) -> Option<Arc<KvCluster>> {
@@ -216,7 +236,14 @@ impl Caches {
     pub fn is_cached_kind(kind: &str) -> bool {
         matches!(
             kind,
-            "ServiceAccount" | "ConfigMap" | "Service" | "StatefulSet" | "PodDisruptionBudget" | "NetworkPolicy" | "PersistentVolumeClaim"
+            "ServiceAccount"
+                | "ConfigMap"
+                | "Service"
+                | "StatefulSet"
+                | "PodDisruptionBudget"
+                | "NetworkPolicy"
+                | "PersistentVolumeClaim"
+                | "Deployment"
         )
     }
 
@@ -229,7 +256,11 @@ impl Caches {
             "Service" => stores.services.version(object),
             "StatefulSet" => stores.stateful_sets.version(object),
             "PodDisruptionBudget" => stores.disruption_budgets.version(object),
-            "NetworkPolicy" => stores.network_policies.version(object),
+            "NetworkPolicy" => stores
+                .network_policies
+                .version(object)
+                .or_else(|| stores.workloads.network_policies.version(object)),
+            "Deployment" => stores.workloads.deployments.version(object),
             "PersistentVolumeClaim" => stores.claims.version(object),
             _ => None,
         }

@@ -13,7 +13,7 @@ use kube::{
     Resource,
     runtime::reflector::{ObjectRef, Store},
 };
-use kvfleet_crds::{KvCluster, Tenant};
+use kvfleet_crds::{KvBackup, KvCluster, Tenant};
 use tokio::task::JoinSet;
 
 use self::queue::{Cause, WorkQueue};
@@ -30,6 +30,7 @@ use crate::error::{Error, chain};
 
 /// Timers that expire within this window share one wakeup. When the operator is idle, a wakeup costs as much as the work itself.
 const TIMER_SLACK: Duration = Duration::from_millis(50);
+const LIST_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A custom resource whose status has an `observedGeneration`.
 pub trait Reconcilable: Resource<DynamicType = ()> + Clone + Send + Sync + 'static {
@@ -43,6 +44,12 @@ impl Reconcilable for KvCluster {
 }
 
 impl Reconcilable for Tenant {
+    fn observed_generation(&self) -> Option<i64> {
+        self.status.as_ref()?.observed_generation
+    }
+}
+
+impl Reconcilable for KvBackup {
     fn observed_generation(&self) -> Option<i64> {
         self.status.as_ref()?.observed_generation
     }
@@ -130,6 +137,19 @@ pub async fn run<R: Reconciler>(
             }
         }
     }
+}
+
+/// Like [`run`], for a kind whose CRD or RBAC permission may be missing. The watchdog ignores the kind until it is listed in some scope.
+pub async fn run_optional<R: Reconciler>(
+    context: &Arc<Context>,
+    reconciler: R,
+    scopes: Vec<TypedCache<R::Object>>,
+    triggers: Vec<UnboundedReceiver<ObjectRef<R::Object>>>,
+) {
+    while !scopes.iter().any(|cache| cache.listed.load(Ordering::Relaxed)) {
+        tokio::time::sleep(LIST_POLL_INTERVAL).await;
+    }
+    run(context, reconciler, scopes, triggers).await;
 }
 
 /// Returns a function that lists the cached objects for the watchdog, or `None` until the caches have synced.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use kube::{Resource, runtime::reflector::ObjectRef};
-use kvfleet_crds::{KvCluster, Tenant};
+use kvfleet_crds::{KvBackup, KvCluster, Tenant};
 
 use super::{caches::scope::Scope, key::Key};
 
@@ -27,12 +27,14 @@ pub enum ClusterChange {
 pub struct Triggers {
     clusters: Senders<KvCluster>,
     tenants: Senders<Tenant>,
+    backups: Senders<KvBackup>,
     changes: UnboundedSender<ClusterChange>,
 }
 
 pub struct TriggerReceivers {
     pub clusters: Queues<KvCluster>,
     pub tenants: Queues<Tenant>,
+    pub backups: Queues<KvBackup>,
     pub changes: UnboundedReceiver<ClusterChange>,
 }
 
@@ -40,15 +42,18 @@ pub struct TriggerReceivers {
 pub fn open(scopes: &[Scope]) -> (Arc<Triggers>, TriggerReceivers) {
     let (clusters, cluster_queues) = queues(scopes);
     let (tenants, tenant_queues) = queues(scopes);
+    let (backups, backup_queues) = queues(scopes);
     let (changes, change_queue) = mpsc::unbounded();
     let triggers = Triggers {
         clusters,
         tenants,
+        backups,
         changes,
     };
     let receivers = TriggerReceivers {
         clusters: cluster_queues,
         tenants: tenant_queues,
+        backups: backup_queues,
         changes: change_queue,
     };
     (Arc::new(triggers), receivers)
@@ -69,6 +74,10 @@ impl Triggers {
 
     pub fn tenant(&self, tenant: ObjectRef<Tenant>) {
         send(&self.tenants, tenant);
+    }
+
+    pub fn backup(&self, backup: ObjectRef<KvBackup>) {
+        send(&self.backups, backup);
     }
 
     pub fn change(&self, change: ClusterChange) {

@@ -35,7 +35,7 @@ async fn stored_invalid_value_restarts_nothing_and_blocks_no_edit() -> Result<()
     let fleet = Fleet::start(ApiRoute::Proxied).await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     run.fixed_point(converged).await?;
-    let [strict, _] = kvfleet_crds::definition::all();
+    let [strict, ..] = kvfleet_crds::definition::all();
     let mut permissive = strict.clone();
     for field in ["image", "resources/properties/limits"] {
         let pointer = format!("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/{field}");

@@ -19,7 +19,7 @@ pub(super) fn metadata(validated: &Validated, name: String, labels: Labels) -> O
     metadata
 }
 
-pub(super) fn matching(labels: Labels) -> LabelSelector {
+pub fn matching(labels: Labels) -> LabelSelector {
     LabelSelector {
         match_labels: Some(labels),
         ..LabelSelector::default()

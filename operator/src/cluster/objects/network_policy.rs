@@ -31,10 +31,7 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
         return None;
     }
     let members = vec![pods(matching(names.selector()))];
-    let operator = NetworkPolicyPeer {
-        namespace_selector: Some(matching(with_label(Labels::new(), LABEL_NAMESPACE, &validated.operator_namespace))),
-        ..pods(matching(with_label(Labels::new(), LABEL_APPLICATION, MANAGER)))
-    };
+    let operator = operator(&validated.operator_namespace);
     let scrapers = match policy.metrics_from.is_empty() {
         true => vec![pods(LabelSelector::default())],
         false => policy.metrics_from.clone(),
@@ -48,11 +45,7 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
             to: Some(members.clone()),
             ports: Some(ports("TCP", &MEMBER_PORTS)),
         },
-        // Allow any address: the resolver may be a pod in any namespace, or a node-local cache.
-        NetworkPolicyEgressRule {
-            to: None,
-            ports: Some([ports("UDP", &DNS_PORTS), ports("TCP", &DNS_PORTS)].concat()),
-        },
+        dns(),
     ];
     let collector = validated
         .spec
@@ -100,8 +93,24 @@ fn clients(spec: &KvClusterSpec) -> Option<Vec<NetworkPolicyPeer>> {
     Some([pods(LabelSelector::default())].into_iter().chain(others).collect())
 }
 
+/// Selects the operator's pods.
+pub fn operator(namespace: &str) -> NetworkPolicyPeer {
+    NetworkPolicyPeer {
+        namespace_selector: Some(matching(with_label(Labels::new(), LABEL_NAMESPACE, namespace))),
+        ..pods(matching(with_label(Labels::new(), LABEL_APPLICATION, MANAGER)))
+    }
+}
+
+/// Allows any address: the resolver may be a pod in any namespace, or a node-local cache.
+pub fn dns() -> NetworkPolicyEgressRule {
+    NetworkPolicyEgressRule {
+        to: None,
+        ports: Some([ports("UDP", &DNS_PORTS), ports("TCP", &DNS_PORTS)].concat()),
+    }
+}
+
 /// Selects pods in the cluster's namespace.
-fn pods(selector: LabelSelector) -> NetworkPolicyPeer {
+pub fn pods(selector: LabelSelector) -> NetworkPolicyPeer {
     NetworkPolicyPeer {
         pod_selector: Some(selector),
         ..NetworkPolicyPeer::default()
@@ -109,7 +118,7 @@ fn pods(selector: LabelSelector) -> NetworkPolicyPeer {
 }
 
 /// Uses port numbers, because not every network plugin resolves named ports.
-fn ports(protocol: &str, numbers: &[u16]) -> Vec<NetworkPolicyPort> {
+pub fn ports(protocol: &str, numbers: &[u16]) -> Vec<NetworkPolicyPort> {
     let port = |number: &u16| NetworkPolicyPort {
         port: Some(IntOrString::Int(i32::from(*number))),
         protocol: Some(protocol.to_owned()),

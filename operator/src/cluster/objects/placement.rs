@@ -9,7 +9,7 @@ use kvfleet_crds::{cluster::Spread, names::Labels};
 use super::metadata::matching;
 use crate::{cluster::validate::Validated, config::split_image};
 
-const LABEL_ARCHITECTURE: &str = "kubernetes.io/arch";
+pub const LABEL_ARCHITECTURE: &str = "kubernetes.io/arch";
 
 pub(super) fn node_selector(validated: &Validated) -> Labels {
     let mut selector = validated.spec.node_selector.clone();
@@ -51,7 +51,7 @@ pub(super) fn affinity(validated: &Validated) -> Affinity {
 }
 
 /// Adds the requirement to every term, because a node needs to match only one of them.
-fn require_architecture(affinity: &mut Affinity, architectures: &[String]) {
+pub fn require_architecture(affinity: &mut Affinity, architectures: &[String]) {
     let nodes = affinity.node_affinity.get_or_insert_default();
     let required = nodes.required_during_scheduling_ignored_during_execution.get_or_insert_default();
     if required.node_selector_terms.is_empty() {

@@ -7,7 +7,7 @@ use kvfleet_crds::KvClusterSpec;
 const USER: i64 = 65_532;
 
 /// Adds no ids to a context from the spec, because OpenShift rejects any id that it has not assigned.
-pub(super) fn pod(spec: &KvClusterSpec) -> PodSecurityContext {
+pub fn pod(spec: &KvClusterSpec) -> PodSecurityContext {
     let mut context = spec.pod_security_context.clone().unwrap_or_else(|| PodSecurityContext {
         run_as_user: Some(USER),
         run_as_group: Some(USER),
@@ -24,7 +24,7 @@ pub(super) fn pod(spec: &KvClusterSpec) -> PodSecurityContext {
     context
 }
 
-pub(super) fn container(spec: &KvClusterSpec) -> SecurityContext {
+pub fn container(spec: &KvClusterSpec) -> SecurityContext {
     let mut context = spec.container_security_context.clone().unwrap_or_default();
     context.allow_privilege_escalation = Some(false);
     context.read_only_root_filesystem.get_or_insert(true);
@@ -34,7 +34,7 @@ pub(super) fn container(spec: &KvClusterSpec) -> SecurityContext {
 }
 
 /// Secret files belong to root and the `fsGroup`. Without an `fsGroup`, they must be world-readable for the member to read them.
-pub(super) fn secret_mode(spec: &KvClusterSpec) -> i32 {
+pub fn secret_mode(spec: &KvClusterSpec) -> i32 {
     match pod(spec).fs_group {
         Some(_) => 0o440,
         None => 0o444,

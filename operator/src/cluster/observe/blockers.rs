@@ -126,7 +126,8 @@ async fn unlabelled(context: &Context, observed: &Observed, pod: &str) -> Option
     ))
 }
 
-async fn latest_warning(context: &Context, namespace: &str, kind: &str, name: &str, uid: Option<&str>) -> Option<String> {
+/// Returns the message of a recent warning event of an object.
+pub async fn latest_warning(context: &Context, namespace: &str, kind: &str, name: &str, uid: Option<&str>) -> Option<String> {
     let mut selector = format!("type=Warning,involvedObject.kind={kind},involvedObject.name={name}");
     if let Some(uid) = uid {
         selector.push_str(&format!(",involvedObject.uid={uid}"));

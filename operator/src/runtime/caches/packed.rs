@@ -77,6 +77,10 @@ where
         self.listed.wait().await;
     }
 
+    pub fn is_listed(&self) -> bool {
+        self.listed.initialized()
+    }
+
     pub fn get(&self, key: &Key) -> Option<Arc<K>> {
         self.table.lock().unpack(key)
     }
@@ -93,6 +97,14 @@ where
             .range((name.clone(), Arc::new((namespace.clone(), String::new())))..);
         from.take_while(|(cluster, key)| cluster == name && key.0 == *namespace)
             .filter_map(|(_, key)| table.unpack(key))
+            .collect()
+    }
+
+    pub fn in_namespace(&self, namespace: &str) -> Vec<Arc<K>> {
+        let table = self.table.lock();
+        let from = table.objects.range(Arc::new((namespace.to_owned(), String::new()))..);
+        from.take_while(|(key, _)| key.0 == namespace)
+            .filter_map(|(key, _)| table.unpack(key))
             .collect()
     }
 

@@ -11,7 +11,7 @@ use k8s_openapi::api::{
 };
 use kube::{Api, Client, Resource, api::PartialObjectMeta, runtime::reflector::ObjectRef};
 use kvfleet_crds::{
-    KvCluster, Tenant,
+    KvBackup, KvCluster, Tenant,
     names::{LABEL_APPLICATION, LABEL_INSTANCE, LABEL_MANAGED_BY, MANAGER, NODE_APPLICATION},
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -19,14 +19,16 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{
     claims,
     nodes::CordonedNodes,
+    optional::open_optional,
     packed::PackedCache,
     scope::Scope,
     tenants::{self, TenantIndex, cluster_of},
     typed::{Presence, TypedCache, WatchTask},
     unreadable::open_tolerant,
+    workloads::{Dependents, WorkloadCaches},
 };
 use crate::runtime::{
-    key::{key, reference},
+    key::{Key, key, reference},
     locked::Locked,
     triggers::{ClusterChange, Triggers},
     watch,
@@ -37,6 +39,8 @@ pub struct Stores {
     pub clusters: TypedCache<KvCluster>,
     pub tenants: TypedCache<Tenant>,
     pub tenant_index: Arc<Locked<TenantIndex>>,
+    pub backups: TypedCache<KvBackup>,
+    pub workloads: WorkloadCaches,
     pub pods: Arc<PackedCache<Pod>>,
     pub service_accounts: Arc<PackedCache<PartialObjectMeta<ServiceAccount>>>,
     /// The members' configuration files.
@@ -54,10 +58,14 @@ impl Stores {
     pub fn open(client: &Client, scope: Scope, triggers: &Arc<Triggers>) -> (Self, Vec<WatchTask>) {
         let mut watches = Vec::new();
         let tenant_index = Arc::default();
+        let backups = backups(scope.api(client), triggers.clone(), &mut watches);
+        let dependents = dependents(backups.clone(), triggers.clone());
         let stores = Stores {
-            clusters: clusters(scope.api(client), triggers.clone(), &mut watches),
+            clusters: clusters(scope.api(client), triggers.clone(), dependents.clone(), &mut watches),
             tenants: tenants(scope.api(client), Arc::clone(&tenant_index), triggers.clone(), &mut watches),
             tenant_index,
+            backups,
+            workloads: WorkloadCaches::open(client, &scope, &dependents, &mut watches),
             pods: managed(scope.api(client), trim_pod, triggers, &mut watches),
             service_accounts: managed(scope.api(client), keep_version_only, triggers, &mut watches),
             config_maps: managed(scope.api(client), strip_managed_fields, triggers, &mut watches),
@@ -73,12 +81,13 @@ impl Stores {
     }
 }
 
-fn clusters(api: Api<KvCluster>, triggers: Arc<Triggers>, watches: &mut Vec<WatchTask>) -> TypedCache<KvCluster> {
+fn clusters(api: Api<KvCluster>, triggers: Arc<Triggers>, dependents: Dependents, watches: &mut Vec<WatchTask>) -> TypedCache<KvCluster> {
     open_tolerant(api, watch::config(), strip_managed_fields, watches, move |cluster, presence| {
         if presence == Presence::Present {
             triggers.cluster(ObjectRef::from_obj(cluster));
         }
         triggers.change(ClusterChange::Cluster(key(cluster)));
+        dependents(&key(cluster));
     })
 }
 
@@ -88,6 +97,24 @@ fn tenants(api: Api<Tenant>, index: Arc<Locked<TenantIndex>>, triggers: Arc<Trig
         match presence {
             Presence::Present => triggers.tenant(ObjectRef::from_obj(tenant)),
             Presence::Deleted => triggers.change(ClusterChange::TenantDeleted(cluster_of(tenant))),
+        }
+    })
+}
+
+fn backups(api: Api<KvBackup>, triggers: Arc<Triggers>, watches: &mut Vec<WatchTask>) -> TypedCache<KvBackup> {
+    open_optional(api, strip_managed_fields, watches, move |backup, presence| {
+        if presence == Presence::Present {
+            triggers.backup(ObjectRef::from_obj(backup));
+        }
+    })
+}
+
+fn dependents(backups: TypedCache<KvBackup>, triggers: Arc<Triggers>) -> Dependents {
+    Arc::new(move |(namespace, cluster): &Key| {
+        let is_affected =
+            |backup: &KvBackup| backup.spec.cluster_ref.name == *cluster && backup.metadata.namespace.as_ref() == Some(namespace);
+        for backup in backups.store.state_filter(is_affected) {
+            triggers.backup(ObjectRef::from_obj(&backup));
         }
     })
 }

@@ -1,0 +1,16 @@
+//! The pods that run `kvbackup`, shared by the KvBackup and KvRestore controllers.
+//!
+//! [`workload::Workload`] describes the pods of one agent, restore or drill. [`pod`], [`job`] and [`network_policy`] build its objects. The
+//! pods have no access to the Kubernetes API, so the operator reads their state with [`poll`], [`outcome`] and [`diagnose`].
+
+pub mod diagnose;
+#[cfg(test)]
+pub(crate) mod fixtures;
+pub mod job;
+pub mod network_policy;
+pub mod outcome;
+pub mod pod;
+pub mod poll;
+#[cfg(test)]
+mod tests;
+pub mod workload;

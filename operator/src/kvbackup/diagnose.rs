@@ -1,0 +1,42 @@
+//! Explains why a kvbackup pod is not created, scheduled or started.
+
+use k8s_openapi::api::{batch::v1::Job, core::v1::Pod};
+use kube::ResourceExt;
+
+use super::outcome::truncated;
+use crate::{
+    cluster::{PodState, latest_warning},
+    runtime::context::Context,
+};
+
+/// Returns the reason why the pod does not run, if one is known. It lists events if the pod's status shows none, as for a missing Secret.
+pub async fn pod(context: &Context, pod: &Pod) -> Option<String> {
+    let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
+    let cause = match state(pod) {
+        PodState::Running => None,
+        PodState::Blocked(cause) => Some(cause),
+        PodState::Starting => latest_warning(context, &namespace, "Pod", &name, pod.metadata.uid.as_deref()).await,
+    };
+    cause.map(|cause| truncated(&format!("pod {name}: {cause}")))
+}
+
+/// Returns the reason why an unfinished Job makes no progress, if one is known. `last_pod` is its newest pod.
+pub async fn job(context: &Context, job: &Job, last_pod: Option<&Pod>) -> Option<String> {
+    if let Some(last_pod) = last_pod {
+        return pod(context, last_pod).await;
+    }
+    let (namespace, name) = (job.namespace().unwrap_or_default(), job.name_any());
+    let warning = latest_warning(context, &namespace, "Job", &name, job.metadata.uid.as_deref()).await;
+    warning.map(|warning| truncated(&format!("Job {name}: {warning}")))
+}
+
+/// Also considers the init containers that are waiting.
+fn state(pod: &Pod) -> PodState {
+    let mut pod = pod.clone();
+    if let Some(status) = &mut pod.status {
+        let init = status.init_container_statuses.take().into_iter().flatten();
+        let waiting = init.filter(|container| container.state.as_ref().is_some_and(|state| state.waiting.is_some()));
+        status.container_statuses.get_or_insert_default().extend(waiting);
+    }
+    PodState::of(&pod)
+}

@@ -1,0 +1,137 @@
+//! Builds, creates and deletes the Job of a restore or a drill.
+
+use k8s_openapi::api::{
+    batch::v1::{
+        Job, JobSpec, PodFailurePolicy, PodFailurePolicyOnExitCodesRequirement, PodFailurePolicyOnPodConditionsPattern,
+        PodFailurePolicyRule,
+    },
+    core::v1::{NodeSelectorRequirement, NodeSelectorTerm, PodSpec, PodTemplateSpec},
+};
+use kube::{
+    Api, ResourceExt,
+    api::{DeleteParams, PostParams, Preconditions},
+};
+use kvfleet_api::backup::EXIT_REFUSED;
+use kvfleet_crds::names::{BACKUP_APPLICATION, LABEL_COMPONENT, MANAGER};
+
+use super::workload::{Component, Workload};
+use crate::{error::Error, runtime::context::Context};
+
+/// The exit code of an invalid command line.
+pub const EXIT_USAGE: i32 = 2;
+
+#[derive(Clone, Debug, Default)]
+pub struct JobOptions {
+    /// The number of retries after a transient failure. An eviction does not count.
+    pub backoff_limit: i32,
+    pub deadline_seconds: Option<i64>,
+    /// The node to run on: see [`agent_node`].
+    pub node: Option<String>,
+}
+
+/// Builds a Job that fails at once if running the command again cannot help. `name` has at most 63 characters.
+pub fn build(workload: &Workload, name: String, mut template: PodTemplateSpec, options: JobOptions) -> Job {
+    let pod = template.spec.get_or_insert_default();
+    pod.restart_policy = Some("Never".to_owned());
+    if let Some(node) = options.node {
+        require_node(pod, node);
+    }
+    let disruption = PodFailurePolicyRule {
+        action: "Ignore".to_owned(),
+        on_exit_codes: None,
+        on_pod_conditions: Some(vec![PodFailurePolicyOnPodConditionsPattern {
+            type_: "DisruptionTarget".to_owned(),
+            status: "True".to_owned(),
+        }]),
+    };
+    let permanent = PodFailurePolicyRule {
+        action: "FailJob".to_owned(),
+        on_exit_codes: Some(PodFailurePolicyOnExitCodesRequirement {
+            container_name: Some(BACKUP_APPLICATION.to_owned()),
+            operator: "In".to_owned(),
+            values: vec![EXIT_USAGE, i32::from(EXIT_REFUSED)],
+        }),
+        on_pod_conditions: None,
+    };
+    Job {
+        metadata: workload.metadata(name),
+        spec: Some(JobSpec {
+            backoff_limit: Some(options.backoff_limit),
+            active_deadline_seconds: options.deadline_seconds,
+            pod_failure_policy: Some(PodFailurePolicy {
+                rules: vec![disruption, permanent],
+            }),
+            template,
+            ..JobSpec::default()
+        }),
+        status: None,
+    }
+}
+
+/// Returns the node of an agent that mounts the workload's volume, which may be attachable to only one node.
+pub fn agent_node(context: &Context, workload: &Workload) -> Option<String> {
+    let claim = &workload.repository.volume.as_ref()?.claim_name;
+    let namespace = workload.namespace();
+    let pods = context.caches.workloads(&namespace)?.pods.in_namespace(&namespace);
+    let is_agent = |component: &String| component == Component::Backup.as_str();
+    let agents = pods.iter().filter(|pod| pod.labels().get(LABEL_COMPONENT).is_some_and(is_agent));
+    let mut specs = agents.filter_map(|pod| pod.spec.as_ref()).filter(|spec| {
+        let mut claims = spec
+            .volumes
+            .iter()
+            .flatten()
+            .filter_map(|volume| volume.persistent_volume_claim.as_ref());
+        claims.any(|mounted| mounted.claim_name == *claim)
+    });
+    specs.find_map(|spec| spec.node_name.clone())
+}
+
+fn require_node(pod: &mut PodSpec, node: String) {
+    let nodes = pod.affinity.get_or_insert_default().node_affinity.get_or_insert_default();
+    let required = nodes.required_during_scheduling_ignored_during_execution.get_or_insert_default();
+    // This replaces the architecture requirement, which the agent's node already meets.
+    required.node_selector_terms = vec![NodeSelectorTerm {
+        match_expressions: None,
+        match_fields: Some(vec![NodeSelectorRequirement {
+            key: "metadata.name".to_owned(),
+            operator: "In".to_owned(),
+            values: Some(vec![node]),
+        }]),
+    }];
+}
+
+/// Creates the Job unless one with its name exists. A Job's template is immutable, so it is never updated.
+pub async fn create(context: &Context, job: &Job) -> Result<(), Error> {
+    let (namespace, name) = (job.namespace().unwrap_or_default(), job.name_any());
+    let parameters = PostParams {
+        field_manager: Some(MANAGER.to_owned()),
+        dry_run: false,
+    };
+    match Api::<Job>::namespaced(context.client.clone(), &namespace)
+        .create(&parameters, job)
+        .await
+    {
+        Ok(_) => tracing::info!(namespace, name, "created a Job"),
+        Err(kube::Error::Api(status)) if status.code == 409 => {}
+        Err(error) => return Err(Error::kubernetes(format!("create Job {namespace}/{name}"))(error)),
+    }
+    Ok(())
+}
+
+/// Deletes the Job and its pods, unless it is gone or has been replaced.
+pub async fn delete(context: &Context, job: &Job) -> Result<(), Error> {
+    let (namespace, name) = (job.namespace().unwrap_or_default(), job.name_any());
+    let parameters = DeleteParams::background().preconditions(Preconditions {
+        uid: job.uid(),
+        resource_version: None,
+    });
+    match Api::<Job>::namespaced(context.client.clone(), &namespace)
+        .delete(&name, &parameters)
+        .await
+    {
+        Ok(_) => tracing::info!(namespace, name, "deleted a Job"),
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
+        Err(error) => return Err(Error::kubernetes(format!("delete Job {namespace}/{name}"))(error)),
+    }
+    Ok(())
+}

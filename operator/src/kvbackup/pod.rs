@@ -1,0 +1,301 @@
+//! Builds the pod template of kvbackup. It meets the Pod Security Standard "restricted", and has a read-only root file system.
+//!
+//! The author of the resource chooses the image and the names of the Secrets. So the pod gets only fixed keys of those Secrets, and never
+//! an API token: the platforms that offer workload identity inject a token with their own audience.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::{
+    api::core::v1::{
+        Affinity, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction, KeyToPath,
+        LocalObjectReference, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec, Probe, SecretKeySelector, SecretVolumeSource,
+        Volume, VolumeMount,
+    },
+    apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
+};
+use kvfleet_api::backup::{STATUS_PATH, STATUS_PORT};
+use kvfleet_crds::{
+    backup::{Addressing, IDENTITY_KEY, S3Repository},
+    cluster::Resources,
+    names::{ANNOTATION_SPEC_HASH, BACKUP_APPLICATION, PORT_ADMIN},
+};
+
+use super::workload::{Component, Workload};
+use crate::{
+    cluster::objects::{placement, security},
+    error::Error,
+    hash,
+};
+
+const REPOSITORY_DIR: &str = "/repository";
+const CERTS_DIR: &str = "/etc/kvbackup/certs";
+const IDENTITY_DIR: &str = "/etc/kvbackup/identity";
+const CA_DIR: &str = "/etc/kvbackup/s3";
+const CA_FILE: &str = "ca.crt";
+/// The kubelet copies this file into the container's status.
+const REPORT_FILE: &str = "/dev/termination-log";
+const DEFAULT_REQUESTS: [(&str, &str); 2] = [("cpu", "20m"), ("memory", "64Mi")];
+
+/// The arguments, environment and volumes of the container.
+#[derive(Default)]
+struct Inputs {
+    args: Vec<String>,
+    env: Vec<EnvVar>,
+    volumes: Vec<Volume>,
+    mounts: Vec<VolumeMount>,
+}
+
+/// Builds the template. The subcommand and the repository, identity, member and status flags follow from `workload`. `flags` are appended.
+///
+/// # Errors
+/// See [`Workload::image`].
+pub fn template(workload: &Workload, flags: Vec<String>) -> Result<PodTemplateSpec, Error> {
+    let (settings, cluster, image) = (workload.settings, &workload.cluster.spec, workload.image()?);
+    let mut inputs = Inputs::of(workload);
+    inputs.args.extend(flags);
+    let container = Container {
+        name: BACKUP_APPLICATION.to_owned(),
+        image: Some(image.to_owned()),
+        image_pull_policy: Some(workload.config.node_image_pull_policy.clone()),
+        // The kubelet would replace `$(NAME)` with a credential.
+        args: Some(inputs.args.iter().map(|argument| argument.replace('$', "$$")).collect()),
+        env: non_empty(inputs.env),
+        ports: Some(vec![ContainerPort {
+            name: Some("status".to_owned()),
+            container_port: i32::from(STATUS_PORT),
+            protocol: Some("TCP".to_owned()),
+            ..ContainerPort::default()
+        }]),
+        readiness_probe: (workload.component == Component::Backup).then(|| probe(5, 3)),
+        liveness_probe: (workload.component == Component::Backup).then(|| probe(10, 6)),
+        resources: resources(&settings.resources).to_requirements(),
+        security_context: Some(security::container(cluster)),
+        termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
+        volume_mounts: non_empty(inputs.mounts),
+        ..Container::default()
+    };
+    let mut node_selector = settings.node_selector.clone();
+    node_selector
+        .entry("kubernetes.io/os".to_owned())
+        .or_insert_with(|| "linux".to_owned());
+    let spec = PodSpec {
+        service_account_name: settings.service_account_name.clone(),
+        automount_service_account_token: Some(false),
+        enable_service_links: Some(false),
+        image_pull_secrets: pull_secrets(workload),
+        affinity: affinity(workload, image),
+        node_selector: Some(node_selector),
+        tolerations: non_empty(settings.tolerations.clone()),
+        security_context: Some(security::pod(cluster)),
+        containers: vec![container],
+        volumes: non_empty(inputs.volumes),
+        ..PodSpec::default()
+    };
+    let mut labels = cluster.inherited_metadata.labels.clone();
+    labels.extend(settings.labels.clone());
+    labels.extend(workload.own_labels());
+    let mut annotations = cluster.inherited_metadata.annotations.clone();
+    annotations.extend(settings.annotations.clone());
+    let content = serde_json::json!([labels, annotations, spec]).to_string();
+    annotations.insert(ANNOTATION_SPEC_HASH.to_owned(), hash::short(content.as_bytes()));
+    Ok(PodTemplateSpec {
+        metadata: Some(ObjectMeta {
+            labels: Some(labels),
+            annotations: Some(annotations),
+            ..ObjectMeta::default()
+        }),
+        spec: Some(spec),
+    })
+}
+
+/// Returns the hash that [`template`] put into the metadata of a template, and so of its pods.
+pub fn spec_hash(metadata: &ObjectMeta) -> Option<&str> {
+    metadata.annotations.as_ref()?.get(ANNOTATION_SPEC_HASH).map(String::as_str)
+}
+
+impl Inputs {
+    fn of(workload: &Workload) -> Self {
+        let mut inputs = Inputs::default();
+        let command = match workload.component {
+            Component::Backup => "run",
+            Component::Restore => "restore",
+            Component::Drill => "drill",
+        };
+        inputs.args.push(command.to_owned());
+        inputs.flag("log-format", "json");
+        inputs.flag("status-address", &format!("[::]:{STATUS_PORT}"));
+        if let Some(s3) = &workload.repository.s3 {
+            inputs.add_bucket(s3);
+        }
+        if let Some(volume) = &workload.repository.volume {
+            inputs.flag("repository", REPOSITORY_DIR);
+            let source = Volume {
+                persistent_volume_claim: Some(PersistentVolumeClaimVolumeSource {
+                    claim_name: volume.claim_name.clone(),
+                    read_only: None,
+                }),
+                ..Volume::default()
+            };
+            inputs.mount("repository", REPOSITORY_DIR, source, volume.directory());
+        }
+        if let Some(secret) = workload.identity_secret {
+            inputs.flag("identity", &format!("{IDENTITY_DIR}/{IDENTITY_KEY}"));
+            inputs.mount("identity", IDENTITY_DIR, secret_volume(workload, secret, &[IDENTITY_KEY]), None);
+        }
+        if let Some(secret) = &workload.certificate_secret {
+            let (service, namespace) = (workload.cluster_names().peers_service(), workload.namespace());
+            inputs.flag("member", &format!("{service}.{namespace}.svc:{PORT_ADMIN}"));
+            inputs.flag("shards", &workload.cluster.spec.shards.to_string());
+            inputs.flag("certs", CERTS_DIR);
+            let source = secret_volume(workload, secret, &["ca.crt", "tls.crt", "tls.key"]);
+            inputs.mount("certs", CERTS_DIR, source, None);
+        }
+        if workload.component != Component::Backup {
+            inputs.flag("report-file", REPORT_FILE);
+            inputs.flag("temp-dir", "/tmp");
+            let source = Volume {
+                empty_dir: Some(EmptyDirVolumeSource::default()),
+                ..Volume::default()
+            };
+            inputs.mount("tmp", "/tmp", source, None);
+        }
+        inputs
+    }
+
+    fn add_bucket(&mut self, s3: &S3Repository) {
+        self.flag("repository", &s3.url());
+        let addressing = s3.addressing.map(|addressing| match addressing {
+            Addressing::Path => "path",
+            Addressing::VirtualHosted => "virtual-hosted",
+        });
+        let options = [
+            ("s3-endpoint", s3.endpoint.as_deref()),
+            ("s3-region", s3.region.as_deref()),
+            ("s3-addressing", addressing),
+        ];
+        for (name, value) in options {
+            value.into_iter().for_each(|value| self.flag(name, value));
+        }
+        if let Some(bundle) = &s3.ca_bundle {
+            self.flag("s3-ca-file", &format!("{CA_DIR}/{CA_FILE}"));
+            let source = Volume {
+                config_map: Some(ConfigMapVolumeSource {
+                    name: bundle.config_map.clone(),
+                    items: Some(vec![item(&bundle.key, CA_FILE)]),
+                    ..ConfigMapVolumeSource::default()
+                }),
+                ..Volume::default()
+            };
+            self.mount("s3-ca", CA_DIR, source, None);
+        }
+        if s3.workload_identity {
+            self.args.push("--s3-workload-identity".to_owned());
+        }
+        let Some(secret) = &s3.credentials_secret else { return };
+        for (key, optional) in [
+            ("AWS_ACCESS_KEY_ID", None),
+            ("AWS_SECRET_ACCESS_KEY", None),
+            ("AWS_SESSION_TOKEN", Some(true)),
+        ] {
+            self.env.push(EnvVar {
+                name: key.to_owned(),
+                value: None,
+                value_from: Some(EnvVarSource {
+                    secret_key_ref: Some(SecretKeySelector {
+                        name: secret.clone(),
+                        key: key.to_owned(),
+                        optional,
+                    }),
+                    ..EnvVarSource::default()
+                }),
+            });
+        }
+    }
+
+    fn flag(&mut self, name: &str, value: &str) {
+        self.args.push(format!("--{name}={value}"));
+    }
+
+    fn mount(&mut self, name: &str, path: &str, source: Volume, sub_path: Option<&str>) {
+        let name = name.to_owned();
+        self.mounts.push(VolumeMount {
+            name: name.clone(),
+            mount_path: path.to_owned(),
+            sub_path: sub_path.map(str::to_owned),
+            read_only: (source.secret.is_some() || source.config_map.is_some()).then_some(true),
+            ..VolumeMount::default()
+        });
+        self.volumes.push(Volume { name, ..source });
+    }
+}
+
+fn secret_volume(workload: &Workload, secret: &str, keys: &[&str]) -> Volume {
+    Volume {
+        secret: Some(SecretVolumeSource {
+            secret_name: Some(secret.to_owned()),
+            default_mode: Some(security::secret_mode(&workload.cluster.spec)),
+            items: Some(keys.iter().map(|key| item(key, key)).collect()),
+            optional: None,
+        }),
+        ..Volume::default()
+    }
+}
+
+fn item(key: &str, path: &str) -> KeyToPath {
+    KeyToPath {
+        key: key.to_owned(),
+        path: path.to_owned(),
+        mode: None,
+    }
+}
+
+/// The status server responds regardless of the repository and the members, so only a hung process fails the probe.
+fn probe(period_seconds: i32, failure_threshold: i32) -> Probe {
+    Probe {
+        http_get: Some(HTTPGetAction {
+            path: Some(STATUS_PATH.to_owned()),
+            port: IntOrString::String("status".to_owned()),
+            ..HTTPGetAction::default()
+        }),
+        period_seconds: Some(period_seconds),
+        failure_threshold: Some(failure_threshold),
+        timeout_seconds: Some(5),
+        ..Probe::default()
+    }
+}
+
+/// Adds the default requests. If only a limit is set, Kubernetes uses it as the request.
+fn resources(requested: &Resources) -> Resources {
+    let mut resources = requested.clone();
+    for (name, amount) in DEFAULT_REQUESTS
+        .into_iter()
+        .filter(|(name, _)| !requested.limits.contains_key(*name))
+    {
+        resources
+            .requests
+            .entry(name.to_owned())
+            .or_insert_with(|| Quantity(amount.to_owned()));
+    }
+    resources
+}
+
+fn pull_secrets(workload: &Workload) -> Option<Vec<LocalObjectReference>> {
+    let own = workload.cluster.spec.image.pull_secrets.iter().map(|secret| &secret.name);
+    let names: BTreeSet<_> = own.chain(&workload.config.node_image_pull_secrets).collect();
+    non_empty(names.into_iter().map(|name| LocalObjectReference { name: name.clone() }).collect())
+}
+
+/// The operator's images are all built for the same architectures.
+fn affinity(workload: &Workload, image: &str) -> Option<Affinity> {
+    let architectures = &workload.config.node_image_architectures;
+    let is_chosen = workload.settings.node_selector.contains_key(placement::LABEL_ARCHITECTURE);
+    (!architectures.is_empty() && workload.is_operator_image(image) && !is_chosen).then(|| {
+        let mut affinity = Affinity::default();
+        placement::require_architecture(&mut affinity, architectures);
+        affinity
+    })
+}
+
+fn non_empty<T>(items: Vec<T>) -> Option<Vec<T>> {
+    (!items.is_empty()).then_some(items)
+}

@@ -1,0 +1,125 @@
+use std::sync::Arc;
+
+use k8s_openapi::api::{batch::v1::Job, core::v1::Pod};
+use kvfleet_api::backup::FailureReason;
+use kvfleet_crds::names::ClusterNames;
+use serde_json::{Value, json};
+
+use super::{
+    fixtures::{BUCKET, backup, cluster, workload},
+    job::{self, JobOptions},
+    network_policy,
+    outcome::outcome,
+    pod,
+    workload::Component,
+};
+use crate::cluster::fixtures::config;
+
+fn template(spec: &str, flags: &[&str]) -> Result<Value, String> {
+    let (backup, cluster, config) = (backup(spec), cluster(""), config());
+    let flags = flags.iter().map(ToString::to_string).collect();
+    let built = pod::template(&workload(Component::Restore, &backup, &cluster, &config), flags);
+    built.map(|built| json!(built)).map_err(|error| error.to_string())
+}
+
+#[test]
+fn full_spec_builds_expected_job_and_policy() {
+    let backup = backup(
+        "repository: {s3: {bucket: backups, path: /a/b/, endpoint: 'https://s3.example.org', region: eu, addressing: VirtualHosted, \
+         caBundle: {configMap: cas, key: s3.pem}, credentialsSecret: s3}}, encryption: {recipients: [age1x], identitySecret: key}, \
+         pod: {image: 'example.org/own:1', serviceAccountName: backup, resources: {limits: {memory: 1Gi}}, nodeSelector: {pool: a}, \
+         tolerations: [{operator: Exists}], labels: {team: b}, annotations: {note: n}, egress: [{ports: [{port: 443}]}]}",
+    );
+    let cluster = cluster("shards: 2, inheritedMetadata: {labels: {team: a}}, image: {pullSecrets: [{name: pull}]}");
+    let config = config();
+    let workload = workload(Component::Restore, &backup, &cluster, &config);
+    let template = pod::template(&workload, vec!["--tenant=acme".to_owned()]).unwrap();
+    let options = JobOptions {
+        backoff_limit: 3,
+        deadline_seconds: None,
+        node: Some("worker-1".to_owned()),
+    };
+    let objects = (
+        job::build(&workload, "job".to_owned(), template, options),
+        network_policy::build(&workload),
+    );
+    insta::assert_snapshot!(serde_yaml::to_string(&objects).unwrap());
+}
+
+#[test]
+fn pods_match_no_selector_of_the_members() {
+    let labels = &template(&format!("{BUCKET}, pod: {{labels: {{app.kubernetes.io/name: kvnode}}}}"), &[]).unwrap()["metadata"]["labels"];
+    let selector = ClusterNames::new("prod").selector();
+    assert!(selector.iter().any(|(key, value)| labels[key] != *value));
+}
+
+#[test]
+fn pod_gets_no_api_token_and_only_fixed_keys_of_secrets() {
+    let spec = "repository: {s3: {bucket: b, workloadIdentity: true}}, pod: {serviceAccountName: admin}, \
+                encryption: {recipients: [age1x], identitySecret: prod-ca}";
+    let pod = &template(spec, &["--tenant=$(AWS_SECRET_ACCESS_KEY)"]).unwrap()["spec"];
+    assert_eq!(pod["automountServiceAccountToken"], false);
+    assert_eq!(pod["volumes"][0]["secret"]["secretName"], "prod-ca");
+    assert_eq!(
+        pod["volumes"][0]["secret"]["items"],
+        json!([{ "key": "identity", "path": "identity" }])
+    );
+    let args = pod["containers"][0]["args"].as_array().unwrap();
+    assert_eq!(args.last().unwrap(), "--tenant=$$(AWS_SECRET_ACCESS_KEY)");
+}
+
+#[test]
+fn foreign_image_gets_no_volume() {
+    let with_image = |image| {
+        template(
+            &format!("repository: {{volume: {{claimName: c, path: a/}}}}, pod: {{image: '{image}'}}"),
+            &[],
+        )
+    };
+    assert!(
+        with_image("example.org/shell:1")
+            .unwrap_err()
+            .starts_with("pod.image: repository.volume needs")
+    );
+    let own = with_image("example.org/kvbackup:2").unwrap();
+    assert_eq!(own["spec"]["containers"][0]["volumeMounts"][0]["subPath"], "a");
+}
+
+#[test]
+fn egress_is_open_only_while_unset() {
+    let egress = |cluster_spec, pod| {
+        let (backup, cluster, config) = (backup(&format!("{BUCKET}, pod: {pod}")), cluster(cluster_spec), config());
+        let policy = network_policy::build(&workload(Component::Backup, &backup, &cluster, &config));
+        policy.map(|policy| json!(policy)["spec"]["egress"].as_array().unwrap().contains(&json!({})))
+    };
+    assert_eq!(egress("", "{}"), Some(true));
+    assert_eq!(egress("", "{egress: []}"), Some(false));
+    assert_eq!(egress("networkPolicy: {enabled: false}", "{}"), None);
+    assert_eq!(egress("networkPolicy: {enabled: false}", "{egress: []}"), Some(false));
+}
+
+#[test]
+fn outcome_is_read_from_the_termination_message() {
+    let ended = |condition: &str, state: Value| {
+        let status = json!({ "conditions": [{ "type": condition, "status": "True" }] });
+        let job: Job = serde_json::from_value(json!({ "metadata": { "uid": "j" }, "status": status })).unwrap();
+        let pod: Pod = serde_json::from_value(json!({
+            "metadata": { "ownerReferences": [{ "uid": "j", "controller": true }] },
+            "status": { "containerStatuses": [{ "name": "kvbackup", "state": state }] },
+        }))
+        .unwrap();
+        outcome(&job, &[Arc::new(pod)])
+    };
+    let exit = |code: i32, message: &str| json!({ "terminated": { "exitCode": code, "message": message } });
+    let passed = ended("Complete", exit(0, r#"{"finished":true,"records":7}"#)).unwrap();
+    assert_eq!((passed.report.unwrap().records, passed.failure), (7, None));
+    assert_eq!(ended("Suspended", exit(0, "")), None);
+    assert_eq!(ended("Complete", json!({ "running": {} })), None, "the pod cache lags");
+    for (code, message, reason) in [
+        (3, r#"{"failures":[{"reason":"WrongKey","message":"m"}]}"#, FailureReason::WrongKey),
+        (2, "error: unexpected argument", FailureReason::InvalidArgument),
+        (1, r#"{"level":"ERROR"}"#, FailureReason::Internal),
+    ] {
+        assert_eq!(ended("Failed", exit(code, message)).unwrap().failure.unwrap().reason, reason);
+    }
+}

@@ -227,11 +227,15 @@ impl std::fmt::Debug for CopiedUser {
 
 /// A range delete whose records have not all been removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct RangeDelete {
     /// The prefix of the deleted keys.
     pub prefix: String,
     /// The revision of the range delete.
     pub revision: u64,
+    /// Its shard time, in Unix milliseconds. A hidden record with a client timestamp leaves a tombstone with this timestamp.
+    #[serde(default)]
+    pub at_ms: u64,
 }
 
 impl RangeDelete {

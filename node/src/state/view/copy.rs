@@ -52,6 +52,7 @@ impl View {
         let ranges = self.tables.ranges.of(tenant).iter().map(|range| RangeDelete {
             prefix: range.prefix.clone(),
             revision: range.revision,
+            at_ms: range.at_ms,
         });
         ranges.collect()
     }

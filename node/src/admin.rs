@@ -22,6 +22,7 @@ mod settings;
 mod shard;
 mod stats;
 mod tenants;
+mod transfers;
 
 pub use context::AdminContext;
 pub use copier::Copier;

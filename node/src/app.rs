@@ -17,6 +17,7 @@ mod principal;
 mod range;
 mod read;
 mod read_tracking;
+mod restored;
 mod service;
 mod sweep;
 #[cfg(test)]
@@ -24,6 +25,7 @@ pub(crate) mod tests;
 mod throttle;
 mod write;
 
+pub(crate) use accounts::new_id;
 pub use accounts::{AccountCall, AccountOptions, AccountVerb, TokenRequest, UserChange};
 pub use action::{Action, CostEstimate, Keys, Verb};
 pub use admission::{Admission, Identity, SELF_ALIAS};

@@ -33,6 +33,7 @@ use kvfleet_api::{
     token::JoinClaims,
 };
 use kvfleet_identity::ClusterId;
+pub(crate) use password::is_supported_hash;
 pub use password::{HasherBusy, Lane, PasswordHasher};
 use quick_cache::{Weighter, sync::Cache};
 pub use trust::Trust;

@@ -8,6 +8,7 @@
 
 mod account;
 mod command;
+mod transfer;
 
 use std::{
     fs::{File, TryLockError},

@@ -15,7 +15,7 @@ use super::{
     context::AdminContext,
     copy,
     epoch::{self, EpochFence},
-    failure, fenced, formation, members, membership, rebuild, settings, shard, stats, tenants,
+    failure, fenced, formation, members, membership, rebuild, settings, shard, stats, tenants, transfers,
 };
 use crate::{
     protocol::problem::{self, Failure},
@@ -48,6 +48,7 @@ pub fn router(member: AdminContext) -> Router {
         .route(path::COPY_FINGERPRINT, post(copy::fingerprint))
         .route(path::STATS, get(stats::read))
         .route(path::METRICS, get(scrape))
+        .merge(transfers::routes())
         .fallback(problem::route_not_found)
         .method_not_allowed_fallback(problem::method_not_allowed)
         .layer(middleware::from_fn_with_state(EpochFence::open(&member.data_dir), epoch::check))

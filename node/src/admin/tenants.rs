@@ -131,7 +131,7 @@ fn parse_delete_query(query: &str) -> Result<(DeleteMode, String), Failure> {
 }
 
 /// Rejects an invalid configuration before it reaches the log. The operator validates it too, but may be older than this member.
-fn validate(name: &str, config: &TenantConfig) -> Result<(), Failure> {
+pub(super) fn validate(name: &str, config: &TenantConfig) -> Result<(), Failure> {
     let invalid = |pointer: &str, detail: &str| Err(Failure::new(Code::InvalidBody, format!("{pointer} {detail}")).pointer(pointer));
     if !is_dns_label(name) {
         let detail = "a tenant's name is a DNS label: lower-case letters, digits and `-`, at most 63 characters";

@@ -11,6 +11,7 @@ mod users;
 use std::time::Duration;
 
 use kvfleet_api::{account::Secret, record::Ack};
+pub(crate) use tokens::new_id;
 use tokio::time::Instant;
 
 use super::{
@@ -100,7 +101,7 @@ impl App {
         };
         let action = Action::new(tenant, verb, Keys::None, 0);
         let admission = self.admit_part(principal, action, options.deadline).await?;
-        let id = admission.tenant().id;
+        let id = admission.tenant().permanent_id();
         let bucket = match (kind, principal.session()) {
             (AccountVerb::Manage, _) => Bucket::Manage(id),
             // A refresh token is admitted without its row, so that of an ended session must not use up the user's rate.
@@ -143,7 +144,7 @@ impl App {
         let (principal, tenant, deadline) = (call.admission.principal(), call.admission.tenant(), call.options.deadline);
         let action = Action::new(&tenant.name, call.verb, Keys::None, 0);
         let (_, point) = self.read_point(principal, &action, ReadOptions::default(), deadline).await?;
-        let id = tenant.id;
+        let id = tenant.permanent_id();
         blocking(&self.pools.points, id, deadline, move || read(&point.view, id, point.now_ms)).await
     }
 
@@ -155,7 +156,10 @@ impl App {
             let admission = self.admit_part(principal, action, deadline).await?;
             let (tenant, subject) = (admission.tenant(), admission.identity()?.subject);
             let actor = (subject, principal.proof(tenant));
-            match self.propose_account(tenant.id, actor, change.clone(), &call.options).await? {
+            match self
+                .propose_account(tenant.permanent_id(), actor, change.clone(), &call.options)
+                .await?
+            {
                 Err(AccountRefusal::ConfigurationChanged) => {
                     self.group.read_barrier(deadline).await.map_err(|error| not_applied(error.into()))?;
                 }

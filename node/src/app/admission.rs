@@ -159,7 +159,7 @@ impl App {
         let (Some(token), Ok(tenant)) = (principal.issued(), principal.tenant(view)) else {
             return Ok(None);
         };
-        let (reader, id, hash, tenant) = (Arc::clone(view), token.id.clone(), token.hash, tenant.id);
+        let (reader, id, hash, tenant) = (Arc::clone(view), token.id.clone(), token.hash, tenant.permanent_id());
         let found = blocking(&self.pools.points, tenant, deadline, move || reader.credential(tenant, &id, &hash)).await?;
         let revocations = view.revocations(tenant);
         let row = match (found, freshness) {

@@ -75,6 +75,10 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
             Code::TokenInvalid,
             "the token is no longer accepted: its tenant was removed; read the token from the Secret again",
         ),
+        Refusal::TenantRestored => not_applied(Failure::new(
+            Code::Overloaded,
+            "a restore replaced the tenant's records during this request; try again",
+        )),
         Refusal::TenantSuspended => Failure::new(
             Code::TenantSuspended,
             "the tenant is suspended; its owner can change spec.access of the Tenant to resume it",
@@ -184,6 +188,7 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
             not_applied(with_limit(Code::Overloaded, limit, detail))
         }
         Refusal::Account(_) => unexpected("a refusal of an account command"),
+        Refusal::Transfer(_) => unexpected("a refusal of a transfer"),
         // Only admin commands get these refusals.
         Refusal::TenantNameTaken { .. } | Refusal::StaleGeneration { .. } | Refusal::UidMismatch | Refusal::LevelSkipped { .. } => {
             unexpected("a refusal of a tenant's configuration")
@@ -212,6 +217,7 @@ pub(super) fn unexpected_response(response: &Response) -> Failure {
         Response::Settings(_) => "settings",
         Response::TokenSpent { .. } => "a join token",
         Response::Account(_) => "the response of an account command",
+        Response::Transfers { .. } => "transfers",
         Response::Level(_) => "a feature level",
         Response::RangeDeleted(_) => "the response of a range delete",
     };

@@ -18,7 +18,6 @@ use super::{
     failure,
     memory::{TenantMemory, UNTRACKED_BYTES, try_wait_slot},
     principal::Principal,
-    read::MAX_REVISION_GAP,
     service::App,
 };
 use crate::{
@@ -26,7 +25,7 @@ use crate::{
     limits::{fair_share::Share, rate::RateScope},
     protocol::problem::Failure,
     raft::{HistoryQuery, HistoryStart, ReadError},
-    state::{Change, ChangeBatch, ValueLocation},
+    state::{Change, ChangeBatch, Restored, Tenant, ValueLocation},
     storage::StoreError,
 };
 
@@ -84,13 +83,16 @@ impl App {
         start: FeedStart,
         deadline: Instant,
     ) -> Result<Feed, Failure> {
-        let admission = self.admit_part(principal, action(tenant, prefix), deadline).await?;
+        let mut admission = self.admit_part(principal, action(tenant, prefix), deadline).await?;
         // A feed is served from local state.
         self.count_request(&admission, RateScope::Local)?;
-        let id = admission.tenant().id;
         if let FeedStart::Revision(revision) = start {
             self.wait_for_feed_start(revision, deadline).await?;
+            // This member may have applied a restore in the meantime.
+            admission = self.admit_part(principal, action(tenant, prefix), deadline).await?;
         }
+        let id = admission.tenant().id;
+        let history_start = history_start(admission.tenant(), start)?;
         let wait_slot = try_wait_slot(&self.waiting, id)?;
         let max_feeds = usize::try_from(admission.tenant().config.limits.max_feeds).unwrap_or(usize::MAX);
         let subscriber = self
@@ -123,7 +125,7 @@ impl App {
             admission,
             prefix: prefix.into(),
             subscriber,
-            through,
+            through: through.max(history_start),
             _wait_slot: wait_slot,
         })
     }
@@ -140,7 +142,7 @@ impl App {
         if revision <= applied {
             return Ok(());
         }
-        if revision > applied.saturating_add(MAX_REVISION_GAP) {
+        if Box::pin(self.is_too_far_ahead(revision, deadline)).await {
             return Err(start_not_reached(revision, applied));
         }
         match self.group.wait_revision(revision, deadline).await {
@@ -235,16 +237,21 @@ impl Feed {
         }
     }
 
-    /// Checks that the caller may still read the records under the prefix.
+    /// Checks that the caller may still read the records under the prefix, and that no restore has replaced them.
     async fn check_access(&self) -> Result<(), Failure> {
         let (principal, action) = (self.admission.principal(), action(&self.admission.tenant().name, &self.prefix));
-        if self.app.admit_cached(principal, &action).is_ok() {
-            return Ok(());
+        let cached = self.app.admit_cached(principal, &action).ok();
+        let current = match cached {
+            Some(admission) => admission,
+            None => {
+                let (view, deadline) = (self.app.views.latest(), Instant::now() + READ_TIMEOUT);
+                Box::pin(self.app.admit_in(&view, Freshness::MayLag, principal, &action, deadline)).await?
+            }
+        };
+        match current.tenant().restored {
+            Some(restored) if current.tenant().id != self.admission.tenant().id => Err(before_restore(restored)),
+            _ => Ok(()),
         }
-        let (view, deadline) = (self.app.views.latest(), Instant::now() + READ_TIMEOUT);
-        Box::pin(self.app.admit_in(&view, Freshness::MayLag, principal, &action, deadline))
-            .await
-            .map(drop)
     }
 
     /// Fails on a member that cannot know whether there are newer changes.
@@ -316,6 +323,23 @@ impl Feed {
         }
         Ok(page)
     }
+}
+
+/// Returns the revision of the tenant's last restore, or 0. Fails if the feed would start before it.
+fn history_start(tenant: &Tenant, start: FeedStart) -> Result<u64, Failure> {
+    let Some(restored) = tenant.restored else { return Ok(0) };
+    match start {
+        FeedStart::Revision(revision) if revision < restored.revision => Err(before_restore(restored)),
+        FeedStart::Time(time_ms) if time_ms <= restored.at_ms => Err(before_restore(restored)),
+        FeedStart::Now | FeedStart::Revision(_) | FeedStart::Time(_) => Ok(restored.revision),
+    }
+}
+
+fn before_restore(restored: Restored) -> Failure {
+    failure::compacted(
+        restored.revision,
+        "a restore has replaced the tenant's records, so the changes before it",
+    )
 }
 
 fn value_len(value: &ValueLocation) -> u64 {

@@ -44,7 +44,7 @@ impl Principal {
     pub(super) fn external(credential: &Arc<Credential>, tenant: &Tenant) -> Self {
         Principal {
             credential: Arc::clone(credential),
-            id: tenant.id,
+            id: tenant.permanent_id(),
             name: Some(tenant.name.as_str().into()),
         }
     }
@@ -53,7 +53,7 @@ impl Principal {
         &self.credential
     }
 
-    /// Returns the tenant id in the credential, which may have been revoked.
+    /// Returns the tenant's permanent id in the credential, which may have been revoked.
     pub fn claimed_id(&self) -> TenantId {
         self.id
     }
@@ -111,7 +111,7 @@ impl Principal {
     pub(super) fn tenant(&self, view: &View) -> Result<Arc<Tenant>, Failure> {
         // Compare the id too: a recreated tenant of the same name is a different tenant.
         let tenant = view.tenant(self.claimed_name());
-        let tenant = tenant.filter(|tenant| tenant.state == TenantState::Active && tenant.id == self.id);
+        let tenant = tenant.filter(|tenant| tenant.state == TenantState::Active && tenant.permanent_id() == self.id);
         tenant.ok_or_else(|| match self.credential.kind {
             CredentialKind::External(_) => no_grant(),
             CredentialKind::Issued(_) => revoked(),

@@ -14,12 +14,13 @@ use super::{
     failure,
     principal::Principal,
     read::{ReadInfo, ReadOptions},
+    restored::check_storage_id,
     service::App,
 };
 use crate::{
     protocol::problem::Failure,
     raft,
-    state::{Command, RangeBacklog, RangeProgress, Response, TenantId},
+    state::{Command, RangeBacklog, RangeProgress, Response, Tenant, TenantId},
 };
 
 /// Maximum number of records removed before responding. That entry costs as much as a batch of this many deletions.
@@ -42,7 +43,7 @@ impl App {
     pub async fn delete_range(&self, admission: &Admission, prefix: String, deadline: Instant) -> Result<RangeDeleteResult, Failure> {
         let tenant = admission.tenant().id;
         if !self
-            .may_have_prefix(tenant, prefix.clone(), deadline)
+            .may_have_prefix(admission.tenant(), prefix.clone(), deadline)
             .await
             .map_err(failure::not_applied)?
         {
@@ -66,8 +67,10 @@ impl App {
         })
     }
 
-    async fn may_have_prefix(&self, tenant: TenantId, prefix: String, deadline: Instant) -> Result<bool, Failure> {
+    async fn may_have_prefix(&self, tenant: &Tenant, prefix: String, deadline: Instant) -> Result<bool, Failure> {
         let point = self.group.read_barrier(deadline).await?;
+        check_storage_id(&point.view, tenant)?;
+        let tenant = tenant.id;
         // Use the log's time: a record whose expiry the log has not recorded could reappear, so it must be deleted too.
         let read = move || point.view.may_have_prefix(tenant, &prefix, point.view.clock_ms());
         blocking(&self.pools.scans, tenant, deadline, read).await

@@ -23,6 +23,7 @@ use super::{
     memory::{TenantMemory, UNTRACKED_BYTES, memory_exhausted, try_wait_slot},
     principal::Principal,
     read_tracking::TrackedPage,
+    restored::check_storage_id,
     service::App,
 };
 use crate::{
@@ -36,10 +37,6 @@ use crate::{
 /// Maximum bytes of rows read for one page: twice the largest page. Only a keys-only page comes near it, because small values are read with
 /// their headers. A large value is read only if the page includes it.
 const MAX_SCAN_BYTES: u64 = 16 << 20;
-
-/// Maximum distance between the applied revision and one that a reader may wait for. Beyond it, either this member is catching up and
-/// another one responds sooner or, more likely, the revision does not exist.
-pub(super) const MAX_REVISION_GAP: u64 = 1_000_000;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadOptions {
@@ -127,7 +124,7 @@ impl App {
             None => Box::pin(self.read_record(&point, tenant, key, deadline)).await?,
         };
         if record.take_if(|record| record.is_expired(point.now_ms)).is_some() && options.consistency == Consistency::Linearizable {
-            point = Box::pin(self.group.record_time(point, deadline)).await?;
+            point = Box::pin(self.record_time(&admission, point, deadline)).await?;
             record = Box::pin(self.read_record(&point, tenant, key, deadline)).await?;
         }
         let info = ReadInfo::new(&point, tenant);
@@ -171,7 +168,7 @@ impl App {
             let tenant = admission.tenant().id;
             let mut record = self.read_record(&point, tenant, key, deadline).await?;
             if record.take_if(|record| record.is_expired(point.now_ms)).is_some() {
-                point = self.group.record_time(point, deadline).await?;
+                point = self.record_time(&admission, point, deadline).await?;
                 record = self.read_record(&point, tenant, key, deadline).await?;
             }
             Ok((record.map_or(0, |record| record.revision), point.view.revision()))
@@ -180,6 +177,13 @@ impl App {
             500.. => failure::not_applied(Failure(problem)),
             _ => Failure(problem),
         })
+    }
+
+    /// Moves an admitted read to a later point, whose time the log has recorded.
+    async fn record_time(&self, admission: &Admission, point: ReadPoint, deadline: Instant) -> Result<ReadPoint, Failure> {
+        let point = self.group.record_time(point, deadline).await?;
+        check_storage_id(&point.view, admission.tenant())?;
+        Ok(point)
     }
 
     /// Reads a record from the store, as of the view's clock.
@@ -204,7 +208,7 @@ impl App {
             let (view, tenant, now_ms) = (Arc::clone(&point.view), admission.tenant().id, point.now_ms);
             let search = move || view.has_unrecorded_expiry(tenant, now_ms);
             if Box::pin(blocking(&self.pools.scans, tenant, deadline, search)).await? {
-                point = Box::pin(self.group.record_time(point, deadline)).await?;
+                point = Box::pin(self.record_time(&admission, point, deadline)).await?;
             }
         }
         Ok((admission, point))
@@ -427,7 +431,11 @@ impl App {
         };
         let admission = match self.admit_in(&point.view, freshness, principal, action, deadline).await {
             // Only an up-to-date view may deny access.
-            Err(_) if freshness == Freshness::MayLag => Box::pin(self.admit_part(principal, *action, deadline)).await?,
+            Err(_) if freshness == Freshness::MayLag => {
+                let admission = Box::pin(self.admit_part(principal, *action, deadline)).await?;
+                check_storage_id(&point.view, admission.tenant())?;
+                admission
+            }
             decision => decision?,
         };
         if uncounted {
@@ -442,10 +450,10 @@ impl App {
         if revision <= applied {
             return Ok(());
         }
-        if revision > applied.saturating_add(MAX_REVISION_GAP) {
+        let _slot = try_wait_slot(&self.waiting, self.storage_id(principal))?;
+        if self.is_too_far_ahead(revision, deadline).await {
             return Err(failure::revision_too_far_ahead(revision, applied));
         }
-        let _slot = try_wait_slot(&self.waiting, principal.claimed_id())?;
         match self.group.wait_revision(revision, deadline).await {
             Err(ReadError::Deadline) => Err(failure::revision_not_reached(revision, self.views.latest().revision())),
             other => other.map_err(Failure::from),

@@ -41,7 +41,7 @@ impl<'a> StreamThrottle<'a> {
             app,
             principal,
             action,
-            tenant: principal.claimed_id(),
+            tenant: app.storage_id(principal),
             deadline,
             parts: 0,
         }

@@ -9,7 +9,8 @@ use std::{
     time::Duration,
 };
 
-use argon2::{Argon2, PasswordHasher as _, PasswordVerifier as _};
+use argon2::{Argon2, Params, PasswordHasher as _, PasswordVerifier as _};
+use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 use icu_normalizer::ComposingNormalizerBorrowed;
 use kvfleet_api::account::Secret;
 use tokio::sync::oneshot;
@@ -139,6 +140,15 @@ impl PasswordHasher {
     fn lock(&self) -> MutexGuard<'_, Queue> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Whether a hash from a backup has the parameters of this binary's hashes. Others could make a login take any time and memory.
+pub(crate) fn is_supported_hash(hash: &str) -> bool {
+    let (memory, time, lanes) = (Params::DEFAULT_M_COST, Params::DEFAULT_T_COST, Params::DEFAULT_P_COST);
+    let salt_and_hash = hash.strip_prefix(&format!("$argon2id$v=19$m={memory},t={time},p={lanes}$"));
+    let is_base64 = |part: &str| (1..=128).contains(&part.len()) && STANDARD_NO_PAD.decode(part).is_ok();
+    let parts = salt_and_hash.and_then(|rest| rest.split_once('$'));
+    parts.is_some_and(|(salt, hash)| is_base64(salt) && is_base64(hash))
 }
 
 fn hash(password: &str, salt: u128) -> Option<PasswordHash> {

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use kvfleet_api::{admin::Settings, tenant::TenantConfig};
 use serde::Serialize;
 
-use super::account::ReadableAccount;
+use super::{account::ReadableAccount, transfer::ReadableTransfer};
 use crate::state::{
     Add, Check, Command, Condition, Delete, Level, ListEnd, Operation, Pop, Push, Put, TenantId, Timed, Ttl, Update, WorkLimit, Write,
 };
@@ -48,6 +48,9 @@ pub(super) enum ReadableCommand {
         access: Option<kvfleet_api::access::TenantAccess>,
     },
     Account(ReadableAccount),
+    Transfer {
+        step: ReadableTransfer,
+    },
     SweepAccounts {
         tenant: u32,
     },
@@ -358,6 +361,7 @@ impl ReadableCommand {
             },
             Command::Account(command) => ReadableCommand::Account((*command).into()),
             Command::SweepAccounts { tenant: TenantId(tenant) } => ReadableCommand::SweepAccounts { tenant },
+            Command::Transfer(command) => ReadableCommand::Transfer { step: command.into() },
             Command::ReleaseTenant { name, uid } => ReadableCommand::ReleaseTenant { name, uid },
             Command::DeleteTenant { name, uid } => ReadableCommand::DeleteTenant { name, uid },
             Command::PutSettings(settings) => ReadableCommand::PutSettings { settings },

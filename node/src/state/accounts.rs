@@ -1,4 +1,6 @@
 //! A tenant's tokens, users, sessions and audit trail. The state holds only hashes of tokens and passwords.
+//!
+//! Accounts are stored under the tenant's permanent id, so a restore of its records leaves them as they are.
 
 mod audit;
 mod codec;

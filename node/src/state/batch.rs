@@ -12,6 +12,7 @@ pub(super) mod requests;
 mod savepoint;
 mod tenants;
 mod tombstones;
+mod transfers;
 mod write_cost;
 mod write_state;
 
@@ -129,7 +130,7 @@ impl Batch {
     }
 
     pub(super) fn audited(&mut self, tenant: TenantId, entry: AuditEntry) {
-        let name = self.tables.tenants.by_id(tenant).map(|tenant| tenant.name.clone());
+        let name = self.tables.tenants.by_permanent_id(tenant).map(|tenant| tenant.name.clone());
         self.access.audited.push((name.unwrap_or_default(), entry));
     }
 
@@ -143,7 +144,7 @@ impl Batch {
         for tenant in std::mem::take(&mut self.dirty_usage) {
             let usage = self.usage(tenant);
             // A deleted tenant keeps its usage row while it has tombstones to remove.
-            let keep_row = self.tables.tenants.by_id(tenant).is_some() || usage.tombstones > 0;
+            let keep_row = self.tables.is_in_use(tenant) || usage.tombstones > 0;
             let usage = keep_row.then(|| usage.encode());
             self.rows.change(Keyspace::Usage, keys::usage(tenant), usage);
         }

@@ -22,6 +22,7 @@ use super::{
     response::Response,
     settings,
     tenants::{self, TenantId},
+    transfers::{self, TransferCommand},
     view::{ranges::HiddenKeys, tombstones::OldTombstones},
     write::Write,
 };
@@ -119,6 +120,8 @@ pub enum Command {
     Account(Box<AccountCommand>),
     /// Removes a tenant's expired tokens and sessions. Proposed by the leader.
     SweepAccounts { tenant: TenantId },
+    /// A step of a restore.
+    Transfer(TransferCommand),
 }
 
 impl Command {
@@ -126,6 +129,7 @@ impl Command {
     pub fn level(&self) -> Level {
         match self {
             Command::Write(write) => write.level(),
+            Command::Transfer(_) => Level::BACKUP,
             Command::PutTenantAccess { .. } | Command::Account(_) | Command::SweepAccounts { .. } => Level::ACCESS,
             Command::DeleteRange { .. } | Command::ReapRange { .. } | Command::ReapTombstones { .. } => Level::FULL_API,
             Command::PutTenant { config, .. } if config.previous_credential_issued_at.is_some() => Level::SHARDS,
@@ -161,6 +165,7 @@ choice!("command", Command {
     15 = PutTenantAccess { 1 = name, 2 = config, 3 = access },
     16 = Account(command),
     17 = SweepAccounts { 1 = tenant },
+    18 = Transfer(command),
 });
 
 impl Command {
@@ -252,6 +257,7 @@ impl Command {
             } => maintenance::tombstones::reap(batch, tenant, keys, until_ms, next_ms)?,
             Command::Account(command) => accounts::commands::apply(batch, *command)?,
             Command::SweepAccounts { tenant } => accounts::commands::sweep(batch, tenant)?,
+            Command::Transfer(command) => transfers::commands::apply(batch, command)?,
             Command::Converted(command) => {
                 batch.count_all_expired()?;
                 match *command {

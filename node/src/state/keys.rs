@@ -21,6 +21,7 @@
 //!                                                      precedes, or tenant, 0xff and a request id once only requests remain
 //!           'r' tenant:u32 revision:u64                pending range delete
 //!           's' tenant:u32                             staged transfer
+//!           't' revision:u64                           committed transfer
 //! usage     tenant:u32                                 bytes and rows, including expired records that have not been swept
 //! records   tenant:u32 key:UTF-8                       record header: everything except a value above 1 KiB
 //! ttl       expires_ms:u64 tenant:u32 key:UTF-8        revision of the record
@@ -69,6 +70,7 @@ const TENANT_CONFIG: u8 = b'c';
 const TENANT_TOMBSTONE: u8 = b'g';
 const RANGE_DELETE: u8 = b'r';
 const STAGED_TRANSFER: u8 = b's';
+const COMMITTED_TRANSFER: u8 = b't';
 
 /// `tenants`: a tenant's configuration.
 pub fn tenant_config(tenant: TenantId) -> Vec<u8> {
@@ -90,6 +92,11 @@ pub fn staged_transfer(storage_id: TenantId) -> Vec<u8> {
     tagged(STAGED_TRANSFER, storage_id)
 }
 
+/// `tenants`: a committed transfer, ordered by the revision of its commit.
+pub fn committed_transfer(revision: u64) -> Vec<u8> {
+    [[COMMITTED_TRANSFER].as_slice(), &revision.to_be_bytes()].concat()
+}
+
 pub(super) fn tagged(tag: u8, tenant: TenantId) -> Vec<u8> {
     [&[tag], tenant.0.to_be_bytes().as_slice()].concat()
 }
@@ -101,7 +108,10 @@ pub enum TenantRow {
     /// A deleted tenant.
     Tombstone(TenantId),
     Range(TenantId),
+    /// A staged transfer, with its storage id.
     Staged(TenantId),
+    /// A committed transfer, with the revision of its commit.
+    Committed(u64),
 }
 
 /// Converts a parse failure into a corruption error.
@@ -113,12 +123,13 @@ pub(super) fn tenant_id(key: &[u8]) -> Option<TenantId> {
     Some(TenantId(u32::from_be_bytes(key.try_into().ok()?)))
 }
 
-/// Parses a key built by [`tenant_config`], [`tenant_tombstone`] or [`range_delete`]. The revision is omitted, because the row has it too.
+/// Parses any key of keyspace `tenants`. The revision of a range delete is omitted, because the row has it too.
 pub fn parse_tenant(key: &[u8]) -> Result<TenantRow, StoreError> {
     let row = match key.split_first() {
         Some((&TENANT_CONFIG, id)) => tenant_id(id).map(TenantRow::Config),
         Some((&TENANT_TOMBSTONE, id)) => tenant_id(id).map(TenantRow::Tombstone),
         Some((&STAGED_TRANSFER, id)) => tenant_id(id).map(TenantRow::Staged),
+        Some((&COMMITTED_TRANSFER, revision)) => revision.try_into().ok().map(u64::from_be_bytes).map(TenantRow::Committed),
         Some((&RANGE_DELETE, rest)) => {
             let (id, _revision) = rest.split_at_checked(4).filter(|(_, revision)| revision.len() == 8).unzip();
             id.and_then(tenant_id).map(TenantRow::Range)

@@ -1,6 +1,6 @@
 //! The reasons for refusing a command. Every member reaches the same decision, and the proposer receives it.
 
-use super::{accounts::AccountRefusal, codec::numbered::choice, level::Level, record::Kind};
+use super::{accounts::AccountRefusal, codec::numbered::choice, level::Level, record::Kind, transfers::TransferRefusal};
 use crate::storage::StoreError;
 
 /// The reason why a command was refused. A refused command changes nothing.
@@ -125,6 +125,10 @@ pub enum Refusal {
     },
     /// An account command was refused.
     Account(AccountRefusal),
+    /// A restore has replaced the tenant's records since the write was admitted. It must be admitted again.
+    TenantRestored,
+    /// A step of a transfer was refused.
+    Transfer(TransferRefusal),
 }
 
 impl Refusal {
@@ -173,6 +177,8 @@ choice!("refusal", Refusal {
     28 = TimestampInFuture { 1 = now_ms },
     29 = TooManyTombstones { 1 = limit },
     30 = Account(refusal),
+    31 = TenantRestored,
+    32 = Transfer(refusal),
 });
 
 /// An error that aborts a command.
@@ -193,6 +199,12 @@ impl From<Refusal> for ApplyError {
 impl From<AccountRefusal> for ApplyError {
     fn from(refusal: AccountRefusal) -> Self {
         ApplyError::Refused(Refusal::Account(refusal))
+    }
+}
+
+impl From<TransferRefusal> for ApplyError {
+    fn from(refusal: TransferRefusal) -> Self {
+        ApplyError::Refused(Refusal::Transfer(refusal))
     }
 }
 

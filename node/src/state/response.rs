@@ -1,7 +1,7 @@
 //! Responses of the state machine. Every member computes the same response, but only the proposer returns it to the client.
 
 use bytes::Bytes;
-use kvfleet_api::{access::TenantReport, admin::SettingsStatus, tenant::TenantStatus};
+use kvfleet_api::{access::TenantReport, admin::SettingsStatus, backup::Transfer, tenant::TenantStatus};
 
 use super::{
     access::TenantAccess,
@@ -62,6 +62,11 @@ pub enum Response {
     },
     /// An account command was applied.
     Account(AccountOutcome),
+    /// A step of a transfer was applied.
+    Transfers {
+        /// The transfers that a stage, commit or drop refers to.
+        transfers: Vec<Transfer>,
+    },
 }
 
 choice!("response", Response {
@@ -79,6 +84,7 @@ choice!("response", Response {
     12 = RangeDeleted(deleted),
     13 = TenantWithAccess { 1 = status, 2 = access },
     14 = Account(outcome),
+    15 = Transfers { 1 = transfers },
 });
 
 /// A check or operation of a write, by zero-based index.

@@ -17,6 +17,7 @@ use super::{
     level::Level,
     meta::{load, load_level, load_number},
     ranges::{RangeDelete, RangeDeletes},
+    refusal::Refusal,
     tenants::{Tenant, TenantId, Tenants},
     tombstone,
     transfers::table::Transfers,
@@ -169,6 +170,11 @@ impl Tables {
                         fields::decode("a staged transfer", &value).map_err(|error| StoreError::damaged(Keyspace::Tenants, error))?;
                     Arc::make_mut(&mut self.transfers.staged).insert(id, staged);
                 }
+                TenantRow::Committed(revision) => {
+                    let committed = fields::decode("a committed transfer", &value);
+                    let committed = committed.map_err(|error| StoreError::damaged(Keyspace::Tenants, error))?;
+                    Arc::make_mut(&mut self.transfers.committed).insert(revision, Arc::new(committed));
+                }
                 TenantRow::Range(id) => ranges.insert(
                     id,
                     RangeDelete::decode(&value).map_err(|error| StoreError::damaged(Keyspace::Tenants, error))?,
@@ -207,10 +213,25 @@ impl Tables {
         Ok(())
     }
 
+    /// Whether the rows under this storage id belong to a tenant or a staged transfer. Only those have usage counters.
+    pub(super) fn is_in_use(&self, storage_id: TenantId) -> bool {
+        self.tenants.by_id(storage_id).is_some() || self.transfers.staged.contains_key(&storage_id)
+    }
+
+    /// Looks up the tenant of a write.
+    pub(super) fn write_target(&self, storage_id: TenantId) -> Result<&Arc<Tenant>, Refusal> {
+        self.tenants
+            .by_id(storage_id)
+            .ok_or_else(|| match self.transfers.has_replaced(storage_id) {
+                true => Refusal::TenantRestored,
+                false => Refusal::TenantUnknown,
+            })
+    }
+
     /// Counts a row of keyspace `ttl` as expired.
     pub(super) fn count_expired(&mut self, tenant: TenantId) {
         // Deleting the tenant already cleared its counters.
-        if self.tenants.by_id(tenant).is_some() {
+        if self.is_in_use(tenant) {
             self.usage.change(tenant, |usage| usage.expired += 1);
             self.expired += 1;
         }
@@ -236,9 +257,11 @@ impl Tables {
     /// Determines which of a tenant's tombstones to reap.
     pub(super) fn tombstone_cutoff(&self, tenant: TenantId) -> TombstoneCutoff {
         let Some(owner) = self.tenants.by_id(tenant) else {
+            // A staged transfer keeps all, and a deleted tenant none.
+            let limit = if self.is_in_use(tenant) { 0 } else { u64::MAX };
             return TombstoneCutoff {
-                time_ms: u64::MAX,
-                bytes: u64::MAX,
+                time_ms: limit,
+                bytes: limit,
             };
         };
         let (used, budget) = (self.usage.get(tenant).tombstones, tombstone::budget(&owner.config.limits));

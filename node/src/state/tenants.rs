@@ -58,11 +58,13 @@ pub struct Restored {
     pub permanent_id: TenantId,
     /// The revision of the commit. The tenant's history starts after it.
     pub revision: u64,
+    /// The time of the commit, in Unix milliseconds.
+    pub at_ms: u64,
     /// Whether the restore created the tenant and no Tenant object has adopted it yet.
     pub awaits_owner: bool,
 }
 
-message!(Restored { 1 = permanent_id, 2 = revision, 3 = awaits_owner });
+message!(Restored { 1 = permanent_id, 2 = revision, 3 = at_ms, 4 = awaits_owner });
 
 message!(Tenant {
     1 = id,
@@ -79,6 +81,16 @@ impl Tenant {
     /// Returns the id that tokens name and under which accounts are stored. It equals the storage id until the first restore.
     pub fn permanent_id(&self) -> TenantId {
         self.restored.map_or(self.id, |restored| restored.permanent_id)
+    }
+
+    /// Whether a restore created the tenant and no Tenant object has adopted it yet.
+    pub(super) fn awaits_owner(&self) -> bool {
+        self.restored.is_some_and(|restored| restored.awaits_owner)
+    }
+
+    /// Whether `config` comes from the Tenant object that owns the tenant.
+    pub(super) fn is_owned_by(&self, config: &TenantConfig) -> bool {
+        self.config.uid == config.uid && !self.awaits_owner()
     }
 
     pub(super) fn status(&self, usage: Used) -> TenantStatus {
@@ -104,11 +116,13 @@ impl Tenant {
     }
 }
 
-/// All tenants of the shard by name and by id, and a tombstone for each deleted tenant that still has rows.
+/// All tenants of the shard by name and by storage id, and a tombstone for each deleted tenant that still has rows.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tenants {
     names: BTreeMap<String, TenantId>,
     tenants: BTreeMap<TenantId, Arc<Tenant>>,
+    /// The storage id of each restored tenant, by permanent id.
+    restored: BTreeMap<TenantId, TenantId>,
     /// The reap cursor of each deleted tenant.
     tombstones: BTreeMap<TenantId, Vec<u8>>,
 }
@@ -122,6 +136,15 @@ impl Tenants {
         self.tenants.get(&id)
     }
 
+    /// Returns the storage id of the tenant with this permanent id, which need not exist.
+    pub(super) fn storage_id(&self, permanent_id: TenantId) -> TenantId {
+        self.restored.get(&permanent_id).copied().unwrap_or(permanent_id)
+    }
+
+    pub(super) fn by_permanent_id(&self, id: TenantId) -> Option<&Arc<Tenant>> {
+        self.by_id(self.storage_id(id)).filter(|tenant| tenant.permanent_id() == id)
+    }
+
     /// Iterates in name order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Tenant>> {
         self.names.values().filter_map(|id| self.tenants.get(id))
@@ -129,12 +152,16 @@ impl Tenants {
 
     pub(super) fn insert(&mut self, tenant: Tenant) {
         self.names.insert(tenant.name.clone(), tenant.id);
+        if let Some(restored) = tenant.restored {
+            self.restored.insert(restored.permanent_id, tenant.id);
+        }
         self.tenants.insert(tenant.id, Arc::new(tenant));
     }
 
     pub(super) fn delete(&mut self, id: TenantId) {
         if let Some(tenant) = self.tenants.remove(&id) {
             self.names.remove(&tenant.name);
+            self.restored.remove(&tenant.permanent_id());
         }
     }
 

@@ -13,6 +13,7 @@ pub(super) mod ranges;
 mod requests;
 pub(super) mod scan;
 pub(super) mod tombstones;
+mod transfers;
 
 use std::sync::Arc;
 
@@ -151,6 +152,11 @@ impl View {
     /// Looks up a tenant by storage id, including released tenants. No I/O.
     pub fn tenant_by_id(&self, id: TenantId) -> Option<Arc<Tenant>> {
         self.tables.tenants.by_id(id).cloned()
+    }
+
+    /// Returns the storage id of the tenant with this permanent id, which need not exist. No I/O.
+    pub fn storage_id(&self, permanent_id: TenantId) -> TenantId {
+        self.tables.tenants.storage_id(permanent_id)
     }
 
     /// Whether `id` is the storage id of a staged transfer. No I/O.

@@ -134,7 +134,7 @@ impl Write {
     }
 
     pub(super) fn apply(mut self, batch: &mut Batch, now_ms: u64) -> Result<Response, ApplyError> {
-        let tenant = batch.tables.tenants.by_id(self.tenant).ok_or(Refusal::TenantUnknown)?;
+        let tenant = batch.tables.write_target(self.tenant)?;
         checks::writable(tenant)?;
         let tenant = Arc::clone(tenant);
         batch.begin_write();

@@ -45,7 +45,7 @@ impl App {
                 .map_err(|error| not_applied(error.into()))?
                 .view;
             if let Some(tenant) = active_tenant(&view, &login.tenant) {
-                let (id, name) = (tenant.id, login.username.clone());
+                let (id, name) = (tenant.permanent_id(), login.username.clone());
                 let user = blocking(&self.pools.points, id, deadline, move || view.user(id, &name)).await?;
                 found = Some((tenant, user));
             }
@@ -78,7 +78,7 @@ impl App {
         );
         let claimed = ClaimedTenant {
             name: &tenant.name,
-            id: tenant.id,
+            id: tenant.permanent_id(),
             shard,
         };
         let pair = signer.pair(&TokenTemplate::new(claimed, &id, &user.permissions, expires_at, random()?), now, 0);
@@ -90,7 +90,7 @@ impl App {
             pair: pair.stored.clone(),
             expires_at_ms: expires_at.saturating_mul(1_000),
         };
-        let outcome = self.propose_account(tenant.id, actor, change, &options).await?;
+        let outcome = self.propose_account(tenant.permanent_id(), actor, change, &options).await?;
         outcome.map(|_| pair).map_err(|_| failure::login_failed())
     }
 

@@ -29,7 +29,7 @@ impl App {
         let expires_at = to_ms(now + request.ttl).div_ceil(1_000);
         let claimed = ClaimedTenant {
             name: &tenant.name,
-            id: tenant.id,
+            id: tenant.permanent_id(),
             shard,
         };
         let (row, seed) = (CredentialId::Token(id), random_u128().ok_or_else(failure::no_randomness)?);
@@ -68,7 +68,7 @@ impl App {
 }
 
 /// Returns a random UUID (RFC 9562, version 4).
-pub(super) fn new_id() -> Result<u128, Failure> {
+pub(crate) fn new_id() -> Result<u128, Failure> {
     const FIXED_BITS: u128 = 0xf << 76 | 0b11 << 62;
     const VERSION_AND_VARIANT: u128 = 4 << 76 | 0b10 << 62;
     Ok(random_u128().ok_or_else(failure::no_randomness)? & !FIXED_BITS | VERSION_AND_VARIANT)

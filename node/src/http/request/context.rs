@@ -122,7 +122,7 @@ impl RequestContext {
     pub(in crate::http) fn principal(&mut self) -> Result<Principal, Failure> {
         match &self.caller {
             Some(Ok(Caller::Local(principal))) => {
-                self.tenant = Some(principal.claimed_id());
+                self.tenant = Some(self.port.app.storage_id(principal));
                 Ok(principal.clone())
             }
             Some(Ok(Caller::Remote(destination))) => {

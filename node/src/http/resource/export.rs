@@ -5,7 +5,7 @@ use std::{convert::Infallible, io::Write, sync::Arc, time::Duration};
 
 use axum::{body::Body, http::HeaderName, response::Response};
 use bytes::Bytes;
-use kvfleet_api::{header as kv, record::Consistency};
+use kvfleet_api::{Code, header as kv, record::Consistency};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -23,7 +23,7 @@ use crate::{
         json::OneLine,
         problem::Failure,
     },
-    state::{Header, PageSink, Record, ScanPosition, ScanRange},
+    state::{Header, PageSink, Record, ScanPosition, ScanRange, TenantId},
 };
 
 const NDJSON_TYPE: &str = "application/x-ndjson";
@@ -56,6 +56,7 @@ pub(in crate::http) async fn export(ctx: &mut RequestContext, tenant: String) ->
         range: Some(range),
         options,
         revision: 0,
+        storage_id: None,
         count: 0,
     };
     // Read the first chunk before sending the head, so that an early failure gets an error status.
@@ -89,6 +90,8 @@ struct Export {
     options: ReadOptions,
     /// The revision of the first chunk.
     revision: u64,
+    /// The tenant's storage id in the first chunk.
+    storage_id: Option<TenantId>,
     count: u64,
 }
 
@@ -120,6 +123,10 @@ impl Export {
             .scan(&self.principal, target, CHUNK_LIMITS, self.options, deadline, new_page)
             .await?;
         let PageResult { page, next, info } = listing;
+        if *self.storage_id.get_or_insert(info.tenant) != info.tenant {
+            let detail = "a restore replaced the tenant's records during the export; discard it and export again from the start";
+            return Err(Failure::new(Code::RevisionCompacted, detail));
+        }
         let ExportPage {
             mut lines, count, share, ..
         } = page;

@@ -125,7 +125,7 @@ pub(in crate::http) async fn import(ctx: &mut RequestContext, tenant: String) ->
         if batch.is_full() || is_eof && !batch.records.is_empty() {
             pacer.acquire().await.map_err(|failure| at_line(failure, line_no, &summary))?;
             batch
-                .write(&port.app, &mut pacer, principal.claimed_id(), conflict, &mut summary)
+                .write(&port.app, &mut pacer, admission.tenant().id, conflict, &mut summary)
                 .await?;
             batch = ImportBatch::default();
         }

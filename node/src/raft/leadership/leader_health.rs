@@ -33,7 +33,7 @@ use crate::{
         engine::{encoding::ProposeAttempt, state_machine::progress::ApplyProgress},
         error::ProposeError,
     },
-    state::{Command, Operation, View, accounts::AccountChange},
+    state::{Command, Operation, View, accounts::AccountChange, transfers::TransferCommand},
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -114,6 +114,7 @@ impl LeaderHealth {
     pub(crate) fn rejection(&self, command: &Command, bytes: usize) -> Option<ProposeAttempt> {
         let no_space = ProposeAttempt::Done(Err(ProposeError::NoSpace));
         match *self.mode.borrow() {
+            WriteMode::All if self.exceeds_free_space(command) => Some(no_space),
             WriteMode::All => self.is_throttled(command, bytes).then_some(ProposeAttempt::NotProposed),
             // The mode is left over from this member's time as leader. The next check resets it, and the current leader decides.
             _ if !self.core.leadership.borrow().is_leader => None,
@@ -122,6 +123,16 @@ impl LeaderHealth {
             WriteMode::Nothing => Some(no_space),
             WriteMode::Transferring => Some(ProposeAttempt::NotProposed),
         }
+    }
+
+    /// Whether the command stages a transfer for which a voter lacks the space. A voter without a recent report is not counted.
+    fn exceeds_free_space(&self, command: &Command) -> bool {
+        let Command::Transfer(TransferCommand::Stage { bytes, .. }) = command else {
+            return false;
+        };
+        let space = self.core.transport.disk_space();
+        let peers = self.core.voters().into_iter().filter_map(|id| space.peer_free(id));
+        grows(command, &self.core.views.latest()) && peers.chain([space.local_free()]).any(|free| free < *bytes)
     }
 
     fn is_throttled(&self, command: &Command, bytes: usize) -> bool {
@@ -291,7 +302,10 @@ fn grows(command: &Command, view: &View) -> bool {
         Command::PutTenant { name, .. } | Command::PutTenantAccess { name, .. } => view.tenant(name).is_none(),
         // Sessions are bounded per user, and a user needs one to revoke a credential or to delete records.
         Command::Account(account) => matches!(account.change, AccountChange::CreateToken(_) | AccountChange::CreateUser(_)),
-        Command::Sweep { .. }
+        Command::Transfer(TransferCommand::Stage { name, .. }) => !view.is_committed(name),
+        Command::Transfer(TransferCommand::Load { .. }) => true,
+        Command::Transfer(TransferCommand::Commit(_) | TransferCommand::Drop { .. } | TransferCommand::DropIdle)
+        | Command::Sweep { .. }
         | Command::SweepAccounts { .. }
         | Command::SweepTenant { .. }
         | Command::Reap { .. }

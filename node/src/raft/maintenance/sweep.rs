@@ -1,5 +1,5 @@
 //! The leader's garbage collection. Sweeps expired records, tokens and sessions, reaps range deletes, old tombstones and deleted tenants,
-//! and shrinks caches whose quota was lowered.
+//! shrinks caches whose quota was lowered, and drops abandoned transfers.
 //!
 //! The work is proposed as ordinary commands: a bounded amount per log entry, one entry at a time, and idle for half of the time.
 
@@ -14,7 +14,7 @@ use crate::{
         write::{forward_budget::ForwardCost, propose::WriteRouter},
     },
     runtime,
-    state::{Command, EntryId, Response, TenantId, View, WorkLimit},
+    state::{Command, EntryId, Response, TenantId, View, WorkLimit, transfers::TransferCommand},
 };
 
 /// Minimum interval after a sweep that leaves nothing behind, so that records that expire one by one cost few commands.
@@ -45,6 +45,8 @@ enum Task {
     Shrink(TenantId),
     /// This tenant's expired tokens and sessions.
     SweepAccounts(TenantId),
+    /// Staged transfers that get no more loads.
+    DropIdleTransfers,
 }
 
 impl Task {
@@ -56,6 +58,7 @@ impl Task {
             Task::Sweep => Some(Command::Sweep { limit }),
             Task::Reap => Some(Command::Reap { limit }),
             Task::SweepAccounts(tenant) => Some(Command::SweepAccounts { tenant }),
+            Task::DropIdleTransfers => Some(Command::Transfer(TransferCommand::DropIdle)),
             Task::ReapRange(tenant) => {
                 let view = Arc::clone(view);
                 let scan = runtime::blocking(move || view.hidden_keys(tenant, None, limit.rows as usize));
@@ -112,6 +115,10 @@ impl Scheduler {
 
     /// The next task other than a sweep. Each tenant with range deletes gets one slot per round, and all deleted tenants share one.
     fn next_reap(&self, view: &View, now_ms: u64) -> Option<Task> {
+        // One command finishes this task, so it needs no slot in the rotation.
+        if view.drop_idle_transfers_due(now_ms) {
+            return Some(Task::DropIdleTransfers);
+        }
         let until_ms = now_ms.saturating_sub(RANGE_GRACE_MS);
         let range = |last| view.reap_range_due(last, until_ms).map(Task::ReapRange);
         let deleted = || (view.reap_due() || view.reap_requests_due(now_ms)).then_some(Task::Reap);
@@ -158,7 +165,7 @@ impl Scheduler {
             self.tombstones_last.1 = matches!(task, Task::ReapTombstones(_));
         }
         match task {
-            Task::SweepAccounts(_) => {}
+            Task::SweepAccounts(_) | Task::DropIdleTransfers => {}
             Task::Sweep if more => {}
             Task::Sweep => self.sweep_at = Instant::now() + MIN_INTERVAL,
             Task::Reap => self.reaped_last = None,

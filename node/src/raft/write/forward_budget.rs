@@ -85,6 +85,7 @@ pub(super) fn payer(command: &Command) -> Option<TenantId> {
         | Command::Converted(_)
         | Command::Account(_)
         | Command::SweepAccounts { .. }
+        | Command::Transfer(_)
         | Command::SpendToken { .. } => None,
     }
 }

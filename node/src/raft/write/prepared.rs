@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::state::{Command, DecodeError, Operation, Proposal, codec::entry};
+use crate::state::{Command, DecodeError, Operation, Proposal, codec::entry, transfers::TransferCommand};
 
 /// An encoded command without a timestamp. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -17,7 +17,7 @@ pub(crate) struct PreparedCommand {
 enum Kind {
     /// A write that reads or changes at most this many records. It may share an entry, whose work is bounded by the sum.
     Bounded { records: usize },
-    /// A write that reads a lot, or a range delete. Its work is bounded only by its own limit, so it gets its own entry.
+    /// A write that reads a lot, a range delete or a load. Its work is bounded only by its own limit, so it gets its own entry.
     Exclusive,
     /// Background work, which is bounded by rows, and configuration commands, which are rare.
     Other,
@@ -73,7 +73,7 @@ fn kind(command: &Command) -> Kind {
         Command::Write(write) => Kind::Bounded {
             records: (write.checks.len() + write.all_operations().count() + write.victims.len()).max(1),
         },
-        Command::DeleteRange { .. } => Kind::Exclusive,
+        Command::DeleteRange { .. } | Command::Transfer(TransferCommand::Load { .. }) => Kind::Exclusive,
         _ => Kind::Other,
     }
 }

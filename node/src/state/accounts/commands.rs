@@ -8,9 +8,9 @@ use super::{
     audit,
     editor::AccountEditor,
     keys::{self, Trail},
-    rows::{AccountSummary, Session},
+    rows::{AccountSummary, Session, UserRow},
     sessions, tokens,
-    types::{AccountChange, AccountCommand, AccountOutcome, AccountRefusal, Actor, CredentialId, Proof, Token},
+    types::{AccountChange, AccountCommand, AccountOutcome, AccountRefusal, Actor, CredentialId, Proof, Token, User},
     users,
 };
 use crate::{
@@ -32,7 +32,7 @@ pub(crate) fn apply(batch: &mut Batch, command: AccountCommand) -> Result<Respon
     let owner = batch
         .tables
         .tenants
-        .by_id(tenant)
+        .by_permanent_id(tenant)
         .filter(|owner| owner.state == TenantState::Active);
     let configured = owner.ok_or(AccountRefusal::CredentialRevoked)?.revision;
     AccountEditor::edit(batch, tenant, |editor| {
@@ -108,19 +108,16 @@ pub(crate) fn sweep(batch: &mut Batch, tenant: TenantId) -> Result<Response, Sto
 }
 
 /// Audits the change from `old` to `new`, which has the last allocated revision. The first entry gets that revision, and each further
-/// one its own. A tenant that another Tenant object has adopted loses its accounts and its audit trail.
+/// one its own. A tenant that another Tenant object has adopted loses its accounts and its audit trail, unless a restore
+/// created it for that owner.
 pub(crate) fn tenant_stored(batch: &mut Batch, old: Option<&Tenant>, new: &Tenant) -> Result<(), StoreError> {
     if batch.tables.level < Level::ACCESS {
         return Ok(());
     }
-    let operator = Actor {
-        subject: "operator".to_owned(),
-        trace_id: String::new(),
-        proof: Proof::None,
-    };
-    AccountEditor::edit(batch, new.id, |editor| {
-        let same_object = old.filter(|old| old.config.uid == new.config.uid);
-        if old.is_some() && same_object.is_none() {
+    let operator = system_actor("operator");
+    AccountEditor::edit(batch, new.permanent_id(), |editor| {
+        let same_object = old.filter(|old| old.is_owned_by(&new.config));
+        if old.is_some_and(|old| !old.awaits_owner()) && same_object.is_none() {
             remove_all(editor)?;
             editor.mark_revocation();
         }
@@ -132,6 +129,27 @@ pub(crate) fn tenant_stored(batch: &mut Batch, old: Option<&Tenant>, new: &Tenan
         }
         Ok(())
     })
+}
+
+/// Audits the commit of a transfer, which has the last allocated revision, and stores the users of a tenant that it created.
+pub(crate) fn tenant_restored(batch: &mut Batch, tenant: TenantId, transfer: &str, restored: Vec<User>) -> Result<(), StoreError> {
+    AccountEditor::edit(batch, tenant, |editor| {
+        for user in restored {
+            let sessions = Vec::new();
+            users::store(editor, &UserRow { user, sessions })?;
+            editor.summary.users += 1;
+        }
+        let target = format!("transfer:{transfer}");
+        audit::append(editor, Trail::Changes, &system_actor("restore"), "tenant.restore", target)
+    })
+}
+
+fn system_actor(subject: &str) -> Actor {
+    Actor {
+        subject: subject.to_owned(),
+        trace_id: String::new(),
+        proof: Proof::None,
+    }
 }
 
 /// Removes all account rows of a tenant.

@@ -17,6 +17,7 @@ use crate::{
 
 pub(super) struct AccountEditor<'b> {
     pub(super) batch: &'b mut Batch,
+    /// The permanent id.
     pub(super) tenant: TenantId,
     pub(super) summary: AccountSummary,
 }
@@ -61,7 +62,7 @@ impl AccountEditor<'_> {
     /// credentials, and its feeds check their access.
     pub(super) fn mark_revocation(&mut self) {
         self.summary.revoked = self.revision();
-        self.batch.access_changed(self.tenant);
+        self.batch.access_changed(self.batch.tables.tenants.storage_id(self.tenant));
     }
 
     pub(super) fn get<M: Message>(&mut self, key: &[u8]) -> Result<Option<M>, StoreError> {

@@ -109,6 +109,7 @@ pub enum Proof {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccountCommand {
+    /// The permanent id, so that a restore does not affect the command.
     pub tenant: TenantId,
     pub actor: Actor,
     pub change: AccountChange,

@@ -69,27 +69,19 @@ impl Batch {
         self.write_header(tenant, key, old, new, None);
     }
 
+    /// Writes a record of a staged transfer, without a change event. The key must have no record, and the new one must not be expired.
+    pub(crate) fn load_record(&mut self, tenant: TenantId, key: &str, new: &Header, separate: Bytes) {
+        if new.is_separate() {
+            self.touch(0, separate.len() as u64);
+            self.rows.put(Keyspace::Values, keys::record(tenant, key), separate);
+        }
+        self.store_header(tenant, key, None, new);
+    }
+
     /// `value` is only included in the change event.
     fn write_header(&mut self, tenant: TenantId, key: &str, old: Option<&StoredHeader>, new: &Header, value: Option<Bytes>) {
-        if let Some(old) = old {
-            self.unaccount(tenant, key, old);
-        }
-        if let Some(expires) = new.expires_at_ms {
-            self.rows
-                .put(Keyspace::Ttl, keys::ttl(expires, tenant, key), encode_number(new.revision));
-            self.tables.next_expiry_ms = self.tables.next_expiry_ms.min(expires);
-        }
-        let (row, header) = (keys::record(tenant, key), new.encode());
-        let bytes = header.len() as u64;
-        self.touch(0, bytes);
-        self.charge_written(bytes + value.as_ref().map_or(0, |value| value.len() as u64));
-        let old_row = old.map(|old| &old.row);
-        self.tables.digest.replace(Keyspace::Records, &row, old_row, Some(&header));
-        self.rows.put(Keyspace::Records, row, header.clone());
-        self.change_usage(tenant, |usage| {
-            usage.bytes = usage.bytes.saturating_add(new.charge(key));
-            usage.rows += 1;
-        });
+        let header = self.store_header(tenant, key, old, new);
+        self.charge_written(header.len() as u64 + value.as_ref().map_or(0, |value| value.len() as u64));
         self.changes.push(Change {
             revision: new.revision,
             header,
@@ -99,6 +91,28 @@ impl Batch {
         });
     }
 
+    /// Writes a header with its `ttl` row, usage and digest. Returns the encoded header.
+    fn store_header(&mut self, tenant: TenantId, key: &str, old: Option<&StoredHeader>, new: &Header) -> Bytes {
+        if let Some(old) = old {
+            self.unaccount(tenant, key, old);
+        }
+        if let Some(expires) = new.expires_at_ms {
+            self.rows
+                .put(Keyspace::Ttl, keys::ttl(expires, tenant, key), encode_number(new.revision));
+            self.tables.next_expiry_ms = self.tables.next_expiry_ms.min(expires);
+        }
+        let (row, header) = (keys::record(tenant, key), new.encode());
+        self.touch(0, header.len() as u64);
+        let old_row = old.map(|old| &old.row);
+        self.tables.digest.replace(Keyspace::Records, &row, old_row, Some(&header));
+        self.rows.put(Keyspace::Records, row, header.clone());
+        self.change_usage(tenant, |usage| {
+            usage.bytes = usage.bytes.saturating_add(new.charge(key));
+            usage.rows += 1;
+        });
+        header
+    }
+
     /// Removes a record that a client deletes. The event uses the latest allocated revision. `timestamp_ms` is the deletion's timestamp.
     pub(crate) fn remove_record(&mut self, tenant: TenantId, key: &str, old: &StoredHeader, timestamp_ms: Option<u64>) {
         self.remove(tenant, key, old, timestamp_ms);
@@ -106,10 +120,13 @@ impl Batch {
     }
 
     /// Removes a record that has expired or is hidden by a range delete. The event reports whichever happened first. A record of a deleted
-    /// tenant gets neither a revision nor an event.
+    /// tenant or a staged transfer gets neither a revision nor an event.
     ///
     /// An expired record leaves its timestamp unchanged, because its last writer is still the last. A range delete counts as a deletion.
     pub(crate) fn expire_record(&mut self, tenant: TenantId, key: &str, old: &StoredHeader) {
+        if self.tables.transfers.staged.contains_key(&tenant) {
+            return self.remove(tenant, key, old, old.timestamp_ms);
+        }
         let mut timestamp_ms = None;
         if self.tables.tenants.by_id(tenant).is_some() {
             self.next_revision();
@@ -181,7 +198,7 @@ impl Batch {
             self.rows.delete(Keyspace::Ttl, row);
         }
         // A deleted tenant has no usage counters.
-        if self.tables.tenants.by_id(tenant).is_none() {
+        if !self.tables.is_in_use(tenant) {
             return;
         }
         self.tables.expired = self.tables.expired.saturating_sub(expired);

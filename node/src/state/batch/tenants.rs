@@ -49,7 +49,6 @@ impl Batch {
     pub(crate) fn delete_tenant(&mut self, id: TenantId) {
         let config = self.tables.tenants.by_id(id).map(|old| old.encode());
         self.replace_tenant_row(keys::tenant_config(id), config, None);
-        self.set_tenant_tombstone(id, Some(keys::record(id, "")));
         // All of the tenant's records are now invisible, so its range deletes are obsolete.
         let ranges: Vec<_> = self.tables.ranges.of(id).iter().map(|range| range.revision).collect();
         for revision in ranges {
@@ -58,6 +57,12 @@ impl Batch {
         Arc::make_mut(&mut self.tables.tenants).delete(id);
         self.deleted_tenants.push(id);
         self.access_changed(id);
+        self.discard_rows(id);
+    }
+
+    /// Leaves the rows under a storage id that is no longer in use to `Reap`, and clears its counters.
+    pub(crate) fn discard_rows(&mut self, id: TenantId) {
+        self.set_tenant_tombstone(id, Some(keys::record(id, "")));
         self.tables.expired = self.tables.expired.saturating_sub(self.usage(id).expired);
         self.change_usage(id, |usage| {
             *usage = Usage {

@@ -50,6 +50,14 @@ impl Batch {
         self.replace_tombstone(tenant, key, old, Some(&new));
     }
 
+    /// Writes a tombstone of a staged transfer, which may be older than the others. The key must have none.
+    pub(crate) fn load_tombstone(&mut self, tenant: TenantId, key: &str, new: &Tombstone) {
+        self.replace_tombstone(tenant, key, None, Some(new));
+        self.change_usage(tenant, |usage| {
+            usage.tombstones_from_ms = usage.tombstones_from_ms.min(new.since_ms)
+        });
+    }
+
     /// Removes a tombstone because a record replaces it or its retention has ended.
     pub(crate) fn remove_tombstone(&mut self, tenant: TenantId, key: &str, old: &Tombstone) {
         self.replace_tombstone(tenant, key, Some(old), None);

@@ -13,7 +13,7 @@ use crate::storage::StoreError;
 
 /// Hides all records whose key starts with `prefix`.
 pub(crate) fn delete(batch: &mut Batch, now_ms: u64, tenant: TenantId, prefix: String) -> Result<Response, Refusal> {
-    checks::writable(batch.tables.tenants.by_id(tenant).ok_or(Refusal::TenantUnknown)?)?;
+    checks::writable(batch.tables.write_target(tenant)?)?;
     if batch.tables.ranges.of(tenant).len() >= ranges::MAX_PENDING {
         let limit = ranges::MAX_PENDING as u64;
         return Err(Refusal::TooManyRangeDeletes { limit });

@@ -8,7 +8,7 @@ use crate::state::batch::Batch;
 use crate::state::level::Level;
 use crate::state::refusal::{ApplyError, Refusal};
 use crate::state::response::Response;
-use crate::state::tenants::{Tenant, TenantId};
+use crate::state::tenants::{Restored, Tenant, TenantId};
 
 /// Returns the feature level that these limits require. A binary would omit fields that it does not know from the tenant's row. Default
 /// values are never written, so they are safe at any level.
@@ -55,14 +55,10 @@ pub(crate) fn put(
         check_supersedes(stored, &config)?;
     }
     // A token of an earlier Tenant object must not be valid for this one, although both count generations from 1.
-    let same_credential = stored
-        .as_ref()
-        .filter(|stored| stored.config.uid == config.uid && stored.config.credential_generation == config.credential_generation);
+    let same_object = stored.as_ref().filter(|stored| stored.is_owned_by(&config));
+    let same_credential = same_object.filter(|stored| stored.config.credential_generation == config.credential_generation);
     let credential_issued_at = same_credential.map_or(now_ms / 1_000, |stored| stored.credential_issued_at);
-    let (same_object, no_access) = (
-        stored.as_ref().filter(|stored| stored.config.uid == config.uid),
-        TenantAccess::default(),
-    );
+    let no_access = TenantAccess::default();
     let stored_access = same_object.map_or(&no_access, |stored| &stored.access);
     let access = access.following(stored_access, batch.tables.revision + 1, credential_issued_at);
     if let Some(stored) = &stored
@@ -82,7 +78,10 @@ pub(crate) fn put(
         revision,
         credential_issued_at,
         access,
-        restored: stored.as_ref().and_then(|stored| stored.restored),
+        restored: stored.as_ref().and_then(|stored| stored.restored).map(|restored| Restored {
+            awaits_owner: false,
+            ..restored
+        }),
     };
     batch.put_tenant(tenant.clone());
     accounts::commands::tenant_stored(batch, stored.as_deref(), &tenant)?;
@@ -91,11 +90,11 @@ pub(crate) fn put(
 
 /// Checks that `new` may replace the stored configuration. With the same uid no generation may decrease, so that a lagging operator cannot
 /// undo a newer edit. A different uid is a different Tenant object, which may only adopt a released tenant whose owner had the same
-/// namespace and name.
+/// namespace and name. A tenant that a restore created is always adopted, because its generations were counted in another cluster.
 fn check_supersedes(stored: &Tenant, new: &TenantConfig) -> Result<(), Refusal> {
     let old = &stored.config;
-    if old.uid != new.uid {
-        if stored.state == TenantState::Released && old.owner == new.owner {
+    if !stored.is_owned_by(new) {
+        if stored.state == TenantState::Released && (old.owner == new.owner || old.uid == new.uid) {
             return Ok(());
         }
         return Err(Refusal::TenantNameTaken { owner: old.owner.clone() });
@@ -143,7 +142,7 @@ pub(crate) fn delete(batch: &mut Batch, name: &str, uid: &str) -> Result<Respons
         return Err(Refusal::UidMismatch.into());
     }
     batch.next_revision();
-    accounts::commands::tenant_deleted(batch, stored.id)?;
+    accounts::commands::tenant_deleted(batch, stored.permanent_id())?;
     batch.delete_tenant(stored.id);
     Ok(Response::TenantDeleted { existed: true })
 }

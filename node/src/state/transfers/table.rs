@@ -1,33 +1,87 @@
-//! The staged transfers of a shard, as rows and in memory.
+//! The staged and committed transfers of a shard, as rows and in memory.
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use kvfleet_api::backup::Transfer;
+
+use super::types::TransferName;
 use crate::state::{codec::numbered::message, tenants::TenantId};
 
-/// Identifies a transfer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TransferName {
-    /// Chosen by the caller.
-    pub id: String,
-    /// The name of the target tenant.
-    pub tenant: String,
-}
-
-message!(TransferName { 1 = id, 2 = tenant });
+/// Maximum number of staged transfers.
+pub(crate) const MAX_STAGED: usize = 8;
+/// Number of committed transfers that a shard remembers.
+pub(crate) const MAX_COMMITTED: usize = 16_384;
+/// A staged transfer is dropped after this long without a load.
+pub(crate) const IDLE_TIMEOUT_MS: u64 = 3_600_000;
 
 /// A transfer that accepts loads.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StagedTransfer {
-    pub name: TransferName,
-    /// Shard time of the last stage or load, in Unix milliseconds.
-    pub active_at_ms: u64,
+pub(crate) struct StagedTransfer {
+    pub(crate) name: TransferName,
+    /// Shard time of the stage or the last load, in Unix milliseconds.
+    pub(crate) active_at_ms: u64,
+    /// The highest revision of a loaded record.
+    pub(crate) newest_revision: u64,
 }
 
-message!(StagedTransfer { 1 = name, 2 = active_at_ms });
+message!(StagedTransfer { 1 = name, 2 = active_at_ms, 3 = newest_revision });
 
-/// Cheap to clone.
+impl StagedTransfer {
+    pub(super) fn describe(&self, storage_id: TenantId) -> Transfer {
+        Transfer {
+            id: self.name.id.clone(),
+            tenant: self.name.tenant.clone(),
+            storage_id: storage_id.0,
+            committed: None,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct CommittedTransfer {
+    pub(crate) transfer: Transfer,
+    /// The tenant's previous storage id, if it existed.
+    pub(crate) replaced: Option<TenantId>,
+}
+
+message!(CommittedTransfer { 1 = transfer, 2 = replaced });
+
+/// Cheap to clone. Lookups scan, because both maps are bounded and ordinary requests use neither.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transfers {
     /// By storage id.
     pub(crate) staged: Arc<BTreeMap<TenantId, StagedTransfer>>,
+    /// By the revision of the commit.
+    pub(crate) committed: Arc<BTreeMap<u64, Arc<CommittedTransfer>>>,
+}
+
+impl Transfers {
+    /// Returns the committed and then the staged transfers with this id, or only the one to `tenant`.
+    pub(crate) fn select(&self, id: &str, tenant: Option<&str>) -> Vec<Transfer> {
+        let matches = |transfer: &Transfer| transfer.id == id && tenant.is_none_or(|tenant| transfer.tenant == tenant);
+        let committed = self.committed.values().map(|committed| &committed.transfer);
+        let staged = self.staged.iter().map(|(storage_id, staged)| staged.describe(*storage_id));
+        let committed = committed.filter(|transfer| matches(transfer)).cloned();
+        committed.chain(staged.filter(matches)).collect()
+    }
+
+    /// Returns the transfer if it is committed.
+    pub(crate) fn find_committed(&self, name: &TransferName) -> Option<&Transfer> {
+        let mut committed = self.committed.values().map(|committed| &committed.transfer);
+        committed.find(|transfer| transfer.id == name.id && transfer.tenant == name.tenant)
+    }
+
+    /// Whether a remembered commit moved a tenant away from this storage id.
+    pub(crate) fn has_replaced(&self, storage_id: TenantId) -> bool {
+        self.committed
+            .values()
+            .rev()
+            .any(|committed| committed.replaced == Some(storage_id))
+    }
+
+    /// Returns the storage ids of the staged transfers that have timed out by `now_ms`.
+    pub(crate) fn idle(&self, now_ms: u64) -> impl Iterator<Item = TenantId> {
+        let is_idle = move |staged: &StagedTransfer| staged.active_at_ms.saturating_add(IDLE_TIMEOUT_MS) <= now_ms;
+        self.staged.iter().filter(move |(_, staged)| is_idle(staged)).map(|(id, _)| *id)
+    }
 }

@@ -1,5 +1,5 @@
 //! Reads of a tenant's tokens, users, sessions and audit trail. A row may outlive its expiry until it is swept, and a released tenant
-//! keeps its rows, so the caller checks a token's expiry and the tenant's state.
+//! keeps its rows, so the caller checks a token's expiry and the tenant's state. Tenants are named by their permanent id.
 
 use std::cmp::Reverse;
 
@@ -22,7 +22,7 @@ impl View {
     /// Returns a number that grows whenever a token of the tenant becomes invalid before its expiry, or its permissions change. It is
     /// equal on all members. A result of [`View::credential`] may be cached until it changes. No I/O.
     pub fn revocations(&self, tenant: TenantId) -> u64 {
-        let is_deleted = tenant.0 < self.tables.next_tenant && self.tables.tenants.by_id(tenant).is_none();
+        let is_deleted = tenant.0 < self.tables.next_tenant && self.tables.tenants.by_permanent_id(tenant).is_none();
         if is_deleted {
             u64::MAX
         } else {

@@ -1,0 +1,73 @@
+//! Handlers for `/admin/transfers`, which replace a tenant's records. The requests are defined in [`kvfleet_api::backup`].
+
+pub(super) mod entries;
+mod load;
+mod propose;
+mod requests;
+
+use std::sync::Arc;
+
+use axum::{
+    Json, Router,
+    body::Bytes,
+    extract::{DefaultBodyLimit, Request, State},
+    routing::post,
+};
+use kvfleet_api::{backup::Transfer, path::admin as path};
+use propose::{propose, require_level};
+
+use super::{context::AdminContext, failure};
+use crate::{
+    protocol::{json, problem::Failure},
+    runtime,
+    state::transfers::TransferCommand,
+};
+
+/// Maximum size of a commit's body, which may have 500 users with 16 rules each.
+const MAX_COMMIT_BYTES: usize = 16 << 20;
+
+pub(super) fn routes() -> Router<AdminContext> {
+    let loader = Arc::new(load::Loader::default());
+    let load = move |State(member): State<AdminContext>, request: Request| async move {
+        require_level(&member).await?;
+        loader.load(&member, request).await.map(Json)
+    };
+    Router::new()
+        .route(path::TRANSFERS_LIST, post(list))
+        .route(path::TRANSFERS_STAGE, post(stage))
+        .route(path::TRANSFERS_LOAD, post(load))
+        .route(path::TRANSFERS_COMMIT, post(commit).layer(DefaultBodyLimit::max(MAX_COMMIT_BYTES)))
+        .route(path::TRANSFERS_DROP, post(drop_staged))
+}
+
+async fn list(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Vec<Transfer>>, Failure> {
+    require_level(&member).await?;
+    let selector = requests::selector(&json::to_utf8(body)?)?;
+    let point = member.group.read_barrier(member.deadline()).await?;
+    Ok(Json(point.view.transfers(&selector.id, selector.tenant.as_deref())))
+}
+
+async fn stage(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Transfer>, Failure> {
+    require_level(&member).await?;
+    let command = requests::stage(&json::to_utf8(body)?)?;
+    single(propose(&member, command).await?)
+}
+
+async fn commit(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Transfer>, Failure> {
+    require_level(&member).await?;
+    let parsed = runtime::blocking(move || requests::commit(&json::to_utf8(body)?)).await;
+    let command = parsed.map_err(|_| failure::internal("the request could not be parsed; try again"))??;
+    single(propose(&member, command).await?)
+}
+
+async fn drop_staged(State(member): State<AdminContext>, body: Bytes) -> Result<Json<Vec<Transfer>>, Failure> {
+    require_level(&member).await?;
+    let selector = requests::selector(&json::to_utf8(body)?)?;
+    let (id, tenant) = (selector.id, selector.tenant);
+    propose(&member, TransferCommand::Drop { id, tenant }).await.map(Json)
+}
+
+fn single(mut transfers: Vec<Transfer>) -> Result<Json<Transfer>, Failure> {
+    let transfer = transfers.pop().map(Json);
+    transfer.ok_or_else(|| failure::internal("the state machine returned no transfer"))
+}

@@ -1,0 +1,207 @@
+//! Parses the body of a load: one export envelope or tombstone per line.
+//!
+//! Only the bounds that hold for every tenant are checked, and that a value is valid for its kind. Stricter rules for new writes do not
+//! apply, because a restore must accept every record that a member has stored.
+
+use std::{borrow::Cow, collections::BTreeMap};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use kvfleet_api::{
+    Code,
+    backup::{LOAD_BYTES, Tombstone},
+    tenant::bounds,
+};
+use serde::{Deserialize, Deserializer, de::IgnoredAny};
+use serde_json::value::RawValue;
+
+use crate::{
+    protocol::{
+        json::{self, invalid},
+        problem::Failure,
+        time,
+    },
+    state::{
+        Header, Kind, ValueLocation, each_element, parse_counter,
+        transfers::{LoadEntry, LoadedRow, MAX_SOURCE_REVISION},
+    },
+};
+
+/// Maximum number of entries in a body, which bounds their memory. A body of [`LOAD_BYTES`] has fewer.
+const MAX_ENTRIES: usize = LOAD_BYTES / 16;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Line<'l> {
+    key: String,
+    tombstone: Option<Tombstone>,
+    #[serde(borrow)]
+    kind: Option<Text<'l>>,
+    #[serde(default, borrow, deserialize_with = "raw_value")]
+    value: Option<&'l RawValue>,
+    #[serde(borrow)]
+    value_base64: Option<Text<'l>>,
+    content_type: Option<String>,
+    revision: Option<u64>,
+    create_revision: Option<u64>,
+    #[serde(borrow)]
+    created_at: Option<Text<'l>>,
+    #[serde(borrow)]
+    updated_at: Option<Text<'l>>,
+    #[serde(borrow)]
+    timestamp: Option<Text<'l>>,
+    #[serde(borrow)]
+    expires_at: Option<Text<'l>>,
+    /// Relative to the time of the export, so only `expires_at` counts.
+    #[serde(rename = "ttl_seconds")]
+    _ttl_seconds: Option<IgnoredAny>,
+    meta: Option<BTreeMap<String, String>>,
+}
+
+/// A string that is borrowed unless it has escapes.
+#[derive(Deserialize)]
+struct Text<'l>(#[serde(borrow)] Cow<'l, str>);
+
+/// Keeps `null`, which is a JSON value, apart from an absent field.
+fn raw_value<'l, D: Deserializer<'l>>(deserializer: D) -> Result<Option<&'l RawValue>, D::Error> {
+    Deserialize::deserialize(deserializer).map(Some)
+}
+
+/// Parses all lines, skipping blank ones. An error names its line. Takes CPU time in proportion to the body.
+pub(crate) fn parse(body: Bytes) -> Result<Vec<LoadEntry>, Failure> {
+    let body = json::to_utf8(body)?;
+    let mut entries = Vec::new();
+    for (number, line) in (1_u64..).zip(body.split(|byte| *byte == b'\n')) {
+        if line.trim_ascii().is_empty() {
+            continue;
+        }
+        if entries.len() == MAX_ENTRIES {
+            let detail = format!("the body of a load may have at most {MAX_ENTRIES} entries; split it at a line break");
+            return Err(Failure::new(Code::BatchTooLarge, detail).limit(MAX_ENTRIES as u64));
+        }
+        entries.push(parse_line(line).map_err(|Failure(mut problem)| {
+            problem.detail = format!("line {number}: {}", problem.detail);
+            Failure(problem)
+        })?);
+    }
+    Ok(entries)
+}
+
+fn parse_line(line: &[u8]) -> Result<LoadEntry, Failure> {
+    // The second parser is slower, but names the field.
+    let mut line: Line<'_> = serde_json::from_slice(line).or_else(|_| json::parse(line))?;
+    let key = std::mem::take(&mut line.key);
+    if !(1..=bounds::KEY_LENGTH_MAX as usize).contains(&key.len()) || key.contains('\0') {
+        return Err(invalid(
+            "/key",
+            &format!("must have 1 to {} bytes, and no NUL", bounds::KEY_LENGTH_MAX),
+        ));
+    }
+    let row = match line.tombstone {
+        None => line.into_record()?,
+        Some(_) if line.kind.is_some() || line.value.is_some() || line.value_base64.is_some() => {
+            return Err(invalid("/tombstone", "a line is a record or a tombstone, not both"));
+        }
+        Some(Tombstone { timestamp_ms, since_ms }) => LoadedRow::Tombstone { timestamp_ms, since_ms },
+    };
+    Ok(LoadEntry { key, row })
+}
+
+impl Line<'_> {
+    fn into_record(self) -> Result<LoadedRow, Failure> {
+        let kind = self.kind.as_ref().and_then(|Text(name)| Kind::parse(name));
+        let kind = kind.ok_or_else(|| invalid("/kind", "must be string, json, bytes, counter or list"))?;
+        let value = self.decode_value(kind)?;
+        let revision = check_revision("/revision", self.revision, MAX_SOURCE_REVISION)?;
+        let required = |pointer, text| parse_time(pointer, text)?.ok_or_else(|| invalid(pointer, "is required, as an export writes it"));
+        let mut header = Header {
+            kind,
+            content_type: self.content_type,
+            metadata: self.meta.unwrap_or_default().into_iter().collect(),
+            revision,
+            create_revision: check_revision("/create_revision", self.create_revision, revision)?,
+            created_at_ms: required("/created_at", self.created_at)?,
+            updated_at_ms: required("/updated_at", self.updated_at)?,
+            expires_at_ms: parse_time("/expires_at", self.expires_at)?,
+            value: ValueLocation::Inline(Bytes::new()),
+            timestamp_ms: parse_time("/timestamp", self.timestamp)?,
+        };
+        // Without key and value, the charge is the size of the metadata.
+        check_size("/meta", header.charge(""), bounds::METADATA_SIZE_MAX)?;
+        let content_type_bytes = header.content_type.as_ref().map_or(0, String::len);
+        check_size("/content_type", content_type_bytes as u64, bounds::METADATA_SIZE_MAX)?;
+        if kind == Kind::List {
+            let elements = parse_elements(&value)?;
+            return Ok(LoadedRow::List { header, elements });
+        }
+        check_value(kind, &value)?;
+        let value = Bytes::from(value.into_owned());
+        header.value = ValueLocation::new(&value);
+        let separate = if header.is_separate() { value } else { Bytes::new() };
+        Ok(LoadedRow::Record { header, separate })
+    }
+}
+
+impl<'l> Line<'l> {
+    /// Returns the bytes of the value, or the JSON array of a list.
+    fn decode_value(&self, kind: Kind) -> Result<Cow<'l, [u8]>, Failure> {
+        match (self.value, &self.value_base64) {
+            (Some(raw), None) if matches!(kind, Kind::Json | Kind::List) => Ok(Cow::Borrowed(raw.get().as_bytes())),
+            (Some(raw), None) => {
+                let text = serde_json::from_str::<String>(raw.get()).map(|text| Cow::Owned(text.into_bytes()));
+                text.map_err(|_| invalid("/value", "must be a string for this kind"))
+            }
+            (None, Some(Text(encoded))) => {
+                let decoded = STANDARD.decode(encoded.as_bytes()).map(Cow::Owned);
+                decoded.map_err(|_| invalid("/value_base64", "must be base64 with padding"))
+            }
+            (Some(_), Some(_)) | (None, None) => Err(invalid("/value", "a record has either value or value_base64")),
+        }
+    }
+}
+
+fn check_revision(pointer: &str, revision: Option<u64>, max: u64) -> Result<u64, Failure> {
+    let revision = revision.filter(|revision| (1..=max).contains(revision));
+    revision.ok_or_else(|| invalid(pointer, &format!("is required, and must be between 1 and {max}")))
+}
+
+fn parse_time(pointer: &str, text: Option<Text<'_>>) -> Result<Option<u64>, Failure> {
+    let parse = |Text(text): Text<'_>| time::parse(&text).ok_or_else(|| invalid(pointer, "must be a time in RFC 3339"));
+    text.map(parse).transpose()
+}
+
+fn check_size(pointer: &str, bytes: u64, limit: u64) -> Result<(), Failure> {
+    if bytes > limit {
+        return Err(invalid(pointer, &format!("may have at most {limit} bytes")).limit(limit));
+    }
+    Ok(())
+}
+
+fn check_value(kind: Kind, value: &[u8]) -> Result<(), Failure> {
+    check_size("/value", value.len() as u64, bounds::VALUE_SIZE_MAX)?;
+    let text = || std::str::from_utf8(value).ok();
+    let is_valid = match kind {
+        Kind::String => text().is_some(),
+        Kind::Json => text().is_some_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok()),
+        Kind::Counter => parse_counter(value).is_some(),
+        Kind::Bytes | Kind::List => true,
+    };
+    if is_valid {
+        return Ok(());
+    }
+    Err(invalid("/value", &format!("is not valid for the kind {}", kind.as_str())))
+}
+
+fn parse_elements(json: &[u8]) -> Result<Vec<String>, Failure> {
+    let (mut elements, mut bytes) = (Vec::new(), 0);
+    let parsed = each_element(json, |element| {
+        bytes += element.len() as u64;
+        if bytes <= bounds::VALUE_SIZE_MAX {
+            elements.push(element.to_owned());
+        }
+    });
+    let detail = || format!("a list is a JSON array of at most {} strings", bounds::LIST_LENGTH_MAX);
+    parsed.map_err(|_| invalid("/value", &detail()))?;
+    check_size("/value", bytes, bounds::VALUE_SIZE_MAX)?;
+    Ok(elements)
+}

@@ -1,0 +1,157 @@
+//! `POST /admin/transfers/load`: reads a body within a memory budget, parses it on a blocking thread, and proposes it in short log entries.
+//!
+//! The whole body is parsed first, so one with a bad line loads nothing. A member has one load entry in flight at a time, so that other
+//! tenants' writes never queue behind several.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{
+    body::{Body, HttpBody},
+    extract::Request,
+};
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use kvfleet_api::{
+    Code,
+    backup::{LOAD_BYTES, Loaded, MAX_LINE_BYTES},
+    error::Outcome,
+};
+use tokio::{
+    sync::{Mutex, Semaphore},
+    time::{timeout, timeout_at},
+};
+
+use super::{entries, propose::propose};
+use crate::{
+    admin::{context::AdminContext, failure},
+    protocol::problem::Failure,
+    runtime,
+    state::{
+        TenantId, WorkLimit,
+        transfers::{LoadEntry, TransferCommand},
+    },
+};
+
+/// Maximum size of a body, and of all bodies that a member holds at once.
+const MAX_BODY_BYTES: usize = MAX_LINE_BYTES + LOAD_BYTES;
+/// Maximum number of bodies that a member holds at once.
+const MAX_BODIES: usize = 8;
+/// Timeout for receiving a body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Limit on one log entry. A larger record gets its own.
+const ENTRY_LIMIT: WorkLimit = WorkLimit {
+    bytes: 256 << 10,
+    ..WorkLimit::STEP
+};
+
+/// Limits the loads of one member.
+pub(super) struct Loader {
+    /// One permit per byte of a body.
+    memory: Arc<Semaphore>,
+    /// Held while a log entry is in flight.
+    proposing: Mutex<()>,
+}
+
+impl Default for Loader {
+    fn default() -> Self {
+        Loader {
+            memory: Arc::new(Semaphore::new(MAX_BODY_BYTES)),
+            proposing: Mutex::new(()),
+        }
+    }
+}
+
+impl Loader {
+    pub(super) async fn load(&self, member: &AdminContext, request: Request) -> Result<Loaded, Failure> {
+        let storage_id = parse_query(request.uri().query().unwrap_or_default())?;
+        let body = request.into_body();
+        let declared = body.size_hint().exact().map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+        if declared.is_some_and(|bytes| bytes > MAX_BODY_BYTES) {
+            return Err(too_large());
+        }
+        let reserved = declared.unwrap_or(MAX_BODY_BYTES).max(MAX_BODY_BYTES / MAX_BODIES);
+        let permit = Arc::clone(&self.memory).acquire_many_owned(u32::try_from(reserved).unwrap_or(u32::MAX));
+        let Ok(Ok(permit)) = timeout_at(member.deadline(), permit).await else {
+            let detail = "too many loads are in progress on this member; try again";
+            return Err(Failure::new(Code::Overloaded, detail).outcome(Outcome::NotApplied));
+        };
+        let body = timeout(BODY_TIMEOUT, read(body, declared.unwrap_or(0))).await;
+        let body = body.map_err(|_| incomplete())??;
+        // The thread holds the permit, because it keeps the memory even if the caller disconnects.
+        let parsed = runtime::blocking(move || (entries::parse(body), permit)).await;
+        let (parsed, _permit) = parsed.map_err(|_| failure::internal("the request could not be parsed; try again"))?;
+        let parsed = parsed?;
+        let count = parsed.len() as u64;
+        for entries in split(parsed) {
+            let _proposing = self.proposing.lock().await;
+            propose(member, TransferCommand::Load { storage_id, entries }).await?;
+        }
+        Ok(Loaded { entries: count })
+    }
+}
+
+fn parse_query(query: &str) -> Result<TenantId, Failure> {
+    let id = query.strip_prefix("storageId=").and_then(|id| id.parse().ok());
+    id.map(TenantId).ok_or_else(|| {
+        let detail = "storageId: is required and is the only parameter; send the storage id that the stage returned";
+        Failure::new(Code::InvalidParameter, detail).pointer("storageId")
+    })
+}
+
+async fn read(mut body: Body, capacity: usize) -> Result<Bytes, Failure> {
+    let mut bytes = Vec::with_capacity(capacity);
+    while let Some(frame) = body.frame().await {
+        let chunk = frame.map_err(|_| incomplete())?.into_data().unwrap_or_default();
+        if bytes.len() + chunk.len() > MAX_BODY_BYTES {
+            return Err(too_large());
+        }
+        bytes.extend_from_slice(&chunk);
+    }
+    Ok(bytes.into())
+}
+
+fn too_large() -> Failure {
+    let detail = format!("the body of a load may have at most {MAX_BODY_BYTES} bytes; split it at a line break");
+    Failure::new(Code::BatchTooLarge, detail).limit(MAX_BODY_BYTES as u64)
+}
+
+fn incomplete() -> Failure {
+    let detail = format!(
+        "the body was cut off or took longer than {} s; send it again",
+        BODY_TIMEOUT.as_secs()
+    );
+    Failure::new(Code::DeadlineExceeded, detail).outcome(Outcome::NotApplied)
+}
+
+/// Groups entries by [`ENTRY_LIMIT`]. Returns at least one group, because an empty load keeps its transfer from timing out.
+fn split(entries: Vec<LoadEntry>) -> Vec<Vec<LoadEntry>> {
+    let (mut groups, mut group, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for entry in entries {
+        let cost = entry.cost();
+        if !group.is_empty() && (group.len() >= ENTRY_LIMIT.rows as usize || bytes + cost > ENTRY_LIMIT.bytes) {
+            groups.push(std::mem::take(&mut group));
+            bytes = 0;
+        }
+        bytes += cost;
+        group.push(entry);
+    }
+    groups.push(group);
+    groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::transfers::samples::record;
+
+    #[test]
+    fn log_entries_are_bounded_by_records_and_bytes() {
+        let lengths = |sizes: &[usize]| {
+            let entries = sizes.iter().map(|size| record("k", &"v".repeat(*size), 1));
+            split(entries.collect()).iter().map(Vec::len).collect::<Vec<_>>()
+        };
+        assert_eq!(lengths(&[]), [0]);
+        assert_eq!(lengths(&[1; 1_001]), [500, 500, 1]);
+        assert_eq!(lengths(&[1, 1 << 20, 100 << 10, 100 << 10, 100 << 10]), [1, 1, 2, 1]);
+    }
+}

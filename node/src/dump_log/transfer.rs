@@ -1,0 +1,98 @@
+//! Output-only JSON form of a transfer command for `dump-log`. It has no field for a password hash or a value.
+
+use kvfleet_api::{access::TenantAccess, backup::TransferSummary, tenant::TenantConfig};
+use serde::Serialize;
+
+use crate::state::transfers::{LoadedRow, Target, TransferCommand};
+
+#[derive(Serialize)]
+#[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub(super) enum ReadableTransfer {
+    Stage {
+        id: String,
+        tenant: String,
+        bytes: u64,
+    },
+    Load {
+        storage_id: u32,
+        records: Vec<String>,
+        tombstones: Vec<String>,
+    },
+    Commit {
+        id: String,
+        tenant: String,
+        storage_id: u32,
+        newest_revision: u64,
+        target: ReadableTarget,
+        summary: TransferSummary,
+    },
+    Drop {
+        id: String,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        tenant: Option<String>,
+    },
+    DropIdle,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum ReadableTarget {
+    Existing {
+        uid: String,
+        replace: bool,
+    },
+    Missing {
+        config: Box<TenantConfig>,
+        access: TenantAccess,
+        users: Vec<String>,
+    },
+}
+
+impl From<TransferCommand> for ReadableTransfer {
+    fn from(command: TransferCommand) -> Self {
+        match command {
+            TransferCommand::Stage { name, bytes } => ReadableTransfer::Stage {
+                id: name.id,
+                tenant: name.tenant,
+                bytes,
+            },
+            TransferCommand::Load { storage_id, entries } => {
+                let (mut records, mut tombstones) = (Vec::new(), Vec::new());
+                for entry in entries {
+                    match entry.row {
+                        LoadedRow::Record { .. } | LoadedRow::List { .. } => records.push(entry.key),
+                        LoadedRow::Tombstone { .. } => tombstones.push(entry.key),
+                    }
+                }
+                ReadableTransfer::Load {
+                    storage_id: storage_id.0,
+                    records,
+                    tombstones,
+                }
+            }
+            TransferCommand::Commit(commit) => ReadableTransfer::Commit {
+                id: commit.name.id,
+                tenant: commit.name.tenant,
+                storage_id: commit.storage_id.0,
+                newest_revision: commit.newest_revision,
+                target: commit.target.into(),
+                summary: commit.summary,
+            },
+            TransferCommand::Drop { id, tenant } => ReadableTransfer::Drop { id, tenant },
+            TransferCommand::DropIdle => ReadableTransfer::DropIdle,
+        }
+    }
+}
+
+impl From<Target> for ReadableTarget {
+    fn from(target: Target) -> Self {
+        match target {
+            Target::Existing { uid, replace } => ReadableTarget::Existing { uid, replace },
+            Target::Missing(tenant) => ReadableTarget::Missing {
+                access: (&tenant.access).into(),
+                config: Box::new(tenant.config),
+                users: tenant.users.into_iter().map(|user| user.name).collect(),
+            },
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Commits a transfer: switches a tenant to the staged storage id, or creates the tenant with it.
+
+use std::sync::Arc;
+
+use kvfleet_api::{
+    backup::{REVISION_GAP, Transfer},
+    tenant::{TenantConfig, TenantState},
+};
+
+use super::{
+    table::CommittedTransfer,
+    types::{Commit, MAX_SOURCE_REVISION, NewTenant, Target, TransferRefusal},
+};
+use crate::state::{
+    access::TenantAccess,
+    accounts,
+    batch::Batch,
+    refusal::ApplyError,
+    tenants::{Restored, Tenant},
+};
+
+/// The tenant of a commit that has passed its checks.
+enum Destination {
+    Existing(Arc<Tenant>),
+    New(Box<NewTenant>),
+}
+
+pub(super) fn apply(batch: &mut Batch, commit: Commit) -> Result<Transfer, ApplyError> {
+    let Commit { name, storage_id, .. } = commit;
+    if let Some(committed) = batch.tables.transfers.find_committed(&name) {
+        return Ok(committed.clone());
+    }
+    let staged = batch.tables.transfers.staged.get(&storage_id).filter(|staged| staged.name == name);
+    let staged = staged.ok_or(TransferRefusal::NotStaged)?;
+    // Range deletes and eviction rely on every record being older than the shard's revision, whatever the caller states.
+    let newest_revision = commit.newest_revision.max(staged.newest_revision);
+    if newest_revision > MAX_SOURCE_REVISION {
+        return Err(TransferRefusal::RevisionTooHigh.into());
+    }
+    let transfer = Transfer {
+        committed: Some(commit.summary),
+        ..staged.describe(storage_id)
+    };
+    let destination = check_target(batch, &name.tenant, commit.target)?;
+
+    batch.tables.revision = batch.tables.revision.max(newest_revision + REVISION_GAP);
+    let (revision, at_ms) = (batch.next_revision(), batch.tables.clock_ms);
+    let restored = |permanent_id, awaits_owner| Restored {
+        permanent_id,
+        revision,
+        at_ms,
+        awaits_owner,
+    };
+    let (tenant, users, replaced) = match destination {
+        Destination::Existing(old) => {
+            let tenant = Tenant {
+                id: storage_id,
+                restored: Some(restored(old.permanent_id(), old.awaits_owner())),
+                ..Tenant::clone(&old)
+            };
+            batch.delete_tenant(old.id);
+            (tenant, Vec::new(), Some(old.id))
+        }
+        Destination::New(settings) => {
+            let NewTenant { config, access, users } = *settings;
+            // No token that was issued before the commit is valid.
+            let credential_issued_at = at_ms / 1_000;
+            let tenant = Tenant {
+                id: storage_id,
+                name: name.tenant,
+                state: TenantState::Released,
+                config: TenantConfig {
+                    previous_credential_issued_at: None,
+                    ..config
+                },
+                revision,
+                credential_issued_at,
+                access: access.following(&TenantAccess::default(), revision, credential_issued_at),
+                restored: Some(restored(storage_id, true)),
+            };
+            (tenant, users, None)
+        }
+    };
+    let permanent_id = tenant.permanent_id();
+    batch.set_staged(storage_id, None);
+    batch.put_tenant(tenant);
+    accounts::commands::tenant_restored(batch, permanent_id, &name.id, users)?;
+    let committed = CommittedTransfer {
+        transfer: transfer.clone(),
+        replaced,
+    };
+    batch.remember_commit(revision, committed);
+    Ok(transfer)
+}
+
+fn check_target(batch: &Batch, name: &str, target: Target) -> Result<Destination, TransferRefusal> {
+    match (target, batch.tables.tenants.by_name(name)) {
+        (Target::Existing { uid, replace }, Some(tenant)) if tenant.config.uid == uid => {
+            if !replace && batch.usage(tenant.id).live_keys() > 0 {
+                return Err(TransferRefusal::NotEmpty);
+            }
+            Ok(Destination::Existing(Arc::clone(tenant)))
+        }
+        (Target::Missing(settings), None) => Ok(Destination::New(settings)),
+        (Target::Existing { .. } | Target::Missing(_), _) => Err(TransferRefusal::TargetChanged),
+    }
+}

@@ -1,0 +1,175 @@
+//! The commands of transfers, their refusals and their field numbers.
+
+use bytes::Bytes;
+use kvfleet_api::{
+    backup::{REVISION_GAP, Transfer, TransferSummary},
+    tenant::TenantConfig,
+};
+
+use crate::state::{
+    access::TenantAccess,
+    accounts::User,
+    codec::numbered::{choice, message},
+    record::Header,
+    tenants::TenantId,
+};
+
+/// The highest revision that a transfer accepts from its source. After the commit, 2^32 revisions remain below 2^53, above which JSON
+/// clients lose precision.
+pub const MAX_SOURCE_REVISION: u64 = (1 << 53) - 2 * REVISION_GAP;
+
+message!(Transfer { 1 = id, 2 = tenant, 3 = storage_id, 4 = committed });
+
+message!(TransferSummary { 1 = point_ms, 2 = records, 3 = expired });
+
+/// Identifies a transfer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TransferName {
+    /// Chosen by the caller.
+    pub id: String,
+    /// The name of the target tenant.
+    pub tenant: String,
+}
+
+message!(TransferName { 1 = id, 2 = tenant });
+
+/// A step of a transfer. Each is safe to repeat.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TransferCommand {
+    /// Allocates a storage id, and drops an earlier stage of the same transfer. Returns a committed transfer unchanged.
+    Stage {
+        name: TransferName,
+        /// The estimated size, which the leader compares with the voters' free space.
+        bytes: u64,
+    },
+    /// Adds the entries whose keys have neither a record nor a tombstone. The proposer bounds their number and size.
+    Load {
+        storage_id: TenantId,
+        entries: Vec<LoadEntry>,
+    },
+    Commit(Box<Commit>),
+    /// Drops the staged transfers with this id, or only the one to `tenant`.
+    Drop {
+        id: String,
+        tenant: Option<String>,
+    },
+    /// Drops the staged transfers that have had no load for an hour. Proposed by the leader.
+    DropIdle,
+}
+
+choice!("transfer command", TransferCommand {
+    1 = Stage { 1 = name, 2 = bytes },
+    2 = Load { 1 = storage_id, 2 = entries },
+    3 = Commit(commit),
+    4 = Drop { 1 = id, 2 = tenant },
+    5 = DropIdle,
+});
+
+/// A key and its state in the source.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LoadEntry {
+    pub key: String,
+    pub row: LoadedRow,
+}
+
+message!(LoadEntry { 1 = key, 2 = row });
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LoadedRow {
+    Record {
+        header: Header,
+        /// The value, unless the header includes it.
+        separate: Bytes,
+    },
+    List {
+        /// Apply replaces its `value`.
+        header: Header,
+        /// Not JSON, whose escapes could exceed the size limit of a command.
+        elements: Vec<String>,
+    },
+    Tombstone {
+        timestamp_ms: u64,
+        since_ms: u64,
+    },
+}
+
+choice!("loaded row", LoadedRow {
+    1 = Record { 1 = header, 2 = separate },
+    2 = List { 1 = header, 2 = elements },
+    3 = Tombstone { 1 = timestamp_ms, 2 = since_ms },
+});
+
+impl LoadEntry {
+    /// Estimates the cost of applying the entry, in bytes.
+    pub fn cost(&self) -> u64 {
+        /// The cost of pushing a list element, in addition to its text.
+        const ELEMENT_BYTES: u64 = 64;
+        match &self.row {
+            LoadedRow::Record { header, .. } => header.charge(&self.key),
+            LoadedRow::List { header, elements } => {
+                header.charge(&self.key) + elements.iter().map(|element| element.len() as u64 + ELEMENT_BYTES).sum::<u64>()
+            }
+            LoadedRow::Tombstone { .. } => 2 * self.key.len() as u64,
+        }
+    }
+}
+
+/// Makes the staged rows those of the tenant.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Commit {
+    pub name: TransferName,
+    pub storage_id: TenantId,
+    /// The highest revision that the backup has of the source shard.
+    pub newest_revision: u64,
+    pub target: Target,
+    pub summary: TransferSummary,
+}
+
+message!(Commit { 1 = name, 2 = storage_id, 3 = newest_revision, 4 = target, 5 = summary });
+
+/// The tenant that a commit expects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Target {
+    Existing {
+        uid: String,
+        /// Whether the tenant may have records.
+        replace: bool,
+    },
+    Missing(Box<NewTenant>),
+}
+
+choice!("commit target", Target { 1 = Existing { 1 = uid, 2 = replace }, 2 = Missing(tenant) });
+
+/// The settings of a tenant that a commit creates.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewTenant {
+    pub config: TenantConfig,
+    pub access: TenantAccess,
+    /// No name repeats.
+    pub users: Vec<User>,
+}
+
+message!(NewTenant { 1 = config, 2 = access, 3 = users });
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransferRefusal {
+    /// The storage id is not staged, or belongs to another transfer.
+    NotStaged,
+    /// The tenant has records, and they must not be replaced.
+    NotEmpty,
+    /// The tenant is not the expected one.
+    TargetChanged,
+    TooManyStaged {
+        limit: u64,
+    },
+    /// A revision of the source exceeds [`MAX_SOURCE_REVISION`].
+    RevisionTooHigh,
+}
+
+choice!("transfer refusal", TransferRefusal {
+    1 = NotStaged,
+    2 = NotEmpty,
+    3 = TargetChanged,
+    4 = TooManyStaged { 1 = limit },
+    5 = RevisionTooHigh,
+});

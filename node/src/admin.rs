@@ -29,3 +29,5 @@ pub use copier::Copier;
 pub use quarantined::{QuarantineContext, ReleaseReply, router as quarantined_router};
 pub use router::router;
 pub use server::serve;
+#[cfg(any(test, fuzzing))]
+pub(crate) use transfers::fuzzing;

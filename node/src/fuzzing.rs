@@ -10,7 +10,7 @@ use kvfleet_identity::{KeySet, Signer};
 use kvfleet_units::{duration, quantity};
 use serde_json::value::RawValue;
 
-use crate::{auth, changefeed, config, http, log, peer, raft, standalone, state};
+use crate::{admin, auth, changefeed, config, http, log, peer, raft, standalone, state};
 
 /// Targets that belong to no single layer.
 const SHARED_PARSERS: &[(&str, fn(&[u8]))] = &[("tenants", tenants), ("units", units), ("token", token)];
@@ -20,6 +20,7 @@ pub fn parsers() -> impl Iterator<Item = (&'static str, fn(&[u8]))> {
     let layers = [
         http::fuzzing::PARSERS,
         http::account_fuzzing::PARSERS,
+        admin::fuzzing::PARSERS,
         auth::fuzzing::PARSERS,
         peer::fuzzing::PARSERS,
         log::fuzzing::PARSERS,

@@ -1,6 +1,8 @@
 //! Handlers for `/admin/transfers`, which replace a tenant's records. The requests are defined in [`kvfleet_api::backup`].
 
-pub(super) mod entries;
+mod entries;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 mod load;
 mod propose;
 mod requests;

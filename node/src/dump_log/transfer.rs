@@ -96,3 +96,44 @@ impl From<Target> for ReadableTarget {
         }
     }
 }
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::{
+        dump_log::command::ReadableCommand,
+        state::{
+            TenantId,
+            accounts::{AccountChange, samples::create_user},
+            transfers::{NewTenant, samples::*},
+        },
+    };
+
+    #[test]
+    fn commands_are_shown_without_values_and_hashes() {
+        let shown = |command| serde_json::to_value(ReadableCommand::new(command, true)).unwrap()["step"].clone();
+        assert_eq!(
+            shown(load(TenantId(2), [record("a", "v", 1), tombstone("b", 1, 1)])),
+            json!({"op": "load", "storageId": 2, "records": ["a"], "tombstones": ["b"]})
+        );
+        let AccountChange::CreateUser(user) = create_user("ada", 1) else {
+            panic!()
+        };
+        let config = TenantConfig {
+            uid: "u".to_owned(),
+            owner: "n/t".to_owned(),
+            generation: 1,
+            cluster_generation: 1,
+            credential_generation: 1,
+            previous_credential_issued_at: None,
+            limits: Default::default(),
+        };
+        let (access, users) = (Default::default(), vec![user]);
+        let target = Target::Missing(Box::new(NewTenant { config, access, users }));
+        let step = shown(commit(name("t", "acme"), TenantId(2), 9, target));
+        assert_eq!(step["target"]["missing"]["users"], json!(["ada"]));
+    }
+}

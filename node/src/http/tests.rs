@@ -29,6 +29,7 @@ mod rates;
 mod reads;
 mod records;
 mod representations;
+mod restores;
 mod scans;
 mod server;
 mod shards;

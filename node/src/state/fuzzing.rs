@@ -20,6 +20,7 @@ use super::record::Header;
 use super::response::Response;
 use super::snapshot::{Origin, SnapshotReceiver};
 use super::tenants::Tenant;
+use super::transfers::table::{CommittedTransfer, StagedTransfer};
 use crate::storage::{BulkLoader, Keyspace, Row, StoreError};
 
 pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("entry", entry), ("row", row), ("row-key", row_key), ("snapshot", snapshot)];
@@ -47,6 +48,8 @@ fn row(bytes: &[u8]) {
     message::<Tenant>(&bytes);
     message::<RangeDelete>(&bytes);
     message::<AccountSummary>(&bytes);
+    message::<StagedTransfer>(&bytes);
+    message::<CommittedTransfer>(&bytes);
     message::<Token>(&bytes);
     message::<UserRow>(&bytes);
     message::<AuditEntry>(&bytes);

@@ -20,6 +20,7 @@ mod scan;
 mod snapshot;
 mod tenants;
 mod timestamps;
+mod transfers;
 mod ttl;
 mod updates;
 mod values;

@@ -34,4 +34,5 @@ mod time_limit;
 mod tls;
 #[path = "../../src/http/tests/tls_client.rs"]
 mod tls_client;
+mod transfers;
 mod unauthenticated;

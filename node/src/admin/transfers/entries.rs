@@ -68,7 +68,7 @@ fn raw_value<'l, D: Deserializer<'l>>(deserializer: D) -> Result<Option<&'l RawV
 }
 
 /// Parses all lines, skipping blank ones. An error names its line. Takes CPU time in proportion to the body.
-pub(crate) fn parse(body: Bytes) -> Result<Vec<LoadEntry>, Failure> {
+pub(super) fn parse(body: Bytes) -> Result<Vec<LoadEntry>, Failure> {
     let body = json::to_utf8(body)?;
     let mut entries = Vec::new();
     for (number, line) in (1_u64..).zip(body.split(|byte| *byte == b'\n')) {
@@ -204,4 +204,113 @@ fn parse_elements(json: &[u8]) -> Result<Vec<String>, Failure> {
     parsed.map_err(|_| invalid("/value", &detail()))?;
     check_size("/value", bytes, bounds::VALUE_SIZE_MAX)?;
     Ok(elements)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Returns a valid line with `fields` added or replaced. A field that is `"absent"` is removed.
+    fn line(fields: Value) -> String {
+        let mut line = json!({
+            "key": "k", "kind": "string", "value": "v", "revision": 7, "create_revision": 3,
+            "created_at": "1970-01-01T00:00:01Z", "updated_at": "1970-01-01T00:00:02.5Z",
+        });
+        let all = line.as_object_mut().unwrap();
+        all.extend(fields.as_object().unwrap().clone());
+        all.retain(|_, value| *value != "absent");
+        line.to_string()
+    }
+
+    #[test]
+    fn envelope_keeps_every_attribute() {
+        let fields = json!({
+            "content_type": "text/x", "meta": {"b": "2", "a": "1"}, "timestamp": "1970-01-01T00:00:03Z",
+            "expires_at": "1970-01-01T00:00:04Z", "ttl_seconds": 99,
+        });
+        let header = Header {
+            kind: Kind::String,
+            content_type: Some("text/x".to_owned()),
+            metadata: vec![("a".to_owned(), "1".to_owned()), ("b".to_owned(), "2".to_owned())],
+            revision: 7,
+            create_revision: 3,
+            created_at_ms: 1_000,
+            updated_at_ms: 2_500,
+            expires_at_ms: Some(4_000),
+            value: ValueLocation::Inline("v".into()),
+            timestamp_ms: Some(3_000),
+        };
+        let separate = Bytes::new();
+        assert_eq!(parse(line(fields).into()).unwrap()[0].row, LoadedRow::Record { header, separate });
+    }
+
+    #[test]
+    fn json_value_keeps_its_bytes() {
+        // Release 0.1.0 has no limit on nesting.
+        let deep = format!("{}{}", "[".repeat(200), "]".repeat(200));
+        for value in ["null", r#"{"a": 1.50}"#, "1e400", &deep] {
+            let text = line(json!({"kind": "json", "value": "@"})).replace("\"@\"", value);
+            let LoadedRow::Record { header, .. } = parse(text.into()).unwrap().remove(0).row else {
+                panic!()
+            };
+            assert_eq!(header.value, ValueLocation::Inline(value.to_owned().into()));
+        }
+    }
+
+    #[test]
+    fn byte_order_mark_crlf_and_blank_lines_are_accepted() {
+        let (record, tombstone) = (line(json!({})), r#"{"key":"t","tombstone":{"timestampMs":1,"sinceMs":2}}"#);
+        let clean = parse(format!("{record}\n{tombstone}").into()).unwrap();
+        assert_eq!(clean.len(), 2);
+        assert_eq!(parse(format!("\u{feff}{record}\r\n\r\n {tombstone} \r\n").into()).unwrap(), clean);
+    }
+
+    #[test]
+    fn invalid_line_is_named_with_its_field() {
+        let too_large = "v".repeat(bounds::VALUE_SIZE_MAX as usize + 1);
+        let cases = [
+            (json!({"key": ""}), "/key"),
+            (json!({"key": "k".repeat(2_049)}), "/key"),
+            (json!({"kind": "set"}), "/kind"),
+            (json!({"value": "absent"}), "/value"),
+            (json!({"value_base64": "dg=="}), "/value"),
+            (json!({"value": 1}), "/value"),
+            (json!({"value": "absent", "value_base64": "?"}), "/value_base64"),
+            (json!({"value": "absent", "value_base64": "/w=="}), "/value"),
+            (json!({"kind": "json", "value": "absent", "value_base64": "dg=="}), "/value"),
+            (json!({"kind": "counter"}), "/value"),
+            (json!({"kind": "list", "value": [1]}), "/value"),
+            (json!({"kind": "list", "value": vec![""; 100_001]}), "/value"),
+            (json!({"kind": "list", "value": [&too_large]}), "/value"),
+            (json!({"value": &too_large}), "/value"),
+            (json!({"meta": {"a": "v".repeat(8_192)}}), "/meta"),
+            (json!({"revision": 0}), "/revision"),
+            (json!({"revision": "7"}), "/revision"),
+            (json!({"revision": MAX_SOURCE_REVISION + 1}), "/revision"),
+            (json!({"create_revision": 8}), "/create_revision"),
+            (json!({"created_at": "absent"}), "/created_at"),
+            (json!({"expires_at": "soon"}), "/expires_at"),
+            (json!({"deleted": true}), "/deleted"),
+            (json!({"tombstone": {"timestampMs": 1, "sinceMs": 2}}), "/tombstone"),
+        ];
+        for (fields, pointer) in cases {
+            let Failure(problem) = parse(format!("{}\n\n{}\n", line(json!({})), line(fields)).into()).unwrap_err();
+            assert_eq!(
+                (problem.status, problem.pointer.as_deref()),
+                (400, Some(pointer)),
+                "{}",
+                problem.detail
+            );
+            assert!(problem.detail.starts_with("line 3: "), "{}", problem.detail);
+        }
+    }
+
+    #[test]
+    fn number_of_entries_is_bounded() {
+        let body = "{\"key\":\"t\",\"tombstone\":{\"timestampMs\":1,\"sinceMs\":2}}\n".repeat(MAX_ENTRIES + 1);
+        assert_eq!(parse(body.into()).unwrap_err().0.code, Code::BatchTooLarge);
+    }
 }

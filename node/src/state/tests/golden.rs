@@ -2,6 +2,7 @@
 //! different versions, so changing one requires a new format byte and a decoder for the old format.
 
 mod access;
+mod transfers;
 
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},
@@ -112,6 +113,7 @@ fn commands() -> Vec<(&'static str, Command)> {
         ("raise level", Command::RaiseLevel { level: Level(300) }),
     ];
     commands.extend(access::commands());
+    commands.extend(transfers::commands());
     commands
 }
 
@@ -169,6 +171,7 @@ fn responses() -> Vec<(&'static str, Response)> {
         ("refused", refused(Refusal::TooManyOperations { limit: 39 })),
     ];
     responses.extend(access::responses(Box::new(tenant)));
+    responses.extend(transfers::responses());
     responses
 }
 

@@ -1,10 +1,11 @@
-//! The kvfleet operator, which reconciles `KvCluster` and `Tenant`.
+//! The kvfleet operator, which reconciles the custom resources of `kvfleet.dev`.
 //!
-//! [`cluster`] and [`tenant`] are the two controllers, and [`runtime`] is their shared infrastructure. A [`runtime::lease`] elects the
+//! [`cluster`], [`tenant`] and [`backup`] are controllers, and [`runtime`] is their shared infrastructure. A [`runtime::lease`] elects the
 //! active replica. The operator is not on the data path: members keep serving without it.
 
 #![allow(missing_docs, reason = "internal to one binary: a self-explanatory name needs no comment")]
 
+pub mod backup;
 pub mod check;
 pub mod cluster;
 pub mod config;
@@ -120,6 +121,7 @@ async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, wat
     tasks.spawn(watches.run());
     tasks.spawn(cluster::run(context.clone(), receivers.clusters));
     tasks.spawn(tenant::run(context.clone(), receivers.tenants, receivers.changes));
+    tasks.spawn(backup::run(context.clone(), receivers.backups));
     tasks.spawn(context.clone().prune_loop());
     tasks.spawn(context.clone().issuer_loop());
     tasks.spawn(async move { context.watchdog.run().await });

@@ -33,7 +33,7 @@ pub struct KvBackupStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_full: Option<Time>,
 
-    /// The last time up to which every tenant was known to be backed up, or the start of the backup. Absent while it is Current.
+    /// The time up to which every tenant was backed up when the backup stopped being Current. Absent while it is Current.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub behind_since: Option<Time>,
 

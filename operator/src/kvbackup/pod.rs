@@ -17,7 +17,7 @@ use kvfleet_api::backup::{STATUS_PATH, STATUS_PORT};
 use kvfleet_crds::{
     backup::{Addressing, IDENTITY_KEY, S3Repository},
     cluster::Resources,
-    names::{ANNOTATION_SPEC_HASH, BACKUP_APPLICATION, PORT_ADMIN},
+    names::{ANNOTATION_SPEC_HASH, BACKUP_APPLICATION, LABEL_CLUSTER_ID, PORT_ADMIN},
 };
 
 use super::workload::{Component, Workload};
@@ -96,6 +96,9 @@ pub fn template(workload: &Workload, flags: Vec<String>) -> Result<PodTemplateSp
     labels.extend(workload.own_labels());
     let mut annotations = cluster.inherited_metadata.annotations.clone();
     annotations.extend(settings.annotations.clone());
+    // The pod restarts for a new cluster of the same name, so that its status never describes the previous one.
+    let cluster_id = workload.cluster.status.as_ref().and_then(|status| status.cluster_id.clone());
+    annotations.extend(cluster_id.map(|id| (LABEL_CLUSTER_ID.to_owned(), id)));
     let content = serde_json::json!([labels, annotations, spec]).to_string();
     annotations.insert(ANNOTATION_SPEC_HASH.to_owned(), hash::short(content.as_bytes()));
     Ok(PodTemplateSpec {
@@ -145,7 +148,10 @@ impl Inputs {
         if let Some(secret) = &workload.certificate_secret {
             let (service, namespace) = (workload.cluster_names().peers_service(), workload.namespace());
             inputs.flag("member", &format!("{service}.{namespace}.svc:{PORT_ADMIN}"));
-            inputs.flag("shards", &workload.cluster.spec.shards.to_string());
+            // A recreated KvCluster may run more shards than its spec requests.
+            let running = workload.cluster.status.as_ref().map_or(0, |status| status.shards.len());
+            let shards = usize::try_from(workload.cluster.spec.shards).unwrap_or(1).max(running);
+            inputs.flag("shards", &shards.to_string());
             inputs.flag("certs", CERTS_DIR);
             let source = secret_volume(workload, secret, &["ca.crt", "tls.crt", "tls.key"]);
             inputs.mount("certs", CERTS_DIR, source, None);
@@ -265,7 +271,7 @@ fn probe(period_seconds: i32, failure_threshold: i32) -> Probe {
 }
 
 /// Adds the default requests. If only a limit is set, Kubernetes uses it as the request.
-fn resources(requested: &Resources) -> Resources {
+pub fn resources(requested: &Resources) -> Resources {
     let mut resources = requested.clone();
     for (name, amount) in DEFAULT_REQUESTS
         .into_iter()

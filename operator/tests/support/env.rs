@@ -166,7 +166,7 @@ impl TestEnv {
     }
 
     /// Waits until the condition has `reason` and its message contains all `fragments`. Returns the object.
-    async fn wait_for_condition<K>(&self, name: &str, type_: ConditionType, reason: &str, fragments: &[&str]) -> Result<K>
+    pub async fn wait_for_condition<K>(&self, name: &str, type_: ConditionType, reason: &str, fragments: &[&str]) -> Result<K>
     where
         K: Object + Send + Sync + 'static,
     {

@@ -1,0 +1,163 @@
+//! The KvBackup controller: validate, apply the agent, poll it, run drills, status.
+//!
+//! It is not on the backup's path: the agent keeps working without the operator. A KvBackup has no finalizer, and the operator never
+//! touches a repository.
+
+mod agent;
+mod drill;
+mod metrics;
+mod progress;
+mod status;
+mod validate;
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use kvfleet_crds::{KvBackup, KvBackupStatus, KvCluster, conditions::Reason};
+
+use self::{
+    metrics::{BackupMetrics, RecoveryPoints},
+    progress::{POLL_INTERVAL, Progress},
+    status::{Activity, events},
+    validate::{Validated, validate},
+};
+use crate::{
+    error::{Error, ErrorKind, chain},
+    runtime::{
+        context::Context,
+        controller::{self, Reconciler},
+        object_state::ObjectState,
+        triggers::Queues,
+    },
+};
+
+/// Time for the caches of Deployments, Jobs and pods to sync. After it, the status reports them as missing.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
+const SYNC_RETRY: Duration = Duration::from_millis(250);
+
+struct BackupReconciler {
+    context: Arc<Context>,
+    points: Arc<RecoveryPoints>,
+}
+
+#[derive(Default)]
+struct ReconcileState {
+    first_reconcile: Option<Instant>,
+    /// The repository and cluster id that `progress` describes.
+    source: (Option<String>, Option<String>),
+    progress: Progress,
+}
+
+/// Runs the controller until the future is dropped.
+pub async fn run(context: Arc<Context>, triggers: Queues<KvBackup>) {
+    let (caches, points) = (context.caches.backup_caches(), Arc::<RecoveryPoints>::default());
+    context.metrics.add_collector(Box::new(BackupMetrics {
+        stores: caches.iter().map(|cache| cache.store.clone()).collect(),
+        points: points.clone(),
+    }));
+    let reconciler = BackupReconciler {
+        context: context.clone(),
+        points,
+    };
+    controller::run_optional(&context, reconciler, caches, triggers).await;
+}
+
+impl Reconciler for BackupReconciler {
+    const KIND: &'static str = "KvBackup";
+    type Object = KvBackup;
+    type State = ReconcileState;
+
+    async fn reconcile(&self, backup: &Arc<KvBackup>, state: &mut ObjectState<ReconcileState>) -> Result<Option<Duration>, Error> {
+        let (context, state, namespace) = (&*self.context, &mut state.data, backup.namespace().unwrap_or_default());
+        if backup.metadata.deletion_timestamp.is_some() {
+            return Ok(None);
+        }
+        let waited = state.first_reconcile.get_or_insert_with(Instant::now).elapsed();
+        if context.caches.workloads(&namespace).is_none() && waited < SYNC_TIMEOUT {
+            return Ok(Some(SYNC_RETRY));
+        }
+        let cluster = context.caches.cluster(&(namespace, backup.spec.cluster_ref.name.clone()));
+        let mut status = status::baseline(backup, cluster.as_deref());
+        let source = (status.repository.clone(), status.cluster_id.clone());
+        if state.source != source {
+            (state.source, state.progress) = (source, Progress::default());
+        }
+        let now = Timestamp::now();
+        let validated = validate(backup);
+        let activity = match &validated {
+            Ok(validated) => Box::pin(run_agent(context, validated, cluster.as_deref(), &mut state.progress, now)).await,
+            Err(error) => Activity::failed(error),
+        };
+        self.points.record(&context.caches, backup, state.progress.point());
+        let mut observations = vec![status::update(&mut status, &activity, &state.progress, now)];
+        if let Ok(validated) = &validated {
+            let cluster = cluster.as_deref().filter(|_| matches!(activity, Activity::Running { .. }));
+            observations.push(Box::pin(drill::reconcile(context, validated, cluster, &mut status, now)).await);
+        }
+        status::set_conditions(&mut status, observations, backup.metadata.generation, now);
+        Box::pin(report(context, backup, &status, &mut state.progress)).await?;
+        Ok(Some(POLL_INTERVAL))
+    }
+
+    fn max_backoff(&self, _: &KvBackup, _: &ReconcileState) -> Duration {
+        POLL_INTERVAL
+    }
+}
+
+/// Applies the agent's objects, and polls it if that is due.
+async fn run_agent(
+    context: &Context,
+    validated: &Validated<'_>,
+    cluster: Option<&KvCluster>,
+    progress: &mut Progress,
+    now: Timestamp,
+) -> Activity {
+    let backup = validated.backup;
+    let cluster = match validate::usable_cluster(backup, cluster) {
+        Ok(cluster) => cluster,
+        Err(message) => {
+            return match agent::remove(context, backup).await {
+                Ok(()) => Activity::Stopped(Reason::CLUSTER_UNAVAILABLE, message),
+                Err(error) => Activity::failed(&error),
+            };
+        }
+    };
+    let agent = match agent::Agent::build(validated, cluster, &context.config) {
+        Ok(agent) => agent,
+        Err(error) => return Activity::failed(&error),
+    };
+    let failure = match agent.apply(context).await {
+        Err(error) if error.kind() == ErrorKind::Permanent || backup.spec.suspend => return Activity::failed(&error),
+        result => result.err().map(|error| chain(&error)),
+    };
+    if backup.spec.suspend {
+        let message = "the agent is stopped: set suspend to false to continue";
+        return Activity::Stopped(Reason::SUSPENDED, message.to_owned());
+    }
+    if progress.is_poll_due(now) {
+        let response = agent.poll(context).await;
+        progress.record(response.map_err(|cause| failure.unwrap_or(cause)), now);
+    }
+    Activity::Running {
+        max_lag: validated.max_lag,
+    }
+}
+
+/// Writes the status if it has changed, and then the events, so that a conflict does not repeat them.
+async fn report(context: &Context, backup: &KvBackup, status: &KvBackupStatus, progress: &mut Progress) -> Result<(), Error> {
+    if backup.status.as_ref() != Some(status) {
+        status::write(context, backup, status).await?;
+    }
+    let changes = events::changes(&backup.status.clone().unwrap_or_default(), status);
+    for event in changes
+        .into_iter()
+        .chain(progress.take_restarts().into_iter().map(events::chain_restarted))
+    {
+        context.event(backup, event.type_, &event.reason, event.action, event.note).await;
+    }
+    Ok(())
+}

@@ -1,0 +1,173 @@
+//! The agent of a KvBackup: a Deployment of one pod that runs `kvbackup run`.
+
+use k8s_openapi::api::{
+    apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy},
+    core::v1::Pod,
+};
+use kube::{Api, ResourceExt, api::DeleteParams};
+use kvfleet_crds::{KvBackup, KvCluster, names::ClusterNames};
+
+use super::{progress::Response, validate::Validated};
+use crate::{
+    cluster::objects::metadata::matching,
+    config::Config,
+    error::Error,
+    kvbackup::{
+        diagnose, network_policy, outcome, pod, poll,
+        workload::{Component, Workload, is_selected},
+    },
+    runtime::{apply::apply, caches::workloads::WorkloadCaches, context::Context, key::key},
+};
+
+pub struct Agent<'a> {
+    workload: Workload<'a>,
+    deployment: Deployment,
+}
+
+impl<'a> Agent<'a> {
+    pub fn build(validated: &Validated<'a>, cluster: &'a KvCluster, config: &'a Config) -> Result<Self, Error> {
+        let spec = &validated.backup.spec;
+        let workload = Workload {
+            certificate_secret: Some(ClusterNames::new(cluster.name_any()).backup_tls_secret()),
+            ..validated.workload(Component::Backup, cluster, config)
+        };
+        let mut flags = vec![
+            format!("--writer={}", validated.owner.uid),
+            format!("--interval={}", spec.interval.as_str()),
+            format!("--full-every={}", spec.full_every.as_str()),
+            format!("--retention={}", spec.retention.as_str()),
+            format!("--bytes-per-second={}", spec.bytes_per_second.as_str()),
+        ];
+        let recipients = spec.encryption.iter().flat_map(|encryption| &encryption.recipients);
+        flags.extend(recipients.map(|recipient| format!("--recipient={}", recipient.trim())));
+        let deployment = Deployment {
+            metadata: workload.metadata(deployment_name(validated.backup)),
+            spec: Some(DeploymentSpec {
+                replicas: Some(i32::from(!spec.suspend)),
+                revision_history_limit: Some(1),
+                selector: matching(workload.selector()),
+                // A volume may be attachable to only one node.
+                strategy: Some(DeploymentStrategy {
+                    type_: Some("Recreate".to_owned()),
+                    rolling_update: None,
+                }),
+                template: pod::template(&workload, flags)?,
+                ..DeploymentSpec::default()
+            }),
+            status: None,
+        };
+        Ok(Agent { workload, deployment })
+    }
+
+    pub async fn apply(&self, context: &Context) -> Result<(), Error> {
+        network_policy::apply(context, &self.workload).await?;
+        apply(context, self.deployment.clone()).await
+    }
+
+    /// Returns the agent's status, or the reason why there is none.
+    pub async fn poll(&self, context: &Context) -> Result<Response, String> {
+        let caches = context.caches.workloads(&self.workload.namespace()).ok_or(
+            "the operator cannot list Deployments, Jobs, pods and NetworkPolicies: apply the RBAC of this version's chart, and see the operator's log",
+        )?;
+        let pods = caches.pods.of_cluster(&key(self.workload.cluster));
+        let current = pods.iter().filter(|pod| self.is_current(pod));
+        let Some(pod) = current.max_by_key(|pod| pod.creation_timestamp()) else {
+            return Err(self.missing_pod(caches));
+        };
+        match poll::status(pod).await {
+            Ok(status) => {
+                let containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+                let restarts = containers.map(|container| container.restart_count).max();
+                Ok(Response {
+                    process: (pod.uid(), restarts),
+                    status,
+                })
+            }
+            Err(error) => {
+                let diagnosis = diagnose::pod(context, pod).await;
+                Err(diagnosis.unwrap_or_else(|| format!("pod {}: {error}", pod.name_any())))
+            }
+        }
+    }
+
+    /// A pod of an earlier template may report on another repository.
+    fn is_current(&self, pod: &Pod) -> bool {
+        let template = self.deployment.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref());
+        is_selected(pod, &self.workload.selector())
+            && pod.metadata.deletion_timestamp.is_none()
+            && pod::spec_hash(&pod.metadata) == template.and_then(pod::spec_hash)
+    }
+
+    fn missing_pod(&self, caches: &WorkloadCaches) -> String {
+        let live = caches.deployments.get(&key(&self.deployment));
+        let mut conditions = live
+            .iter()
+            .flat_map(|live| &live.status)
+            .flat_map(|status| status.conditions.iter().flatten());
+        let failure = conditions.find(|condition| condition.type_ == "ReplicaFailure" && condition.status == "True");
+        // The quoted name of the rejected pod changes with each attempt.
+        let cause = failure.and_then(|failure| failure.message.as_deref());
+        let cause = cause.map(|message| message.split_once("is forbidden: ").map_or(message, |(_, cause)| cause));
+        let name = self.deployment.name_any();
+        match cause {
+            Some(cause) => outcome::truncated(&format!("the Deployment {name} cannot create its pod: {cause}")),
+            None => format!("the Deployment {name} has no pod of the current spec yet"),
+        }
+    }
+}
+
+/// Deletes the agent of a cluster that is gone or not ready for backups. Otherwise it would follow a new cluster of the same name, and
+/// back up a half-finished restore.
+pub async fn remove(context: &Context, backup: &KvBackup) -> Result<(), Error> {
+    let (namespace, name) = (backup.namespace().unwrap_or_default(), deployment_name(backup));
+    let caches = context.caches.workloads(&namespace);
+    if caches.is_none_or(|caches| caches.deployments.get(&(namespace.clone(), name.clone())).is_none()) {
+        return Ok(());
+    }
+    let cluster = (namespace.clone(), backup.spec.cluster_ref.name.clone());
+    if context.caches.cluster(&cluster).is_none() {
+        // The cache also omits a KvCluster that this operator cannot read. Its backup must continue.
+        let live = Api::<KvCluster>::namespaced(context.client.clone(), &namespace)
+            .get_metadata_opt(&cluster.1)
+            .await;
+        if live
+            .map_err(Error::kubernetes(format!("read KvCluster {namespace}/{}", cluster.1)))?
+            .is_some()
+        {
+            return Ok(());
+        }
+    }
+    let api = Api::<Deployment>::namespaced(context.client.clone(), &namespace);
+    match api.delete(&name, &DeleteParams::background()).await {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
+        result => result
+            .map(drop)
+            .map_err(Error::kubernetes(format!("delete Deployment {namespace}/{name}"))),
+    }
+}
+
+fn deployment_name(backup: &KvBackup) -> String {
+    format!("{}-backup", backup.name_any())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        backup::validate::validate,
+        cluster::fixtures::config,
+        kvbackup::fixtures::{BUCKET, backup, cluster},
+    };
+
+    #[test]
+    fn encrypted_backup_builds_expected_deployment_without_the_identity() {
+        let backup = backup(&format!(
+            "{BUCKET}, encryption: {{recipients: [\"age1x\\r\\n\"], identitySecret: key}}"
+        ));
+        let (cluster, config) = (cluster(""), config());
+        let agent = Agent::build(&validate(&backup).unwrap(), &cluster, &config).unwrap();
+        let text = serde_yaml::to_string(&agent.deployment).unwrap();
+        assert!(!text.contains("identity"));
+        insta::assert_snapshot!(text);
+    }
+}

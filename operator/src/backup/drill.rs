@@ -1,0 +1,103 @@
+//! Runs the drills of a KvBackup, one Job at a time.
+//!
+//! The name of a Job ends with its number, and the status counts the finished ones. So a stale cache or a restart of the operator can
+//! neither start a drill twice nor count it twice.
+
+mod job;
+mod schedule;
+
+use k8s_openapi::{api::batch::v1::Job, jiff::Timestamp};
+use kube::ResourceExt;
+use kvfleet_crds::{KvBackupStatus, KvCluster, conditions::Observation, names::ANNOTATION_DRILL_REQUESTED};
+
+use self::schedule::Schedule;
+use super::validate::Validated;
+use crate::{
+    error::{Error, chain},
+    hash,
+    kvbackup::{
+        self, diagnose, network_policy,
+        outcome::{last_pod, outcome},
+        pod::spec_hash,
+        workload::{Component, is_selected},
+    },
+    runtime::context::Context,
+};
+
+/// Records a drill that has ended, starts one that is due, and returns the Verified condition. None starts without `cluster`.
+pub async fn reconcile(
+    context: &Context,
+    validated: &Validated<'_>,
+    cluster: Option<&KvCluster>,
+    status: &mut KvBackupStatus,
+    now: Timestamp,
+) -> Observation {
+    let schedule = Schedule::of(validated);
+    schedule.note_first_due(status, now);
+    let blocker = step(context, validated, cluster, status, now).await;
+    let blocker = blocker.unwrap_or_else(|error| Some(chain(&error)));
+    schedule.condition(status, blocker.as_deref(), now)
+}
+
+/// Returns the reason why the next drill makes no progress, if one is known.
+async fn step(
+    context: &Context,
+    validated: &Validated<'_>,
+    cluster: Option<&KvCluster>,
+    status: &mut KvBackupStatus,
+    now: Timestamp,
+) -> Result<Option<String>, Error> {
+    let backup = validated.backup;
+    let cluster_key = (backup.namespace().unwrap_or_default(), backup.spec.cluster_ref.name.clone());
+    let Some(caches) = context.caches.workloads(&cluster_key.0) else {
+        return Ok(None);
+    };
+    let selector = Component::Drill.selector(&cluster_key.1, &validated.owner.name);
+    let mut jobs = caches.jobs.of_cluster(&cluster_key);
+    jobs.retain(|job| is_selected(&**job, &selector));
+    let [last, next] = [0, 1].map(|offset| job_name(validated, status, status.drills.finished.saturating_add(offset)));
+    // The last Job is kept for its log.
+    for job in jobs.iter().filter(|job| ![&last, &next].contains(&&job.name_any())) {
+        kvbackup::job::delete(context, job).await?;
+    }
+    let pods = caches.pods.of_cluster(&cluster_key);
+    let running = jobs.iter().find(|job| job.name_any() == next);
+    if let Some(job) = running
+        && let Some(outcome) = outcome(job, &pods)
+    {
+        schedule::record(
+            status,
+            &next,
+            outcome,
+            job.annotations().get(ANNOTATION_DRILL_REQUESTED).cloned(),
+            now,
+        );
+        return Ok(None);
+    }
+    let request = backup.annotations().get(ANNOTATION_DRILL_REQUESTED);
+    let schedule = Schedule::of(validated);
+    let Some(cluster) = cluster.filter(|_| running.is_some() || schedule.is_due(status, request, now)) else {
+        return Ok(None);
+    };
+    let workload = job::workload(validated, cluster, &context.config);
+    let node = kvbackup::job::agent_node(context, &workload);
+    let desired = job::build(&workload, next, request, schedule.timeout(), node)?;
+    network_policy::apply(context, &workload).await?;
+    match running {
+        Some(job) if is_outdated(job, &desired) => kvbackup::job::delete(context, job).await.map(|()| None),
+        Some(job) => Ok(diagnose::job(context, job, last_pod(job, &pods)).await),
+        None => kvbackup::job::create(context, &desired).await.map(|()| None),
+    }
+}
+
+/// An edit may fix a drill that cannot start, so the drill starts again.
+fn is_outdated(job: &Job, desired: &Job) -> bool {
+    spec_hash(&job.metadata) != spec_hash(&desired.metadata)
+}
+
+/// The hash separates the Jobs of an earlier KvBackup, repository or cluster, whose numbers start again.
+fn job_name(validated: &Validated, status: &KvBackupStatus, number: u32) -> String {
+    let source = serde_json::json!([validated.owner.uid, status.repository, status.cluster_id]);
+    let hash = hash::short(source.to_string().as_bytes());
+    format!("{}-drill-{hash:.5}-{number}", validated.owner.name)
+}

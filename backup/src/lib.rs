@@ -8,5 +8,6 @@
 pub mod catalog;
 pub mod clock;
 pub mod error;
+pub mod merge;
 pub mod prune;
 pub mod repository;

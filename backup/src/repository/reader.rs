@@ -22,6 +22,8 @@ pub struct LineReader {
     remaining: usize,
     identities: Identities,
     decoder: Option<PartDecoder>,
+    /// Whether the decoder has reached the end of its part.
+    is_verified: bool,
     line: Vec<u8>,
 }
 
@@ -48,27 +50,48 @@ impl LineReader {
             remaining,
             identities: identities.clone(),
             decoder: None,
+            is_verified: false,
             line: Vec::new(),
         }
     }
 
     /// Returns the next line without its line break, or `None` after the last part. Blocks, so it must not run on an async thread.
     pub fn next_line(&mut self) -> Result<Option<&[u8]>> {
-        loop {
-            if let Some(decoder) = &mut self.decoder
-                && decoder.next_line(&mut self.line)?
-            {
-                return Ok(Some(&self.line));
-            }
-            self.decoder = None;
-            let Some(remaining) = self.remaining.checked_sub(1) else {
+        while !self.advance()? {
+            if self.remaining == 0 {
                 return Ok(None);
+            }
+        }
+        Ok(Some(&self.line))
+    }
+
+    /// Reads the next [line](Self::line) of the current increment or full copy. Returns `false` once all its parts are verified; the next
+    /// call continues with the following one. Blocks.
+    pub fn advance(&mut self) -> Result<bool> {
+        loop {
+            if let Some(decoder) = self.decoder.as_mut().filter(|_| !self.is_verified) {
+                if decoder.next_line(&mut self.line)? {
+                    return Ok(true);
+                }
+                self.is_verified = true;
+                if decoder.part.last {
+                    return Ok(false);
+                }
+            }
+            let Some(remaining) = self.remaining.checked_sub(1) else {
+                return Ok(false);
             };
+            self.decoder = None;
             let interrupted = || Error::new(Reason::Internal, "the download was interrupted");
             let (part, content) = self.downloads.blocking_recv().ok_or_else(interrupted)??;
             self.decoder = Some(PartDecoder::new(part, content, &self.identities)?);
-            self.remaining = remaining;
+            (self.remaining, self.is_verified) = (remaining, false);
         }
+    }
+
+    /// Returns the line that [`Self::advance`] has read, without its line break.
+    pub fn line(&self) -> &[u8] {
+        &self.line
     }
 
     /// Returns the name of the part that the last line came from.

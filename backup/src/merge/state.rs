@@ -1,0 +1,203 @@
+//! Merges a full copy with the entries of its increments, and applies the range deletes, the tombstone horizon and the expiry.
+
+use kvfleet_api::backup::{Fingerprint, LOAD_BYTES, TenantSettings, Tombstone};
+use tokio::sync::mpsc;
+
+use super::{
+    entry::{Entry, KeyState, RecordHeader},
+    fingerprints::Fingerprints,
+    full::FullReader,
+    increments::PointState,
+    plan::PlannedChain,
+    runs::{self, Cursor},
+    stream::cancelled,
+};
+use crate::error::{Error, Reason, Result};
+
+/// The lead over the shard's clock at which a member stops raising a client timestamp.
+const MAX_CLOCK_SKEW_MS: u64 = 5_000;
+
+#[derive(Clone, Copy, Debug)]
+pub struct MergeOptions {
+    /// Records that expire at or before this time are left out. Unix milliseconds.
+    pub expiry_ms: u64,
+    pub tombstones: Tombstones,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tombstones {
+    Include,
+    Omit,
+}
+
+/// Entries in key order: a single one, or at most [`LOAD_BYTES`].
+#[derive(Debug, Default)]
+pub struct Batch {
+    /// Each ends with a line break.
+    pub lines: Vec<u8>,
+    /// The number of records and tombstones.
+    pub entries: u64,
+    pub records: u64,
+}
+
+#[derive(Clone, Debug)]
+pub struct MergeSummary {
+    pub settings: TenantSettings,
+    /// The number of records in the stream.
+    pub records: u64,
+    /// The number of records that were left out because they had expired.
+    pub expired: u64,
+    /// The fingerprints of the records in the stream.
+    pub fingerprints: Fingerprints,
+    /// Whether the point has a fingerprint of the tenant. If so, the records match it.
+    pub is_fingerprinted: bool,
+}
+
+pub(super) struct Output<'a> {
+    chain: &'a PlannedChain,
+    point: &'a PointState,
+    options: MergeOptions,
+    summary: MergeSummary,
+    /// The fingerprint that the member would have computed at the point.
+    at_point: Fingerprint,
+    batch: Batch,
+    sender: mpsc::Sender<Batch>,
+}
+
+impl<'a> Output<'a> {
+    pub(super) fn new(
+        chain: &'a PlannedChain,
+        point: &'a PointState,
+        options: MergeOptions,
+        settings: TenantSettings,
+        sender: mpsc::Sender<Batch>,
+    ) -> Self {
+        let summary = MergeSummary {
+            settings,
+            records: 0,
+            expired: 0,
+            fingerprints: Fingerprints::new(options.expiry_ms),
+            is_fingerprinted: point.fingerprint.is_some(),
+        };
+        Output {
+            chain,
+            point,
+            options,
+            summary,
+            at_point: Fingerprint::default(),
+            batch: Batch::default(),
+            sender,
+        }
+    }
+
+    /// Blocks. An entry of `changes` overrides the one with the same key in `full`.
+    pub(super) fn merge(mut self, mut full: FullReader, mut changes: Cursor<'_>) -> Result<MergeSummary> {
+        let (mut copied, mut has_change) = (full.next_entry()?, changes.advance()?);
+        loop {
+            match &copied {
+                Some(entry) if !has_change || entry.key.as_bytes() < changes.key() => {
+                    self.add(entry, full.line())?;
+                    copied = full.next_entry()?;
+                }
+                Some(entry) if entry.key.as_bytes() == changes.key() => copied = full.next_entry()?,
+                _ if has_change => {
+                    let entry = Entry::parse(changes.line()).ok_or_else(|| Error::new(Reason::Internal, runs::CORRUPT))?;
+                    self.add(&entry, changes.line())?;
+                    has_change = changes.advance()?;
+                }
+                _ => return self.finish(),
+            }
+        }
+    }
+
+    fn finish(mut self) -> Result<MergeSummary> {
+        if let Some(expected) = self.point.fingerprint.filter(|expected| *expected != self.at_point) {
+            let (tenant, merged) = (&self.chain.tenant.name, self.at_point);
+            let problem = format!("states that the tenant {tenant:?} has {expected}, but the objects of its chain have {merged}");
+            return Err(Error::damaged(&self.chain.point_name, problem));
+        }
+        self.flush()?;
+        Ok(self.summary)
+    }
+
+    fn add(&mut self, entry: &Entry, line: &[u8]) -> Result<()> {
+        if self.sender.is_closed() {
+            return Err(cancelled());
+        }
+        match entry.state {
+            KeyState::Record(record) => self.add_record(&entry.key, record, line),
+            KeyState::Tombstone(tombstone) => {
+                let oldest = self.point.oldest_tombstone.as_ref();
+                match oldest.is_some_and(|oldest| (tombstone.since_ms, &entry.key) >= (oldest.since_ms, &oldest.key)) {
+                    true => self.write_tombstone(line),
+                    false => Ok(()),
+                }
+            }
+            KeyState::Deleted => Ok(()),
+        }
+    }
+
+    fn add_record(&mut self, key: &str, record: RecordHeader, line: &[u8]) -> Result<()> {
+        let is_expired = |time_ms| record.expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= time_ms);
+        let point_ms = self.chain.point.read_at_ms;
+        // The ranges are ordered by revision, and the oldest one deletes the record. That counts as a write, which an expiry does not.
+        if let Some(range) = self.point.ranges.iter().find(|range| range.hides(key, record.revision)) {
+            let timestamp_ms = match is_expired(range.at_ms) {
+                true => record.timestamp_ms,
+                false => record.timestamp_ms.map(|stored_ms| deletion_timestamp(stored_ms, range.at_ms)),
+            };
+            return self.leave_tombstone(key, timestamp_ms, point_ms);
+        }
+        let fingerprint = Fingerprint::of(key, record.revision);
+        if !is_expired(point_ms) {
+            self.at_point += fingerprint;
+        }
+        if is_expired(self.options.expiry_ms) {
+            self.summary.expired += 1;
+            return self.leave_tombstone(key, record.timestamp_ms, record.expires_at_ms.unwrap_or_default().max(point_ms));
+        }
+        self.summary.records += 1;
+        self.summary.fingerprints.add(fingerprint, record.expires_at_ms);
+        self.write(line)?;
+        self.batch.records += 1;
+        Ok(())
+    }
+
+    /// Writes the tombstone that a member would leave when it removes a record with a client timestamp.
+    fn leave_tombstone(&mut self, key: &str, timestamp_ms: Option<u64>, since_ms: u64) -> Result<()> {
+        let Some(timestamp_ms) = timestamp_ms else { return Ok(()) };
+        let (key, tombstone) = (serde_json::json!(key), serde_json::json!(Tombstone { timestamp_ms, since_ms }));
+        self.write_tombstone(format!(r#"{{"key":{key},"tombstone":{tombstone}}}"#).as_bytes())
+    }
+
+    fn write_tombstone(&mut self, line: &[u8]) -> Result<()> {
+        match self.options.tombstones {
+            Tombstones::Include => self.write(line),
+            Tombstones::Omit => Ok(()),
+        }
+    }
+
+    fn write(&mut self, line: &[u8]) -> Result<()> {
+        if self.batch.lines.len() + line.len() >= LOAD_BYTES {
+            self.flush()?;
+        }
+        self.batch.lines.reserve(line.len() + 1);
+        self.batch.lines.extend_from_slice(line);
+        self.batch.lines.push(b'\n');
+        self.batch.entries += 1;
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        if self.batch.entries == 0 {
+            return Ok(());
+        }
+        self.sender.blocking_send(std::mem::take(&mut self.batch)).map_err(|_| cancelled())
+    }
+}
+
+/// Returns the timestamp that a member gives a deletion at `at_ms` that has none of its own: one that is later than the record's.
+fn deletion_timestamp(stored_ms: u64, at_ms: u64) -> u64 {
+    let next_ms = stored_ms.saturating_add(1).min(at_ms.saturating_add(MAX_CLOCK_SKEW_MS));
+    next_ms.max(stored_ms).max(at_ms)
+}

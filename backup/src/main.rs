@@ -1,2 +1,5 @@
-//! kvbackup.
-fn main() {}
+//! The `kvbackup` program.
+
+fn main() -> std::process::ExitCode {
+    kvfleet_backup::cli::main()
+}

@@ -1,0 +1,36 @@
+//! Parsers of flag values. clap adds the flag's name to their errors.
+
+use std::time::Duration;
+
+use kvfleet_units::{duration, quantity};
+
+const SECOND: Duration = Duration::from_secs(1);
+const TEN_YEARS: Duration = Duration::from_secs(87_600 * 3_600);
+
+fn duration_up_to(text: &str, max: Duration, range: &str) -> Result<Duration, String> {
+    let value = duration::parse(text.trim()).map_err(|error| error.to_string())?;
+    let is_in_range = (SECOND..=max).contains(&value);
+    is_in_range.then_some(value).ok_or_else(|| format!("use a duration from {range}"))
+}
+
+pub(super) fn interval(text: &str) -> Result<Duration, String> {
+    duration_up_to(text, 60 * SECOND, "1s to 1m")
+}
+
+pub(super) fn period(text: &str) -> Result<Duration, String> {
+    duration_up_to(text, TEN_YEARS, "1s to 87600h")
+}
+
+pub(super) fn rate(text: &str) -> Result<u64, String> {
+    let bytes = quantity::parse(text.trim()).map_err(|error| error.to_string())?;
+    let too_low = || "use at least 1Ki, such as 50Mi".to_owned();
+    (bytes >= 1 << 10).then_some(bytes).ok_or_else(too_low)
+}
+
+pub(super) fn writer(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    let invalid = || "use 1 to 63 ASCII letters, digits and hyphens".to_owned();
+    crate::repository::names::is_writer(text)
+        .then(|| text.to_owned())
+        .ok_or_else(invalid)
+}

@@ -1,0 +1,239 @@
+//! The copy and transfer requests of one shard. All are safe to repeat, so a failed one is sent to the next member.
+
+use std::{
+    cmp::Reverse,
+    collections::BTreeSet,
+    net::SocketAddr,
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use kvfleet_api::{
+    admin::Role,
+    backup::{
+        CommitRequest, Fingerprint, FingerprintRequest, FullRequest, IncrementRequest, LEVEL_BACKUP, Loaded, ShardTenants, StageRequest,
+        Transfer, TransferSelector,
+    },
+    path::admin as path,
+};
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::{
+    discovery::{Member, Members},
+    error::{RequestError, RequestResult},
+    request::AdminPort,
+    stream::CopyStream,
+};
+use crate::error::{Error, Reason, Result};
+
+const DEFAULT_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(100);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
+/// A member is tried last for this long after it failed a request.
+const FAILURE_PENALTY: Duration = Duration::from_secs(60);
+const JSON: &str = "application/json";
+const NDJSON: &str = "application/x-ndjson";
+
+/// A handle to a shard. Cheap to clone.
+#[derive(Clone)]
+pub struct Shard {
+    members: Members,
+    number: u32,
+    retry_timeout: Duration,
+    /// Restricts requests to one member.
+    only: Option<SocketAddr>,
+}
+
+impl Members {
+    pub fn shard(&self, number: u32) -> Shard {
+        Shard {
+            members: self.clone(),
+            number,
+            retry_timeout: DEFAULT_RETRY_TIMEOUT,
+            only: None,
+        }
+    }
+
+    /// Waits up to `timeout` until all shards are known, and returns them in order.
+    pub async fn all_shards(&self, timeout: Duration) -> Result<Vec<Shard>> {
+        let mut backoff = Backoff::new(timeout);
+        loop {
+            let topology = self.discover().await;
+            match &topology.incomplete {
+                None => return Ok(topology.shards.iter().map(|number| self.shard(*number)).collect()),
+                Some(error) if !backoff.wait().await => return Err(error.clone()),
+                Some(_) => {}
+            }
+        }
+    }
+}
+
+struct Backoff {
+    deadline: Instant,
+    delay: Duration,
+}
+
+impl Backoff {
+    fn new(timeout: Duration) -> Self {
+        let (deadline, delay) = (Instant::now() + timeout, FIRST_RETRY_DELAY);
+        Backoff { deadline, delay }
+    }
+
+    /// Returns false at once if the deadline has passed.
+    async fn wait(&mut self) -> bool {
+        if Instant::now() >= self.deadline {
+            return false;
+        }
+        tokio::time::sleep(self.delay).await;
+        self.delay = MAX_RETRY_DELAY.min(self.delay * 2);
+        true
+    }
+}
+
+fn encode(body: &impl Serialize) -> Result<Bytes> {
+    let encoded = serde_json::to_vec(body).map(Bytes::from);
+    encoded.map_err(|error| Error::new(Reason::Internal, format!("cannot encode a request: {error}")))
+}
+
+impl Shard {
+    pub fn number(&self) -> u32 {
+        self.number
+    }
+
+    /// Sets the time for which a request is retried, 30 s by default. Each member is tried at least once.
+    #[must_use]
+    pub fn with_retry_timeout(&self, retry_timeout: Duration) -> Self {
+        Shard {
+            retry_timeout,
+            ..self.clone()
+        }
+    }
+
+    /// Returns a handle that sends each request to this member, once.
+    #[must_use]
+    pub fn only(&self, member: SocketAddr) -> Self {
+        Shard {
+            only: Some(member),
+            ..self.with_retry_timeout(Duration::ZERO)
+        }
+    }
+
+    /// Returns the known members, each once, in the order in which a copy tries them.
+    pub fn members(&self) -> Vec<Member> {
+        let mut ids = BTreeSet::new();
+        let mut members = self.candidates(Role::Follower);
+        members.retain(|member| ids.insert(member.report.id));
+        members
+    }
+
+    /// Makes the next requests try this member last.
+    pub fn avoid(&self, member: SocketAddr) {
+        self.members.record_failure(member);
+    }
+
+    pub async fn tenants(&self) -> RequestResult<ShardTenants> {
+        self.json(Role::Follower, path::COPY_TENANTS, JSON, Bytes::new()).await
+    }
+
+    /// Starts to read a page. A failure after its `begin` line is not retried.
+    pub async fn full(&self, request: &FullRequest) -> RequestResult<CopyStream> {
+        self.stream(path::COPY_FULL, encode(request)?).await
+    }
+
+    /// Starts to read an increment. A failure after its `begin` line is not retried.
+    pub async fn increment(&self, request: &IncrementRequest) -> RequestResult<CopyStream> {
+        self.stream(path::COPY_INCREMENT, encode(request)?).await
+    }
+
+    pub async fn fingerprint(&self, request: &FingerprintRequest) -> RequestResult<Fingerprint> {
+        self.json(Role::Follower, path::COPY_FINGERPRINT, JSON, encode(request)?).await
+    }
+
+    pub async fn transfers(&self, selector: &TransferSelector) -> RequestResult<Vec<Transfer>> {
+        self.json(Role::Primary, path::TRANSFERS_LIST, JSON, encode(selector)?).await
+    }
+
+    pub async fn stage(&self, request: &StageRequest) -> RequestResult<Transfer> {
+        self.json(Role::Primary, path::TRANSFERS_STAGE, JSON, encode(request)?).await
+    }
+
+    /// `entries` has one entry per line.
+    pub async fn load(&self, storage_id: u32, entries: Bytes) -> RequestResult<Loaded> {
+        let path = format!("{}?storageId={storage_id}", path::TRANSFERS_LOAD);
+        self.json(Role::Primary, &path, NDJSON, entries).await
+    }
+
+    pub async fn commit(&self, request: &CommitRequest) -> RequestResult<Transfer> {
+        self.json(Role::Primary, path::TRANSFERS_COMMIT, JSON, encode(request)?).await
+    }
+
+    pub async fn drop_transfers(&self, selector: &TransferSelector) -> RequestResult<Vec<Transfer>> {
+        self.json(Role::Primary, path::TRANSFERS_DROP, JSON, encode(selector)?).await
+    }
+
+    async fn json<T: DeserializeOwned>(&self, preferred: Role, path: &str, content_type: &str, body: Bytes) -> RequestResult<T> {
+        let body = &body;
+        let attempt = |port: AdminPort| async move { port.json(port.post(self.number, path, content_type, body.clone()).await?).await };
+        Box::pin(self.fail_over(preferred, attempt)).await
+    }
+
+    /// Prefers a follower, so that a copy does not slow the leader's writes.
+    async fn stream(&self, path: &str, body: Bytes) -> RequestResult<CopyStream> {
+        let body = &body;
+        let attempt = |port: AdminPort| async move {
+            let response = port.post(self.number, path, JSON, body.clone()).await?;
+            CopyStream::open(self.members.clone(), port, response).await
+        };
+        Box::pin(self.fail_over(Role::Follower, attempt)).await
+    }
+
+    async fn fail_over<T, F>(&self, preferred: Role, attempt: impl Fn(AdminPort) -> F) -> RequestResult<T>
+    where
+        F: Future<Output = RequestResult<T>>,
+    {
+        let mut backoff = Backoff::new(self.retry_timeout);
+        loop {
+            let mut errors = Vec::new();
+            for member in self.candidates(preferred) {
+                let result = match member.report.supported_levels.highest < LEVEL_BACKUP {
+                    true => Err(RequestError::level_too_low(member.address)),
+                    false => attempt(self.members.port(member.address)).await,
+                };
+                match result {
+                    Err(failed) if failed.is_retryable() => errors.push(failed),
+                    result => return result,
+                }
+                self.avoid(member.address);
+            }
+            if !backoff.wait().await {
+                // A member's own explanation says more than a connection error.
+                let rank = |failed: &RequestError| Reverse((failed.error.reason == Reason::LevelTooLow, failed.problem.is_some()));
+                return Err(errors.into_iter().min_by_key(rank).unwrap_or_else(|| self.no_member()));
+            }
+            self.members.discover().await;
+        }
+    }
+
+    /// Members that are not ready come last. They are still tried, because their reports may be outdated.
+    fn candidates(&self, preferred: Role) -> Vec<Member> {
+        let mut members = self.members.topology().members.clone();
+        members.retain(|member| member.report.shard == self.number && self.only.is_none_or(|only| only == member.address));
+        members.sort_by_cached_key(|member| {
+            let failed = self.members.last_failure(member.address);
+            let failed = failed.filter(|failed| failed.elapsed() < FAILURE_PENALTY);
+            (
+                !member.responded,
+                !member.report.ready,
+                failed,
+                member.report.role != Some(preferred),
+            )
+        });
+        members
+    }
+
+    fn no_member(&self) -> RequestError {
+        let cause = self.members.topology().error.clone();
+        let cause = cause.map_or_else(|| "check --member and --shards".to_owned(), |cause| cause.message);
+        RequestError::unavailable(format!("no member of shard {} was found: {cause}", self.number))
+    }
+}

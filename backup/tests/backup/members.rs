@@ -1,0 +1,69 @@
+//! Discovery of shards, and the errors of wrong certificates.
+
+use std::time::Duration;
+
+use kvfleet_backup::{
+    error::Reason,
+    members::{MemberOptions, Members},
+};
+use kvfleet_client::data::PutOptions;
+use kvfleet_identity::Role;
+
+use crate::harness::Cluster;
+
+fn options(cluster: &Cluster, shards: Option<u32>) -> MemberOptions {
+    MemberOptions {
+        member: cluster.members.iter().map(|member| member.admin().to_string()).collect(),
+        certs: Some(cluster.certs(Role::Operator)),
+        shards,
+    }
+}
+
+async fn count_shards(options: &MemberOptions) -> Result<usize, String> {
+    let shards = Members::new(options, Role::Backup).unwrap().all_shards(Duration::ZERO).await;
+    shards.map(|shards| shards.len()).map_err(|error| error.message)
+}
+
+#[tokio::test]
+async fn discovery_is_incomplete_while_a_shard_may_be_missing() {
+    let mut cluster = Cluster::start(2, 1).await;
+    let client = cluster.create_tenant(1, "acme").await;
+    client.put("key", "value", &PutOptions::default()).await.unwrap();
+    for shards in [None, Some(1), Some(2)] {
+        assert_eq!(count_shards(&options(&cluster, shards)).await, Ok(2));
+    }
+    let error = count_shards(&options(&cluster, Some(3))).await.unwrap_err();
+    assert!(error.contains("shard 2") && error.contains("--shards"), "{error}");
+
+    let known = Members::new(&options(&cluster, None), Role::Backup).unwrap();
+    known.discover().await;
+    cluster.kill_member(1);
+    assert_eq!(known.all_shards(Duration::ZERO).await.unwrap().len(), 2);
+    for shards in [None, Some(2)] {
+        let error = count_shards(&options(&cluster, shards)).await.unwrap_err();
+        assert!(error.contains(&cluster.members[1].admin().to_string()), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn wrong_certificates_are_named_and_replaced_ones_are_reloaded() {
+    let (cluster, other) = (Cluster::start(1, 1).await, Cluster::stopped(1, 1, &[]));
+    let with_certs = |certs| MemberOptions {
+        certs: Some(certs),
+        ..options(&cluster, None)
+    };
+    for (role, needed) in [(Role::Member, Role::Backup), (Role::Backup, Role::Transfer)] {
+        let error = Members::new(&with_certs(cluster.certs(role)), needed).err().unwrap();
+        assert_eq!(error.reason, Reason::InvalidArgument);
+        assert!(error.message.contains(&needed.identity(&cluster.id)), "{error}");
+    }
+    let error = count_shards(&with_certs(other.certs(Role::Operator))).await.unwrap_err();
+    assert!(error.contains(&format!("is for the cluster {}", other.id)), "{error}");
+
+    let certs = cluster.certs(Role::Operator);
+    std::fs::write(certs.join("ca.crt"), other.config.certificate("ca.crt").unwrap()).unwrap();
+    let members = Members::new(&with_certs(certs.clone()), Role::Backup).unwrap();
+    assert!(members.discover().await.incomplete.is_some());
+    cluster.issue(Role::Operator, &certs);
+    assert_eq!(members.discover().await.incomplete, None);
+}

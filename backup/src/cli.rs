@@ -1,8 +1,15 @@
 //! The command line. Each command has a file with its flags. Results go to stdout; logs, progress and errors go to stderr.
 
+mod abort;
+mod drill;
+mod export;
 mod list;
+mod manifests;
 mod prune;
+mod report;
+mod restore;
 mod signal;
+mod source;
 mod terminal;
 mod values;
 
@@ -32,12 +39,27 @@ enum Command {
     List(list::Arguments),
     /// Delete the objects that the retention no longer needs
     Prune(prune::Arguments),
+    /// Restore tenants into a cluster
+    Restore(restore::Arguments),
+    /// Drop the staged records of a restore that was killed
+    Abort(abort::Arguments),
+    /// Test the backup by restoring each tenant into a scratch member
+    Drill(drill::Arguments),
+    /// Print a tenant's records as lines for /import
+    Export(export::Arguments),
+    /// Print the Tenant objects that adopt the restored tenants
+    Manifests(manifests::Arguments),
 }
 
 async fn dispatch(command: Command) -> Result<()> {
     match command {
         Command::List(arguments) => list::run(arguments).await,
         Command::Prune(arguments) => prune::run(arguments).await,
+        Command::Restore(arguments) => restore::run(arguments).await,
+        Command::Abort(arguments) => abort::run(arguments).await,
+        Command::Drill(arguments) => drill::run(arguments).await,
+        Command::Export(arguments) => export::run(arguments).await,
+        Command::Manifests(arguments) => manifests::run(arguments).await,
     }
 }
 

@@ -4,15 +4,24 @@
 //! - [`catalog`] finds the recovery points and their chains, from the names alone.
 //! - [`prune`] applies the retention.
 //! - [`members`] sends requests to the cluster.
+//! - [`merge`] computes a tenant's state from a chain, and [`recovery`] finds the tenants of a time.
+//! - [`restore`] and [`drill`] load that state with a [`transfer`], and report their [`progress`]. [`export`] and [`manifests`] print it.
 //! - [`cli`] is the command line.
 #![allow(missing_docs)]
 
 pub mod catalog;
 pub mod cli;
 pub mod clock;
+pub mod drill;
 pub mod error;
+pub mod export;
+pub mod manifests;
 pub mod members;
 pub mod merge;
+pub mod progress;
 pub mod prune;
+pub mod recovery;
 pub mod repository;
+pub mod restore;
 pub mod status_server;
+pub mod transfer;

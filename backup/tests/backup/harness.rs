@@ -3,12 +3,14 @@
 
 mod cluster;
 mod kvbackup;
+mod stored;
 
 use std::time::Duration;
 
 pub use self::{
     cluster::{Cluster, Member, kvnode},
     kvbackup::{Kvbackup, Outcome, Running},
+    stored::{StoredBackup, records},
 };
 
 /// Generous, because it only bounds a test that fails.

@@ -1,5 +1,7 @@
 //! Runs the real `kvbackup` against real `kvnode` processes. `KVNODE_BIN` names the `kvnode`; by default it is the one beside `kvbackup`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
+mod drill;
 mod harness;
 mod members;
+mod restore;

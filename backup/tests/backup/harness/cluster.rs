@@ -227,8 +227,8 @@ impl Cluster {
         self.client_of(shard, &self.tenant(shard, name).await)
     }
 
-    fn client_of(&self, shard: u32, tenant: &TenantStatus) -> Client {
-        let token = Signer::from_pem(&self.text("jwt.pem")).unwrap().sign(&Claims {
+    pub fn token(&self, shard: u32, tenant: &TenantStatus) -> String {
+        Signer::from_pem(&self.text("jwt.pem")).unwrap().sign(&Claims {
             iss: self.id.clone(),
             sub: tenant.name.clone(),
             tid: tenant.id,
@@ -237,7 +237,11 @@ impl Cluster {
             iat: tenant.credential_issued_at,
             exp: None,
             shard,
-        });
+        })
+    }
+
+    fn client_of(&self, shard: u32, tenant: &TenantStatus) -> Client {
+        let token = self.token(shard, tenant);
         let endpoint = format!("http://{}/api/v1/tenants/{}", self.member_of(shard).data(), tenant.name);
         Client::new(&endpoint, &token).unwrap().with_retries(TIMEOUT)
     }

@@ -1,0 +1,62 @@
+//! `kvbackup restore`.
+
+use kvfleet_identity::Role;
+
+use super::{
+    report::{self, ReportArguments},
+    source::SourceArguments,
+};
+use crate::{
+    error::Result,
+    members::{MemberOptions, Members},
+    recovery,
+    restore::{self, RestoreOptions, TenantMapping},
+    transfer,
+};
+
+#[derive(clap::Args)]
+pub(super) struct Arguments {
+    /// Restore this tenant, under its name or into the existing tenant TARGET. Repeatable. Default: all that existed at --time
+    #[arg(long, value_name = "NAME[=TARGET]", value_delimiter = ',')]
+    tenant: Vec<String>,
+    /// Restore the newest recovery point at or before this time, such as 2026-12-01T09:30:00Z. Default: the newest one
+    #[arg(long, value_name = "RFC3339")]
+    time: Option<String>,
+    /// Replace the records of tenants that are not empty. The value is the id of the target cluster
+    #[arg(long, value_name = "CLUSTER_ID")]
+    overwrite: Option<String>,
+    /// The id of this restore. A later run with the same id skips the tenants that are committed. Default: a random one
+    #[arg(long, value_name = "ID")]
+    transfer: Option<String>,
+    /// Check the targets and verify the backup, but change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    source: SourceArguments,
+    #[command(flatten)]
+    members: MemberOptions,
+    #[command(flatten)]
+    report: ReportArguments,
+}
+
+pub(super) async fn run(arguments: Arguments) -> Result<()> {
+    let verb = if arguments.dry_run { "Would restore" } else { "Restored" };
+    let restore = async |progress: &_, stop| {
+        let options = RestoreOptions {
+            tenants: TenantMapping::parse_all(&arguments.tenant)?,
+            time_ms: recovery::parse_time(arguments.time.as_deref())?,
+            overwrite: arguments.overwrite.clone(),
+            transfer: arguments.transfer.as_deref().map_or_else(transfer::random_id, transfer::parse_id)?,
+            dry_run: arguments.dry_run,
+            temp: arguments.source.temp_space()?,
+        };
+        let members = Members::new(&arguments.members, Role::Transfer)?;
+        let backup = report::open(&arguments.source, &stop).await?;
+        if !options.dry_run {
+            let (source, target, transfer) = (&backup.cluster, members.cluster(), &options.transfer);
+            tracing::info!(source, target, "starting the restore; --transfer {transfer} resumes it");
+        }
+        restore::run(&backup, &members, &options, progress, stop).await
+    };
+    arguments.report.run(verb, restore).await
+}

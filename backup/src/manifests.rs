@@ -1,0 +1,291 @@
+//! Builds Tenant objects from the settings in a backup. Applied after a restore, they adopt the restored tenants.
+
+use std::collections::BTreeSet;
+
+use kvfleet_api::{
+    access::{Grant, Holder},
+    backup::TenantSettings,
+    tenant::TenantState,
+};
+use kvfleet_units::{duration, quantity};
+use serde_json::{Value, json};
+
+use crate::{
+    clock,
+    error::{Error, Result},
+    merge::{Keep, MergePlan, Merger, TempSpace},
+    recovery::{Availability, Backup},
+};
+
+/// Leaves space for a grant's name in the 253 characters of a Secret's.
+const SECRET_PREFIX_CHARS: usize = 170;
+
+/// The KvCluster that the Tenants refer to.
+#[derive(Clone, Debug)]
+pub struct ClusterRef {
+    pub name: String,
+    /// `None` for each Tenant's own namespace.
+    pub namespace: Option<String>,
+}
+
+impl ClusterRef {
+    /// Parses `NAME` or `NAMESPACE/NAME`.
+    pub fn parse(text: &str) -> Result<Self> {
+        let (namespace, name) = text
+            .trim()
+            .split_once('/')
+            .map_or((None, text.trim()), |(left, name)| (Some(left), name));
+        let is_label = |text: &str| {
+            let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+            (1..=63).contains(&text.len()) && text.bytes().all(is_allowed) && text.trim_matches('-') == text
+        };
+        if !is_label(name) || !namespace.is_none_or(is_label) {
+            return Err(Error::invalid(format!(
+                "--cluster {text:?} is invalid; give the KvCluster as NAME or NAMESPACE/NAME, such as kv/prod"
+            )));
+        }
+        let (name, namespace) = (name.to_owned(), namespace.map(str::to_owned));
+        Ok(ClusterRef { name, namespace })
+    }
+}
+
+/// Passes each Tenant to `emit` as a YAML document. Without `names`, these are the tenants that were active at the time.
+///
+/// # Errors
+/// If a tenant's settings cannot be read, the others are still emitted.
+pub async fn write(
+    backup: &Backup,
+    names: &[String],
+    time_ms: Option<u64>,
+    cluster: &ClusterRef,
+    temp: &TempSpace,
+    mut emit: impl FnMut(String) -> Result<()>,
+) -> Result<()> {
+    let (mut plan, mut chains, mut errors) = (MergePlan::default(), Vec::new(), Vec::new());
+    for name in names.iter().map(|name| name.trim()).collect::<BTreeSet<_>>() {
+        chains.push((name, plan.add(&backup.catalog.select(name, time_ms)?, Keep::Settings)));
+    }
+    if names.is_empty() {
+        let inventory = backup.inventory(time_ms).await?;
+        let unnamed = inventory.listed.iter().filter(|listed| listed.name.is_none());
+        errors.extend(unnamed.map(|listed| listed.no_backup()).chain(inventory.unreadable));
+        for name in inventory.names {
+            match backup.availability(name, time_ms) {
+                Ok(Availability::Recoverable(chain)) => chains.push((name, plan.add(&chain, Keep::Settings))),
+                Ok(Availability::TooNew(error)) | Err(error) => errors.push(error),
+            }
+        }
+    }
+    let merger = Merger::read(&backup.source, plan, temp).await?;
+    for (name, chain) in chains {
+        match merger.settings(chain).await {
+            Ok(settings) if settings.state == TenantState::Released && names.is_empty() => {
+                tracing::info!(tenant = name, "skipped, because its Tenant had been deleted; --tenant includes it");
+            }
+            Ok(settings) => emit(document(&tenant(name, &settings, cluster)))?,
+            Err(error) if error.reason.is_transient() => return Err(error),
+            Err(error) => errors.push(error),
+        }
+    }
+    errors.dedup();
+    errors
+        .iter()
+        .skip(1)
+        .for_each(|error| tracing::error!(reason = ?error.reason, "{error}"));
+    errors.into_iter().next().map_or(Ok(()), Err)
+}
+
+/// Encodes a value whose field names need no quotes. Every string is quoted, because kubectl reads YAML 1.1, in which a plain `no` or
+/// `1_000` is not a string.
+fn yaml_lines(value: &Value) -> Vec<String> {
+    let nested = |value, first: &'static str| {
+        let prefixes = std::iter::once(first).chain(std::iter::repeat("  "));
+        prefixes.zip(yaml_lines(value)).map(|(prefix, line)| format!("{prefix}{line}"))
+    };
+    match value {
+        Value::Object(fields) => {
+            let field = |(name, value): (&String, _)| match value {
+                &Value::Object(_) | &Value::Array(_) => std::iter::once(format!("{name}:")).chain(nested(value, "  ")).collect(),
+                scalar => vec![format!("{name}: {}", yaml_lines(scalar).concat())],
+            };
+            fields.iter().flat_map(field).collect()
+        }
+        Value::Array(items) => items.iter().flat_map(|item| nested(item, "- ")).collect(),
+        scalar => {
+            let escape = |character: char| match character {
+                '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}' => {
+                    format!("\\u{:04x}", u32::from(character))
+                }
+                _ => character.to_string(),
+            };
+            vec![scalar.to_string().chars().map(escape).collect()]
+        }
+    }
+}
+
+fn document(object: &Value) -> String {
+    format!("---\n{}", yaml_lines(object).join("\n"))
+}
+
+/// States every limit, because the backup does not say which came from the defaults of the former cluster.
+fn tenant(name: &str, settings: &TenantSettings, cluster: &ClusterRef) -> Value {
+    let (owner, limits) = (settings.config.owner.split_once('/'), &settings.config.limits);
+    let (namespace, object_name) = owner.map_or((None, name), |(namespace, name)| (Some(namespace), name));
+    let mut secrets = BTreeSet::new();
+    let grants = settings.access.grants.iter();
+    let grants: Vec<Value> = grants.filter_map(|declared| grant(declared, object_name, &mut secrets)).collect();
+    let mut object = json!({
+        "apiVersion": "kvfleet.dev/v1alpha1",
+        "kind": "Tenant",
+        "metadata": {"name": object_name, "namespace": namespace},
+        "spec": {
+            "clusterRef": {"name": cluster.name, "namespace": cluster.namespace},
+            "tenantName": (object_name != name).then_some(name),
+            "quota": {"storage": quantity::format(limits.quota_storage), "keys": limits.quota_keys},
+            "limits": {
+                "maxKeyLength": limits.max_key_length,
+                "maxValueSize": quantity::format(limits.max_value_size),
+                "maxMetadataSize": quantity::format(limits.max_metadata_size),
+                "maxListLength": limits.max_list_length,
+                "maxFeeds": limits.max_feeds,
+                "maxBatchSize": quantity::format(limits.max_batch_size),
+                "maxBatchOperations": limits.max_batch_operations,
+            },
+            "ttl": {"default": limits.ttl_default_ms.map(duration::format), "max": limits.ttl_max_ms.map(duration::format)},
+            "rateLimit": {
+                "requestsPerSecond": limits.rate_limit.requests_per_second,
+                "burst": limits.rate_limit.burst,
+                "bytesPerSecond": limits.rate_limit.bytes_per_second.map(quantity::format),
+            },
+            "access": limits.access,
+            "eviction": limits.eviction,
+            "credentials": {"token": (!settings.access.own_token).then_some(false)},
+            "grants": grants,
+        },
+    });
+    remove_empty(&mut object);
+    object
+}
+
+/// The backup does not have the name of a grant's Secret, so this makes one that is not in `secrets`.
+fn grant(grant: &Grant, object_name: &str, secrets: &mut BTreeSet<String>) -> Option<Value> {
+    let (field, holder) = match &grant.holder {
+        Holder::Token => {
+            let prefix: String = object_name.chars().take(SECRET_PREFIX_CHARS).collect();
+            let mut name = format!("{prefix}-{}-token", grant.name).replace(['.', '_', '@'], "-");
+            if secrets.contains(&name) {
+                name = format!("{name}-{}", secrets.len());
+            }
+            secrets.insert(name.clone());
+            ("secretName", json!(name))
+        }
+        Holder::ServiceAccount { namespace, name } => ("serviceAccount", json!(format!("{namespace}/{name}"))),
+        Holder::Oidc { issuer, claim, value } => ("oidc", json!({"issuer": issuer, "claim": claim, "value": value})),
+        _ => {
+            tracing::warn!(grant = grant.name, "skipped, because this version does not know its holder");
+            return None;
+        }
+    };
+    Some(json!({
+        "name": grant.name,
+        field: holder,
+        "admin": grant.admin.then_some(true),
+        "rules": grant.rules,
+        "expiresAt": grant.expires_at.map(|seconds| clock::format(seconds.saturating_mul(1_000))),
+    }))
+}
+
+/// Removes the fields that are null or empty.
+fn remove_empty(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(remove_empty),
+        Value::Object(fields) => fields.retain(|_, field| {
+            remove_empty(field);
+            ![Value::Null, json!(""), json!([]), json!({})].contains(field)
+        }),
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvfleet_api::tenant::TenantLimits;
+
+    use super::*;
+
+    fn settings() -> TenantSettings {
+        let mut limits = TenantLimits::default();
+        (limits.ttl_max_ms, limits.rate_limit.bytes_per_second, limits.max_value_size) = (Some(90_000), Some(1 << 20), 1_000);
+        let rules = json!([{"scopes": ["read"], "prefix": "no"}, {"scopes": ["write"], "prefix": ""}]);
+        let settings = json!({
+            "state": "Active",
+            "config": {"uid": "u", "owner": "apps/shop.eu", "generation": 3, "clusterGeneration": 1, "credentialGeneration": 1, "limits": limits},
+            "access": {"ownToken": false, "grants": [
+                {"name": "a.b", "holder": "token", "admin": true, "expiresAt": 60},
+                {"name": "a@b", "holder": "token", "admin": true},
+                {"name": "web", "holder": {"serviceAccount": {"namespace": "apps", "name": "web"}}, "rules": rules},
+                {"name": "sso", "holder": {"oidc": {"issuer": "corp", "claim": "s\"\n\u{85}é", "value": "1_000"}}, "admin": true},
+            ]},
+        });
+        serde_json::from_value(settings).unwrap()
+    }
+
+    fn assert_conforms(value: &Value, schema: &Value, path: &str) {
+        assert!(schema.is_object(), "the schema has no {path}");
+        let allowed = schema["enum"].as_array();
+        assert!(allowed.is_none_or(|allowed| allowed.contains(value)), "{path}");
+        let expected = match value {
+            Value::Object(fields) => {
+                for (name, field) in fields {
+                    assert_conforms(field, &schema["properties"][name], &format!("{path}.{name}"));
+                }
+                let mut required = schema["required"].as_array().into_iter().flatten();
+                assert!(required.all(|name| fields.contains_key(name.as_str().unwrap())), "{path}");
+                "object"
+            }
+            Value::Array(items) => {
+                items.iter().for_each(|item| assert_conforms(item, &schema["items"], path));
+                "array"
+            }
+            Value::Bool(_) => "boolean",
+            Value::Number(_) => "integer",
+            Value::String(_) | Value::Null => "string",
+        };
+        assert!(schema["type"] == expected || schema["x-kubernetes-int-or-string"] == true, "{path}");
+    }
+
+    #[test]
+    fn tenant_has_its_former_identity_and_conforms_to_the_schema() {
+        let yaml = document(&tenant("shop", &settings(), &ClusterRef::parse(" kv/prod").unwrap()));
+        let object: Value = serde_yaml::from_str(&yaml).unwrap();
+        let spec = &object["spec"];
+        assert_eq!(object["metadata"], json!({"name": "shop.eu", "namespace": "apps"}));
+        assert_eq!(spec["clusterRef"], json!({"name": "prod", "namespace": "kv"}));
+        assert_eq!((&spec["tenantName"], &spec["ttl"]), (&json!("shop"), &json!({"max": "90s"})));
+        assert_eq!(
+            (&spec["quota"]["storage"], &spec["credentials"]),
+            (&json!("1Gi"), &json!({"token": false}))
+        );
+        let grants = json!([
+            {"name": "a.b", "secretName": "shop-eu-a-b-token", "admin": true, "expiresAt": "1970-01-01T00:01:00Z"},
+            {"name": "a@b", "secretName": "shop-eu-a-b-token-1", "admin": true},
+            {"name": "web", "serviceAccount": "apps/web", "rules": [{"scopes": ["read"], "prefix": "no"}, {"scopes": ["write"]}]},
+            {"name": "sso", "oidc": {"issuer": "corp", "claim": "s\"\n\u{85}é", "value": "1_000"}, "admin": true},
+        ]);
+        assert_eq!(spec["grants"], grants);
+        // kubectl reads YAML 1.1, in which these would not be strings.
+        assert!(!yaml.contains(": no\n") && !yaml.contains(": 1_000"), "{yaml}");
+
+        let definition = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../crds/generated/tenants.yaml")).unwrap();
+        let definition: Value = serde_yaml::from_str(&definition).unwrap();
+        let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+        assert_conforms(spec, &schema["properties"]["spec"], "spec");
+    }
+
+    #[test]
+    fn invalid_cluster_names_the_flag() {
+        for text in ["", "Prod", "kv/", "a/b/c"] {
+            assert!(ClusterRef::parse(text).unwrap_err().message.contains("--cluster"));
+        }
+    }
+}

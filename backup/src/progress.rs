@@ -1,0 +1,158 @@
+//! The progress and the failures of a restore or a drill.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Instant,
+};
+
+use kvfleet_api::backup::{Failure, MAX_LISTED, MAX_REPORT_BYTES, RestoreReport, TransferSummary};
+
+use crate::error::{Error, Reason, Result};
+
+/// Cheap to clone. No method waits for I/O.
+#[derive(Clone)]
+pub struct Progress {
+    started: Instant,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    is_finished: bool,
+    total: u64,
+    restored: BTreeMap<String, TransferSummary>,
+    /// The records so far of each tenant that is being loaded.
+    loading: BTreeMap<String, u64>,
+    /// The first [`MAX_LISTED`].
+    failures: Vec<Failure>,
+    failure_count: u64,
+    /// The first failure that another attempt may fix.
+    transient: Option<Error>,
+}
+
+impl Default for Progress {
+    fn default() -> Self {
+        let (started, state) = (Instant::now(), Arc::default());
+        Progress { started, state }
+    }
+}
+
+impl Progress {
+    pub fn set_total(&self, tenants: usize) {
+        self.state().total = tenants as u64;
+    }
+
+    pub fn add_records(&self, tenant: &str, records: u64) {
+        *self.state().loading.entry(tenant.to_owned()).or_default() += records;
+    }
+
+    /// Counts a tenant once, however often it is reported.
+    pub fn restored(&self, tenant: &str, summary: TransferSummary) {
+        let mut state = self.state();
+        state.loading.remove(tenant);
+        state.restored.insert(tenant.to_owned(), summary);
+    }
+
+    /// Records a failure. That of a tenant is also logged, because the command continues.
+    pub fn fail(&self, tenant: Option<&str>, error: Error) {
+        if let Some(tenant) = tenant {
+            tracing::error!(tenant, reason = ?error.reason, "{error}");
+        }
+        let mut state = self.state();
+        state.loading.retain(|name, _| Some(name.as_str()) != tenant);
+        state.failure_count += 1;
+        if error.reason.is_transient() && state.transient.is_none() {
+            state.transient = Some(error.clone());
+        }
+        if state.failures.len() < MAX_LISTED {
+            state.failures.push(error.into_failure(tenant));
+        }
+    }
+
+    /// Ends the command, and returns the error that decides its exit code. A transient one wins, because another attempt may restore more.
+    pub fn finish(&self) -> Result<()> {
+        let mut state = self.state();
+        state.is_finished = true;
+        state.loading.clear();
+        let first = state.failures.first().map(|first| Error::new(first.reason, &first.message));
+        match (state.transient.clone().or(first), state.failure_count) {
+            (None, _) => Ok(()),
+            (Some(error), 1) => Err(error),
+            (Some(error), count) => Err(Error::new(error.reason, format!("{count} failures, including: {error}"))),
+        }
+    }
+
+    pub fn report(&self) -> RestoreReport {
+        let state = self.state();
+        let summaries = || state.restored.values();
+        RestoreReport {
+            finished: state.is_finished,
+            total: state.total,
+            restored: state.restored.len() as u64,
+            records: summaries()
+                .map(|summary| summary.records)
+                .chain(state.loading.values().copied())
+                .sum(),
+            expired: summaries().map(|summary| summary.expired).sum(),
+            oldest_point_ms: summaries().map(|summary| summary.point_ms).min(),
+            seconds: self.started.elapsed().as_secs(),
+            failures: state.failures.clone(),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The error of a command that received a signal.
+pub fn interrupted(remedy: &str) -> Error {
+    Error::new(Reason::Internal, format!("interrupted by a signal; {remedy}"))
+}
+
+/// Encodes a report in at most [`MAX_REPORT_BYTES`]. Drops the last failures, and then shortens the first one.
+pub fn encode_report(mut report: RestoreReport) -> Vec<u8> {
+    loop {
+        let json = serde_json::to_vec(&report).unwrap_or_default();
+        match report.failures.as_mut_slice() {
+            [_, _, ..] if json.len() > MAX_REPORT_BYTES => drop(report.failures.pop()),
+            [only] if json.len() > MAX_REPORT_BYTES => {
+                for text in only.tenant.iter_mut().filter(|name| name.len() > 63).chain([&mut only.message]) {
+                    *text = text.chars().take(text.chars().count() * 3 / 4).collect();
+                }
+            }
+            _ => return json,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn report_fits_a_termination_message_and_keeps_the_first_failure() {
+        for (count, text) in [(30, "x".repeat(300)), (2, "\u{1}é".repeat(5_000))] {
+            let progress = Progress::default();
+            progress.fail(Some(&text), Error::new(Reason::WrongKey, format!("first {text}")));
+            (1..count).for_each(|_| progress.fail(Some("acme"), Error::new(Reason::Damaged, &text)));
+            assert!(progress.finish().unwrap_err().message.starts_with(&format!("{count} failures")));
+            let json = encode_report(progress.report());
+            assert!(json.len() <= MAX_REPORT_BYTES);
+            let report: RestoreReport = serde_json::from_slice(&json).unwrap();
+            assert!(report.finished && report.failures[0].message.starts_with("first "));
+        }
+    }
+
+    #[test]
+    fn transient_failure_decides_the_exit_code_and_failed_records_do_not_count() {
+        let progress = Progress::default();
+        progress.add_records("a", 5);
+        progress.add_records("b", 7);
+        progress.fail(Some("a"), Error::new(Reason::Damaged, "damaged"));
+        assert_eq!(progress.report().records, 7);
+        progress.fail(Some("b"), Error::new(Reason::ClusterUnavailable, "down"));
+        assert_eq!(progress.finish().unwrap_err().reason, Reason::ClusterUnavailable);
+    }
+}

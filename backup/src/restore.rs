@@ -1,0 +1,171 @@
+//! Restores tenants into a cluster. The plan is checked as a whole before anything is staged. After that, each tenant is committed or
+//! left untouched, independently of the others.
+
+mod cluster;
+mod plan;
+
+use std::{cell::RefCell, collections::BTreeSet, time::Duration};
+
+use futures::{StreamExt, future::join_all, stream};
+use kvfleet_api::backup::{CommitTarget, Transfer, TransferSummary};
+use tokio::sync::Semaphore;
+
+pub use self::plan::{RestoreOptions, TenantMapping};
+use self::{
+    cluster::DISCOVERY_TIMEOUT,
+    plan::{Plan, PlannedTenant},
+};
+use crate::{
+    clock,
+    error::{Error, Reason, Result},
+    members::{Members, Shard},
+    merge::Merger,
+    progress::{self, Progress},
+    recovery::Backup,
+    transfer::{self, TenantTransfer},
+};
+
+/// Half of the transfers that a shard stages at once.
+const CONCURRENT_TENANTS: u32 = 4;
+/// A larger tenant is restored alone, because its downloads take most of the memory.
+const SMALL_TENANT_BYTES: u64 = 4 << 20;
+
+/// Restores until `stop` completes. The failures of single tenants go to `progress`, and are not returned.
+pub async fn run(
+    backup: &Backup,
+    members: &Members,
+    options: &RestoreOptions,
+    progress: &Progress,
+    stop: impl Future<Output = ()>,
+) -> Result<()> {
+    let restore = async {
+        let Some(Plan { merger, tenants }) = plan::build(backup, members, options, progress).await? else {
+            return Ok(());
+        };
+        let restorer = Restorer {
+            backup,
+            members,
+            options,
+            progress,
+            merger,
+            slots: Semaphore::new(CONCURRENT_TENANTS as usize),
+            unavailable: RefCell::default(),
+        };
+        let restores = stream::iter(&tenants).for_each_concurrent(CONCURRENT_TENANTS as usize, |tenant| restorer.restore(tenant));
+        restores.await;
+        Ok(())
+    };
+    tokio::select! {
+        result = Box::pin(restore) => result,
+        () = stop => Err(clean_up(members, options, progress).await),
+    }
+}
+
+/// Drops the staged records of a transfer in all shards. Returns its tenants as they were before.
+pub async fn abort(members: &Members, id: &str) -> Result<Vec<Transfer>> {
+    drop_everywhere(&members.all_shards(DISCOVERY_TIMEOUT).await?, id).await
+}
+
+async fn drop_everywhere(shards: &[Shard], id: &str) -> Result<Vec<Transfer>> {
+    let results = join_all(shards.iter().map(|shard| transfer::drop_staged(shard, id, None))).await;
+    Ok(results.into_iter().collect::<Result<Vec<_>>>()?.concat())
+}
+
+/// Drops the staged records after a signal, and returns the error to report.
+async fn clean_up(members: &Members, options: &RestoreOptions, progress: &Progress) -> Error {
+    if options.dry_run {
+        return progress::interrupted("nothing was changed");
+    }
+    let (id, topology) = (&options.transfer, members.topology());
+    let shards: Vec<Shard> = topology.shards.iter().map(|number| members.shard(*number)).collect();
+    match drop_everywhere(&shards, id).await {
+        Ok(transfers) => {
+            for Transfer { tenant, committed, .. } in transfers {
+                committed.into_iter().for_each(|summary| progress.restored(&tenant, summary));
+            }
+            progress::interrupted(&format!("the uncommitted tenants are untouched; continue with --transfer {id}"))
+        }
+        Err(error) => progress::interrupted(&format!("drop the staged records with `kvbackup abort {id}`: {error}")),
+    }
+}
+
+struct Restorer<'a> {
+    backup: &'a Backup,
+    members: &'a Members,
+    options: &'a RestoreOptions,
+    progress: &'a Progress,
+    merger: Merger,
+    slots: Semaphore,
+    /// The shards whose last request timed out. Their other tenants do not each wait as long again.
+    unavailable: RefCell<BTreeSet<u32>>,
+}
+
+impl Restorer<'_> {
+    async fn restore(&self, tenant: &PlannedTenant) {
+        let is_small = self.merger.estimated_bytes(tenant.point.chain) <= SMALL_TENANT_BYTES;
+        let _slots = self.slots.acquire_many(if is_small { 1 } else { CONCURRENT_TENANTS }).await;
+        let (result, outcome) = match self.options.dry_run {
+            true => (self.verify(tenant).await, "verified"),
+            false => (Box::pin(self.transfer_or_drop(tenant)).await, "restored"),
+        };
+        match result {
+            Ok(summary) => {
+                let (point, shard) = (clock::format(summary.point_ms), tenant.shard);
+                let TransferSummary { records, expired, .. } = summary;
+                tracing::info!(tenant = tenant.name, shard, point, records, expired, "{outcome}");
+                self.progress.restored(&tenant.name, summary);
+            }
+            Err(error) => self.progress.fail(Some(&tenant.name), error),
+        }
+    }
+
+    async fn verify(&self, tenant: &PlannedTenant) -> Result<TransferSummary> {
+        let mut entries = self.merger.stream(tenant.point.chain, tenant.point.merge_options()).await?;
+        while let Some(batch) = entries.next_batch().await {
+            self.progress.add_records(&tenant.name, batch.records);
+        }
+        Ok(tenant.point.summary(&entries.finish().await?))
+    }
+
+    async fn transfer_or_drop(&self, tenant: &PlannedTenant) -> Result<TransferSummary> {
+        let (shard, id) = (self.members.shard(tenant.shard), &self.options.transfer);
+        if self.unavailable.borrow().contains(&tenant.shard) {
+            shard.with_retry_timeout(Duration::ZERO).tenants().await?;
+            self.unavailable.borrow_mut().remove(&tenant.shard);
+        }
+        let error = match self.transfer(&shard, tenant).await {
+            Ok(summary) => return Ok(summary),
+            Err(error) => error,
+        };
+        match transfer::drop_staged(&shard, id, Some(&tenant.name)).await {
+            // The commit may have succeeded although its response was lost.
+            Ok(transfers) => transfers.into_iter().find_map(|transfer| transfer.committed).ok_or(error),
+            Err(cause) => {
+                if cause.reason == Reason::ClusterUnavailable {
+                    self.unavailable.borrow_mut().insert(tenant.shard);
+                }
+                let message = format!("{error}; the transfer may still be staged or committed: run the restore again with --transfer {id}");
+                Err(Error::new(error.reason, message))
+            }
+        }
+    }
+
+    async fn transfer(&self, shard: &Shard, tenant: &PlannedTenant) -> Result<TransferSummary> {
+        let transfer = TenantTransfer {
+            shard,
+            id: &self.options.transfer,
+            tenant: &tenant.name,
+            point: tenant.point,
+        };
+        let staged = transfer.load(&self.merger, self.progress).await?;
+        transfer.verify(&staged).await?;
+        let target = match &tenant.uid {
+            Some(uid) => CommitTarget::Existing {
+                uid: uid.clone(),
+                replace: self.options.overwrites(self.members.cluster()),
+            },
+            None => CommitTarget::Missing(Box::new(staged.merged.settings.clone())),
+        };
+        transfer.commit(&staged, target, &self.backup.catalog).await
+    }
+}

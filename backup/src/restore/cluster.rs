@@ -1,0 +1,96 @@
+//! The tenants and transfers of the target cluster, and the placement of missing tenants.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures::future::try_join_all;
+use kvfleet_api::backup::{TenantSummary, Transfer, TransferSelector};
+
+use crate::{
+    error::{Error, Result},
+    members::{Members, Shard},
+};
+
+pub(super) const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+pub(super) struct TargetCluster {
+    /// Each tenant with its shard, by name.
+    pub(super) tenants: BTreeMap<String, (u32, TenantSummary)>,
+    /// The transfers of earlier attempts with their shards, by tenant.
+    pub(super) transfers: BTreeMap<String, (u32, Transfer)>,
+    /// The bytes and the number of tenants of each shard.
+    sizes: BTreeMap<u32, (u64, usize)>,
+}
+
+impl TargetCluster {
+    /// Reads every shard, so that a tenant that is not found does not exist.
+    pub(super) async fn read(members: &Members, transfer: &str) -> Result<Self> {
+        let (id, tenant) = (transfer.to_owned(), None);
+        let selector = TransferSelector { id, tenant };
+        // The transfers are read last, so that a tenant that a concurrent commit has filled is known to be committed.
+        let read = async |shard: &Shard| Ok::<_, Error>((shard.number(), shard.tenants().await?, shard.transfers(&selector).await?));
+        let (shards, mut cluster) = (members.all_shards(DISCOVERY_TIMEOUT).await?, TargetCluster::default());
+        for (shard, listing, transfers) in try_join_all(shards.iter().map(|shard| read(shard))).await? {
+            cluster.add(shard, listing.tenants, transfers);
+        }
+        Ok(cluster)
+    }
+
+    fn add(&mut self, shard: u32, tenants: Vec<TenantSummary>, transfers: Vec<Transfer>) {
+        self.sizes
+            .insert(shard, (tenants.iter().map(|tenant| tenant.bytes).sum(), tenants.len()));
+        for tenant in tenants {
+            self.tenants.insert(tenant.name.clone(), (shard, tenant));
+        }
+        for transfer in transfers {
+            if self
+                .transfers
+                .get(&transfer.tenant)
+                .is_none_or(|(_, other)| other.committed.is_none())
+            {
+                self.transfers.insert(transfer.tenant.clone(), (shard, transfer));
+            }
+        }
+    }
+
+    /// Returns the shard that has the tenant, or its staged transfer, or else the fewest bytes.
+    pub(super) fn place(&mut self, name: &str, bytes: u64) -> u32 {
+        if let Some((shard, _)) = self.tenants.get(name) {
+            return *shard;
+        }
+        let staged = self.transfers.get(name).map(|(shard, _)| *shard);
+        let smallest = || self.sizes.iter().min_by_key(|(_, size)| **size).map(|(shard, _)| *shard);
+        let shard = staged.or_else(smallest).unwrap_or_default();
+        let size = self.sizes.entry(shard).or_default();
+        *size = (size.0 + bytes, size.1 + 1);
+        shard
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_tenant_goes_to_its_staged_transfer_or_the_smallest_shard() {
+        let existing = TenantSummary {
+            id: 1,
+            name: "existing".to_owned(),
+            uid: String::new(),
+            owner: String::new(),
+            bytes: 100,
+            keys: 1,
+        };
+        let staged = Transfer {
+            id: "t".to_owned(),
+            tenant: "staged".to_owned(),
+            storage_id: 2,
+            committed: None,
+        };
+        let mut cluster = TargetCluster::default();
+        cluster.add(0, vec![existing], vec![staged]);
+        cluster.add(1, Vec::new(), Vec::new());
+        let shards = ["existing", "staged", "a", "b", "c", "d"].map(|name| cluster.place(name, 70));
+        assert_eq!(shards, [0, 0, 1, 1, 1, 0]);
+    }
+}

@@ -1,0 +1,289 @@
+//! Chooses the recovery point, the target and the shard of each tenant, and finds every reason to refuse the restore. Changes nothing.
+
+use std::collections::BTreeMap;
+
+use futures::{StreamExt, stream};
+use kvfleet_api::backup::TenantSummary;
+
+use super::cluster::TargetCluster;
+use crate::{
+    error::{Error, Reason, Result},
+    members::Members,
+    merge::{MergePlan, Merger, TempSpace},
+    progress::Progress,
+    recovery::{Availability, Backup, ListedTenant},
+    transfer::RecoveryPoint,
+};
+
+/// Each may hold the first part of a full copy.
+const CONCURRENT_OWNER_CHECKS: usize = 4;
+
+pub struct RestoreOptions {
+    /// Empty for all tenants that existed at the time.
+    pub tenants: Vec<TenantMapping>,
+    /// `None` for the newest recovery point.
+    pub time_ms: Option<u64>,
+    /// The target cluster's id, which acknowledges the loss of the targets' records.
+    pub overwrite: Option<String>,
+    pub transfer: String,
+    pub dry_run: bool,
+    pub temp: TempSpace,
+}
+
+impl RestoreOptions {
+    pub(super) fn overwrites(&self, cluster: &str) -> bool {
+        self.overwrite.as_ref().is_some_and(|id| id.trim().eq_ignore_ascii_case(cluster))
+    }
+}
+
+/// A value of `--tenant`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TenantMapping {
+    pub source: String,
+    /// A target that must exist, and may have any owner.
+    pub into: Option<String>,
+}
+
+impl TenantMapping {
+    /// Parses `A` or `A=B` values, and ignores repeated ones.
+    pub fn parse_all(texts: &[String]) -> Result<Vec<Self>> {
+        let mut by_target = BTreeMap::new();
+        for text in texts {
+            let (source, into) = match text.split('=').map(str::trim).collect::<Vec<_>>().as_slice() {
+                [source] if !source.is_empty() => ((*source).to_owned(), None),
+                [source, into] if !source.is_empty() && !into.is_empty() => ((*source).to_owned(), Some((*into).to_owned())),
+                _ => return Err(Error::invalid(format!("--tenant {text:?} is invalid; use NAME or NAME=TARGET"))),
+            };
+            let mapping = TenantMapping { source, into };
+            let known = by_target.entry(mapping.target().to_owned()).or_insert_with(|| mapping.clone());
+            if known.source != mapping.source {
+                let (first, second, target) = (&known.source, &mapping.source, mapping.target());
+                return Err(Error::invalid(format!(
+                    "--tenant restores both {first:?} and {second:?} into {target:?}; give each its own target"
+                )));
+            }
+            known.into = known.into.take().or(mapping.into);
+        }
+        Ok(by_target.into_values().collect())
+    }
+
+    fn target(&self) -> &str {
+        self.into.as_deref().unwrap_or(&self.source)
+    }
+}
+
+pub(super) struct Plan {
+    pub(super) merger: Merger,
+    pub(super) tenants: Vec<PlannedTenant>,
+}
+
+pub(super) struct PlannedTenant {
+    /// The name of the target.
+    pub(super) name: String,
+    pub(super) point: RecoveryPoint,
+    pub(super) shard: u32,
+    /// `None` if the target is missing.
+    pub(super) uid: Option<String>,
+}
+
+struct Planner<'a> {
+    backup: &'a Backup,
+    options: &'a RestoreOptions,
+    progress: &'a Progress,
+    cluster_id: &'a str,
+    cluster: TargetCluster,
+    /// The failures that do not prevent the restore of the other tenants. They are reported after any refusal.
+    skipped: Vec<(Option<String>, Error)>,
+    is_refused: bool,
+}
+
+/// Returns `None` if the restore is refused. The reasons are then in `progress`.
+pub(super) async fn build(backup: &Backup, members: &Members, options: &RestoreOptions, progress: &Progress) -> Result<Option<Plan>> {
+    let mut planner = Planner {
+        backup,
+        options,
+        progress,
+        cluster_id: members.cluster(),
+        cluster: TargetCluster::read(members, &options.transfer).await?,
+        skipped: Vec::new(),
+        is_refused: false,
+    };
+    let (mappings, mut merge_plan) = (planner.mappings().await?, MergePlan::default());
+    let selected = planner.select(mappings, &mut merge_plan);
+    if planner.is_refused {
+        return Ok(None);
+    }
+    if !selected.is_empty() && options.overwrite.is_some() && !options.overwrites(planner.cluster_id) {
+        return Err(Error::invalid(planner.acknowledgement()));
+    }
+    let merger = Merger::read(&backup.source, merge_plan, &options.temp).await?;
+    let intact = planner.check_owners(selected, &merger).await;
+    if planner.is_refused {
+        return Ok(None);
+    }
+    for (tenant, error) in std::mem::take(&mut planner.skipped) {
+        if tenant.is_none() {
+            tracing::error!(reason = ?error.reason, "{error}");
+        }
+        progress.fail(tenant.as_deref(), error);
+    }
+    let tenants = planner.place(intact, &merger);
+    Ok(Some(Plan { merger, tenants }))
+}
+
+type Selected = Vec<(TenantMapping, RecoveryPoint)>;
+
+impl Planner<'_> {
+    async fn mappings(&mut self) -> Result<Vec<TenantMapping>> {
+        if !self.options.tenants.is_empty() {
+            self.progress.set_total(self.options.tenants.len());
+            return Ok(self.options.tenants.clone());
+        }
+        let backup = self.backup;
+        let inventory = backup.inventory(self.options.time_ms).await?;
+        let unnamed = inventory
+            .listed
+            .iter()
+            .filter(|listed| listed.name.is_none() && !self.has_loaded(listed));
+        self.skipped = unnamed.map(|listed| (None, listed.no_backup())).collect();
+        self.progress.set_total(inventory.names.len() + self.skipped.len());
+        self.skipped.extend(inventory.unreadable.into_iter().map(|error| (None, error)));
+        let mapping = |name: &str| TenantMapping {
+            source: name.to_owned(),
+            into: None,
+        };
+        Ok(inventory.names.into_iter().map(mapping).collect())
+    }
+
+    /// Whether an earlier attempt of this restore has created the storage id.
+    fn has_loaded(&self, listed: &ListedTenant<'_>) -> bool {
+        let mut loaded = self
+            .cluster
+            .transfers
+            .values()
+            .map(|(shard, transfer)| (*shard, transfer.storage_id));
+        self.backup.cluster == self.cluster_id && loaded.any(|place| place == (listed.index.timeline.shard, listed.id))
+    }
+
+    fn refuse(&mut self, tenant: &str, error: Error) {
+        self.is_refused = true;
+        self.progress.fail(Some(tenant), error);
+    }
+
+    fn existing(&self, name: &str) -> Option<&TenantSummary> {
+        self.cluster.tenants.get(name).map(|(_, tenant)| tenant)
+    }
+
+    /// Makes the checks that read no object.
+    fn select(&mut self, mappings: Vec<TenantMapping>, merge_plan: &mut MergePlan) -> Selected {
+        let (backup, time_ms, mut selected) = (self.backup, self.options.time_ms, Vec::new());
+        for mapping in mappings {
+            let target = mapping.target();
+            if let Some(summary) = self.cluster.transfers.get(target).and_then(|(_, transfer)| transfer.committed) {
+                tracing::info!(tenant = target, "already restored by this transfer");
+                self.progress.restored(target, summary);
+                continue;
+            }
+            let availability = match self.options.tenants.is_empty() {
+                true => backup.availability(&mapping.source, time_ms),
+                false => backup.catalog.select(&mapping.source, time_ms).map(Availability::Recoverable),
+            };
+            match (availability, self.check_target(&mapping)) {
+                (Ok(Availability::TooNew(error)), _) => self.skipped.push((Some(target.to_owned()), error)),
+                (Err(error), _) | (_, Err(error)) => self.refuse(target, error),
+                (Ok(Availability::Recoverable(chain)), Ok(())) => selected.push((mapping, RecoveryPoint::plan(merge_plan, &chain))),
+            }
+        }
+        selected
+    }
+
+    fn check_target(&self, mapping: &TenantMapping) -> Result<()> {
+        let target = mapping.target();
+        match self.existing(target) {
+            None if mapping.into.is_some() => Err(Error::new(
+                Reason::TargetNotFound,
+                format!("the tenant {target:?} does not exist; create it, or omit the target to restore a missing tenant under its name"),
+            )),
+            Some(tenant) if tenant.keys > 0 && !self.options.overwrites(self.cluster_id) => {
+                let (keys, remedy) = (tenant.keys, self.acknowledgement());
+                let message = format!("the tenant {target:?} has {keys} records, which the restore would replace; {remedy}");
+                Err(Error::new(Reason::TenantNotEmpty, message))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn acknowledgement(&self) -> String {
+        let (flag, cluster) = ("--overwrite (acknowledgeDataLoss in a KvRestore)", self.cluster_id);
+        match &self.options.overwrite {
+            None => format!("to accept their loss, set {flag} to the target cluster's id, {cluster}"),
+            Some(id) => format!("{flag} is {id:?}, but the target cluster's id is {cluster}; check that this is the intended cluster"),
+        }
+    }
+
+    /// Returns the tenants whose increments are intact.
+    async fn check_owners(&mut self, selected: Selected, merger: &Merger) -> Selected {
+        let this = &*self;
+        let checks = stream::iter(&selected).map(|(mapping, point)| this.check_owner(mapping, *point, merger));
+        let results: Vec<_> = checks.buffered(CONCURRENT_OWNER_CHECKS).collect().await;
+        let mut intact = Vec::new();
+        for ((mapping, point), result) in selected.into_iter().zip(results) {
+            match result {
+                Ok(()) => intact.push((mapping, point)),
+                Err(error) if error.reason == Reason::OtherOwner => self.refuse(mapping.target(), error),
+                Err(error) => self.skipped.push((Some(mapping.target().to_owned()), error)),
+            }
+        }
+        intact
+    }
+
+    async fn check_owner(&self, mapping: &TenantMapping, point: RecoveryPoint, merger: &Merger) -> Result<()> {
+        merger.check(point.chain)?;
+        let Some(TenantSummary { name, owner, .. }) = self.existing(mapping.target()).filter(|_| mapping.into.is_none()) else {
+            return Ok(());
+        };
+        let former = merger.settings(point.chain).await?.config.owner;
+        if former == *owner {
+            return Ok(());
+        }
+        let message = format!(
+            "the tenant {name:?} belongs to {owner}, but its backup to {former}; to give it these records, name it as the target \
+             (--tenant {name}={name}, or `into`)"
+        );
+        Err(Error::new(Reason::OtherOwner, message))
+    }
+
+    /// Places the largest tenants first, which balances the shards best.
+    fn place(&mut self, mut selected: Selected, merger: &Merger) -> Vec<PlannedTenant> {
+        selected.sort_by_key(|(_, point)| std::cmp::Reverse(merger.estimated_bytes(point.chain)));
+        let place = |(mapping, point): (TenantMapping, RecoveryPoint)| PlannedTenant {
+            name: mapping.target().to_owned(),
+            point,
+            shard: self.cluster.place(mapping.target(), merger.estimated_bytes(point.chain)),
+            uid: self.existing(mapping.target()).map(|tenant| tenant.uid.clone()),
+        };
+        // Small tenants are restored first, so that most are back early.
+        let mut tenants: Vec<_> = selected.into_iter().map(place).collect();
+        tenants.reverse();
+        tenants
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(texts: &[&str]) -> Result<Vec<(String, Option<String>)>> {
+        let mappings = TenantMapping::parse_all(&texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>())?;
+        Ok(mappings.into_iter().map(|mapping| (mapping.source, mapping.into)).collect())
+    }
+
+    #[test]
+    fn each_target_has_one_source() {
+        let expected = [("a".to_owned(), None), ("a".to_owned(), Some("b".to_owned()))];
+        assert_eq!(parse(&["a\r", " a = b ", "a"]).unwrap(), expected);
+        for texts in [&["a=b", "b"][..], &["a=c", "b=c"], &[""], &["a="], &["=b"], &["a=b=c"]] {
+            assert!(parse(texts).unwrap_err().message.contains("--tenant"), "{texts:?}");
+        }
+    }
+}

@@ -229,6 +229,15 @@ impl ChangeCache {
         self.timeline.contradicts(position) || self.queues.values().any(is_later)
     }
 
+    /// Returns the revision of the last cached change before `time_ms`, or 0.
+    pub(super) fn revision_before(&self, time_ms: u64) -> u64 {
+        let last = self.queues.values().filter_map(|queue| {
+            let next = queue.changes.partition_point(|change| change.time_ms < time_ms);
+            queue.changes.range(..next).next_back()
+        });
+        last.map(|change| change.revision).max().unwrap_or(0)
+    }
+
     /// Iterates over a tenant's cached changes after a revision.
     pub(super) fn changes_after(&self, tenant: TenantId, revision: u64) -> impl Iterator<Item = &Change> {
         self.queues.get(&tenant).into_iter().flat_map(move |queue| {

@@ -97,6 +97,30 @@ impl Feeds {
         self.scan_files(uncached, (from, through), scan_bytes, visit)
     }
 
+    /// Returns the last revision that this member knows to precede `time_ms`, or 0. Blocks.
+    pub fn revision_before(&self, time_ms: u64) -> u64 {
+        let mut revision = self.0.cache().revision_before(time_ms);
+        let segments = self.0.files.index().segments_around(0);
+        let Some(segment) = segments.iter().rfind(|segment| segment.first.time_ms < time_ms) else {
+            return revision;
+        };
+        let start = segment.seek(|boundary| boundary.time_ms < time_ms);
+        revision = revision.max(start.revision);
+        let mut cursor = segment.cursor(start);
+        loop {
+            // A read error only makes the result less precise.
+            let position = match cursor.next_frame() {
+                Ok(Frame::Mark(boundary)) => boundary.position(),
+                Ok(Frame::Change(header)) if cursor.skip_body(&header).is_ok() => header.position(),
+                _ => return revision,
+            };
+            if position.time_ms >= time_ms {
+                return revision;
+            }
+            revision = revision.max(position.revision);
+        }
+    }
+
     fn wait_for_commit(&self, revision: u64) -> Result<(), KeyHistoryError> {
         let deadline = Instant::now() + COMMIT_TIMEOUT;
         while self.0.cache().end() < revision {

@@ -45,7 +45,8 @@ pub fn markdown() -> String {
          `kvnode certs --out DIR [--cluster-id UUID] [--host HOST]…` generates the files that a cluster without Kubernetes needs: `ca.crt`, `ca.key`,\n\
          `tls.crt`, `tls.key` (members), `operator.crt`, `operator.key` (admin port), `jwt.pem` (signs tokens) and `jwks.json` (checks them).\n\
          It also generates the following, and adds those that an existing directory lacks: `data.crt`, `data.key` (data port), `data-ca.crt`,\n\
-         `data-ca.key` (their authority), `token.key` (signs the tokens that members issue) and `access.json`. It never overwrites a file.\n\n\
+         `data-ca.key` (their authority), `token.key` (signs the tokens that members issue) and `access.json`. The directories `backup` and `transfer` hold\n\
+         the certificates of `kvbackup`; they are added only where `ca.key` is. It never overwrites a file.\n\n\
          `kvnode dump-log --data-dir DIR [--from INDEX] [--to INDEX] [--values]` prints a stopped member's log as NDJSON; it only reads.\n\n\
          `kvnode join-token --cluster-id UUID --signing-key FILE [--valid-for DURATION]` prints a single-use token that lets a new member join.\n",
     );

@@ -1,6 +1,6 @@
 //! Tests authorization and responses of the admin port, over mTLS.
 
-use std::{io, net::SocketAddr, sync::Arc};
+use std::{io, net::SocketAddr, path::PathBuf, sync::Arc};
 
 use rustls::ClientConfig;
 use serde_json::{Value, json};
@@ -18,6 +18,7 @@ pub struct Admin {
     pub demo: Tenant,
     pub as_operator: Arc<ClientConfig>,
     as_member: Arc<ClientConfig>,
+    pub certificates: PathBuf,
     // Dropped last, because the process writes to it until it exits.
     _logs: tempfile::TempDir,
 }
@@ -44,6 +45,7 @@ pub fn start_with(extra_args: &[&str]) -> Admin {
         demo,
         as_operator: tls_for("operator"),
         as_member: tls_for("tls"),
+        certificates: logs.path().join("data/certs"),
         _logs: logs,
     }
 }

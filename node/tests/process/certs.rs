@@ -34,6 +34,10 @@ fn certs_are_generated_once_with_private_key_files() {
         ("data.key", 0o600),
         ("token.key", 0o600),
         ("access.json", 0o644),
+        ("backup/ca.crt", 0o644),
+        ("backup/tls.crt", 0o644),
+        ("backup/tls.key", 0o600),
+        ("transfer/tls.key", 0o600),
     ] {
         let found = std::fs::metadata(out.join(name)).unwrap_or_else(|error| panic!("{name}: {error}"));
         let found = found.permissions().mode() & 0o777;
@@ -49,7 +53,7 @@ fn certs_are_generated_once_with_private_key_files() {
 fn read_all(directory: &Path) -> BTreeMap<String, String> {
     let entries = fs::read_dir(directory).unwrap().map(Result::unwrap);
     let read = |entry: fs::DirEntry| (entry.file_name().into_string().unwrap(), fs::read_to_string(entry.path()).unwrap());
-    entries.map(read).collect()
+    entries.filter(|entry| entry.path().is_file()).map(read).collect()
 }
 
 fn remove(directory: &Path, names: &[&str]) {
@@ -96,6 +100,33 @@ fn missing_access_files_are_added_and_no_file_is_overwritten() {
     let renewed = read_all(out);
     assert!(certificate(&renewed["data.crt"]).is_signed_by(&certificate(&added["data-ca.crt"])));
     assert_eq!(renewed["token.key"], added["token.key"]);
+}
+
+#[test]
+fn roles_of_kvbackup_are_added_where_the_authority_has_its_key() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let out = directory.path();
+    let id = String::from_utf8(certs(out, &[]).stdout).unwrap();
+    let (before, backup) = (read_all(out), read_all(&out.join("backup")));
+    fs::remove_dir_all(out.join("transfer")).unwrap();
+
+    remove(out, &["ca.key"]);
+    let keyless = certs(out, &[]);
+    assert!(
+        String::from_utf8_lossy(&keyless.stderr).contains("only where ca.key is"),
+        "{keyless:?}"
+    );
+    fs::write(out.join("ca.key"), &before["ca.key"]).unwrap();
+    assert!(certs(out, &[]).status.success());
+    assert_eq!((read_all(out), read_all(&out.join("backup"))), (before.clone(), backup));
+    let certificate = |text: &str| Certificate::all_in(text).next().unwrap();
+    for role in ["backup", "transfer"] {
+        let files = read_all(&out.join(role));
+        assert_eq!(files["ca.crt"], before["ca.crt"]);
+        let issued = certificate(&files["tls.crt"]);
+        assert!(issued.is_signed_by(&certificate(&before["ca.crt"])));
+        assert_eq!(issued.identity, Some(format!("kvfleet://{}/{role}", id.trim())));
+    }
 }
 
 #[test]

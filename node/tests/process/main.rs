@@ -11,6 +11,7 @@ mod admin;
 mod certs;
 mod cluster;
 mod compatibility;
+mod copy;
 mod dump_log;
 mod feeds;
 mod grants_file;

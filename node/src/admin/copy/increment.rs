@@ -85,7 +85,7 @@ impl<'p> Increment<'p> {
         increment.add_tombstones()?;
         let tenant_limit = request.tenant.map_or(limits.tenant, |_| u64::MAX);
         increment.limit_size(tenant_limit, limits.stream)?;
-        increment.to = increment.keys.end().unwrap_or(position);
+        increment.to = increment.keys.end(|time_ms| feeds.revision_before(time_ms)).unwrap_or(position);
         Ok(increment)
     }
 

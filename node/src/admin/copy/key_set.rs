@@ -70,17 +70,18 @@ impl KeySet {
         }
     }
 
-    /// Adds a key. Returns `false` if the event, and so every later one, is beyond the end of the increment.
+    /// Adds a key, or keeps its earlier entry. A key's changes must be added in order and before its tombstone, which is never older.
+    ///
+    /// Returns `false` if the event, and so every later one, is beyond the end of the increment.
     pub(super) fn add(&mut self, tenant: TenantId, key: Arc<str>, event: Event) -> bool {
         if self.end.is_some_and(|end| event >= end) {
             return false;
         }
         let bytes = memory(&key);
-        let first = self.tenants.entry(tenant).or_default().entry(key).or_insert_with(|| {
+        self.tenants.entry(tenant).or_default().entry(key).or_insert_with(|| {
             self.bytes += bytes;
             event
         });
-        *first = event.min(*first);
         if self.bytes > self.cut_above {
             // Free a quarter, so that the cost of a cut is spread over many keys.
             let sizes = self.iter().map(|(_, key, event)| (event, memory(key))).collect();
@@ -113,15 +114,13 @@ impl KeySet {
     }
 
     /// Returns the end of the increment, or `None` if it has not been cut. It always differs from the position of the view.
-    pub(super) fn end(&self) -> Option<Position> {
+    /// `revision_before` returns the last known revision before a time.
+    pub(super) fn end(&self, revision_before: impl FnOnce(u64) -> u64) -> Option<Position> {
         let Event { time_ms, revision } = self.end?;
         let (revision, time_ms) = match revision {
             // No earlier revision of any tenant is later than this change, so the position cannot be mistaken for a diverged one.
             Some(revision) => (revision - 1, time_ms),
-            None => {
-                let revisions = self.iter().filter_map(|(_, _, event)| event.revision);
-                (revisions.max().unwrap_or(self.from.revision), time_ms - 1)
-            }
+            None => (revision_before(time_ms).max(self.from.revision), time_ms - 1),
         };
         let time_ms = time_ms.max(self.from.time_ms);
         Some(Position { revision, time_ms })

@@ -79,10 +79,7 @@ async fn foreign_certificates_are_rejected() {
         cluster: foreign,
         ..MEMBER
     };
-    let operator = Identity {
-        role: Role::Operator,
-        ..MEMBER
-    };
+    let with_role = |role| Identity { role, ..MEMBER };
     let (address, id) = (&cluster.members[0].address, cluster.members[0].id);
 
     // Without a certificate, the handshake fails before any request.
@@ -101,8 +98,13 @@ async fn foreign_certificates_are_rejected() {
         assert!(matches!(result, Err(CallError::Unreachable { .. })), "{result:?}");
     }
 
-    // The right CA, but the identity of another cluster or of the operator: the chain is valid, the name is not.
-    for (name, identity) in [("other", foreigner), ("operator", operator)] {
+    // The right CA, but the identity of another cluster or of another role: the chain is valid, the name is not.
+    for (name, identity) in [
+        ("other", foreigner),
+        ("operator", with_role(Role::Operator)),
+        ("backup", with_role(Role::Backup)),
+        ("transfer", with_role(Role::Transfer)),
+    ] {
         let outsider = external_transport(&cluster.certificates(name, identity), CLUSTER, 0).await;
         let result = outsider.identify(address, deadline()).await;
         assert!(

@@ -510,7 +510,7 @@ spec:
             description: The observed state of the backup. The exact lag is the metric `kvfleet_backup_lag_seconds`.
             properties:
               behindSince:
-                description: The last time up to which every tenant was known to be backed up, or the start of the backup. Absent while it is Current.
+                description: The time up to which every tenant was backed up when the backup stopped being Current. Absent while it is Current.
                 format: date-time
                 type: string
               clusterId:

@@ -38,6 +38,8 @@ use crate::{
 /// Time for the caches of Deployments, Jobs and pods to sync. After it, the status reports them as missing.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 const SYNC_RETRY: Duration = Duration::from_millis(250);
+/// Time for which a failure to apply the agent may resolve by itself, before the backup is reported as stopped.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(20);
 
 struct BackupReconciler {
     context: Arc<Context>,
@@ -50,6 +52,7 @@ struct ReconcileState {
     /// The repository and cluster id that `progress` describes.
     source: (Option<String>, Option<String>),
     progress: Progress,
+    apply_failing_since: Option<Instant>,
 }
 
 /// Runs the controller until the future is dropped.
@@ -89,7 +92,7 @@ impl Reconciler for BackupReconciler {
         let now = Timestamp::now();
         let validated = validate(backup);
         let activity = match &validated {
-            Ok(validated) => Box::pin(run_agent(context, validated, cluster.as_deref(), &mut state.progress, now)).await,
+            Ok(validated) => Box::pin(run_agent(context, validated, cluster.as_deref(), state, now)).await,
             Err(error) => Activity::failed(error),
         };
         self.points.record(&context.caches, backup, state.progress.point());
@@ -113,7 +116,7 @@ async fn run_agent(
     context: &Context,
     validated: &Validated<'_>,
     cluster: Option<&KvCluster>,
-    progress: &mut Progress,
+    state: &mut ReconcileState,
     now: Timestamp,
 ) -> Activity {
     let backup = validated.backup;
@@ -130,17 +133,22 @@ async fn run_agent(
         Ok(agent) => agent,
         Err(error) => return Activity::failed(&error),
     };
-    let failure = match agent.apply(context).await {
-        Err(error) if error.kind() == ErrorKind::Permanent || backup.spec.suspend => return Activity::failed(&error),
-        result => result.err().map(|error| chain(&error)),
-    };
+    let failure = agent.apply(context).await.err();
+    state.apply_failing_since = failure.as_ref().map(|_| state.apply_failing_since.unwrap_or_else(Instant::now));
+    let has_lasted = state.apply_failing_since.is_some_and(|since| since.elapsed() >= APPLY_TIMEOUT);
+    if let Some(error) = &failure
+        && (error.kind() == ErrorKind::Permanent || has_lasted || backup.spec.suspend)
+    {
+        return Activity::failed(error);
+    }
     if backup.spec.suspend {
         let message = "the agent is stopped: set suspend to false to continue";
         return Activity::Stopped(Reason::SUSPENDED, message.to_owned());
     }
-    if progress.is_poll_due(now) {
+    if state.progress.is_poll_due(now) {
         let response = agent.poll(context).await;
-        progress.record(response.map_err(|cause| failure.unwrap_or(cause)), now);
+        let explain = |cause| failure.map_or(cause, |error| chain(&error));
+        state.progress.record(response.map_err(explain), now);
     }
     Activity::Running {
         max_lag: validated.max_lag,

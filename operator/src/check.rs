@@ -50,7 +50,7 @@ pub async fn crds(client: &Client, timeout: Duration) -> Result<(), Error> {
     .await
 }
 
-/// Checks that the CRDs are up to date, that the account can list both kinds in every scope, and that a replica renews the Lease.
+/// Checks that the CRDs are up to date, that the account can list KvClusters and Tenants in every scope, and that a replica renews the Lease.
 pub async fn installation(client: &Client, config: &Config, timeout: Duration) -> Result<(), Error> {
     crds(client, timeout).await?;
     let limit_one = ListParams::default().limit(1);
@@ -77,7 +77,7 @@ pub async fn installation(client: &Client, config: &Config, timeout: Duration) -
         ))),
     })
     .await?;
-    tracing::info!("the CRDs are up to date, both kinds can be read, and an operator is active");
+    tracing::info!("the CRDs are up to date, KvClusters and Tenants can be read, and an operator is active");
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use hyper::http::uri::Authority;
 pub const LEASE_SECONDS: RangeInclusive<u64> = 2..=300;
 
 #[derive(Debug, Parser)]
-#[command(name = "kvfleet-operator", version, about = "Reconciles KvCluster and Tenant")]
+#[command(name = "kvfleet-operator", version, about = "Reconciles the custom resources of kvfleet")]
 pub struct Arguments {
     #[command(flatten)]
     pub common: CommonArguments,
@@ -26,7 +26,7 @@ pub enum Command {
     Run,
     /// Fail unless the CustomResourceDefinitions have every field of this version.
     CheckDefinitions,
-    /// Fail unless the CRDs are up to date, both kinds can be read, and a replica is active. Takes the flags of `run`.
+    /// Fail unless the CRDs are up to date, KvClusters and Tenants can be read, and a replica is active. Takes the flags of `run`.
     Check,
     /// Remove the finalizer `kvfleet.dev/tenant-data` from every Tenant and exit. Used when the operator is uninstalled.
     LiftFinalizers,

@@ -13,14 +13,17 @@ use k8s_openapi::{
     api::{
         apps::v1::Deployment,
         batch::v1::Job,
-        core::v1::{Pod, PodTemplateSpec},
+        core::v1::{Namespace, Pod, PodTemplateSpec, ResourceQuota},
         events::v1::Event,
         networking::v1::NetworkPolicy,
         rbac::v1::{Role, RoleBinding},
     },
     jiff::Timestamp,
 };
-use kube::{Resource, ResourceExt, api::ListParams};
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{ListParams, Patch, PatchParams},
+};
 use kvfleet_api::backup::STATUS_PORT;
 use kvfleet_crds::{KvBackup, KvCluster, conditions::ConditionType, names::ANNOTATION_DRILL_REQUESTED};
 use kvfleet_operator::config::Config;
@@ -312,8 +315,40 @@ async fn agent_runs_only_for_a_restored_cluster_and_while_not_suspended() -> Res
 }
 
 #[tokio::test]
+async fn spec_that_cannot_be_applied_is_reported_within_max_lag() -> Result<()> {
+    let env = TestEnv::new("backups").await?;
+    let operator = env.start_operator();
+    env.create_cluster(json!({ "networkPolicy": { "enabled": false } })).await?;
+    env.create_backup(json!({ "maxLag": "1h", "drill": { "every": "0s" } })).await?;
+    let agent = AgentServer::start(4, healthy()).await?;
+    env.create_agent_pod(running(&agent)).await?;
+    env.wait_for_backup(READY, "Ready", &[]).await?;
+
+    let hard = json!({ "count/networkpolicies.networking.k8s.io": "0" });
+    env.create::<ResourceQuota>(json!({ "metadata": { "name": "none" }, "spec": { "hard": hard } }))
+        .await?;
+    env.edit_status::<ResourceQuota>("none", json!({ "hard": hard, "used": hard }))
+        .await?;
+    env.edit::<KvBackup>("daily", json!({ "spec": { "pod": { "egress": [] } } }))
+        .await?;
+    let env = TestEnv {
+        timeout: env::TIMEOUT * 2,
+        ..env
+    };
+    env.wait_for_backup(READY, "ApplyFailed", &["exceeded quota"]).await?;
+    env.delete::<ResourceQuota>("none").await?;
+    env.wait_for_backup(READY, "Ready", &[]).await?;
+    operator.stop().await
+}
+
+#[tokio::test]
 async fn drills_run_one_at_a_time_and_their_results_are_reported() -> Result<()> {
     let env = TestEnv::new("backups").await?;
+    // The API server then checks the pods of the agent and the drills against the standard.
+    let restricted = Patch::Merge(json!({ "metadata": { "labels": { "pod-security.kubernetes.io/enforce": "restricted" } } }));
+    Api::<Namespace>::all(env.client.clone())
+        .patch(&env.namespace, &PatchParams::default(), &restricted)
+        .await?;
     let config = with_metrics(&env, 3);
     let (metrics, operator) = (config.metrics_listen, env.start_operator_with(config));
     env.create_forming_cluster(json!({})).await?;

@@ -1,8 +1,11 @@
 //! Tests enabling and disabling KvCluster options, with an operator that has only the chart's RBAC permissions.
 
 use anyhow::{Result, ensure};
+use futures::TryStreamExt;
 use k8s_openapi::{
     api::{
+        apps::v1::Deployment,
+        batch::v1::Job,
         core::v1::{PersistentVolumeClaim, Pod, Secret, Service},
         networking::v1::NetworkPolicy,
     },
@@ -12,9 +15,13 @@ use kube::{
     Api, ResourceExt,
     api::{ApiResource, DeleteParams, DynamicObject, PostParams},
     core::GroupVersionKind,
-    runtime::wait::{await_condition, conditions::is_crd_established},
+    runtime::{
+        WatchStreamExt,
+        wait::{await_condition, conditions::is_crd_established},
+        watcher,
+    },
 };
-use kvfleet_crds::{KvCluster, conditions::ConditionType};
+use kvfleet_crds::{KvBackup, KvCluster, conditions::ConditionType};
 use kvfleet_operator::{config::Config, runtime::apply::Object};
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -136,5 +143,37 @@ async fn disabled_objects_are_deleted() -> Result<()> {
         timeout(TIMEOUT, await_condition(monitors.clone(), "prod", matches_spec)).await??;
     }
     crds.delete(name, &DeleteParams::default()).await?;
+    operator.stop().await
+}
+
+#[tokio::test]
+async fn agent_and_drill_of_a_backup_are_created_and_deleted() -> Result<()> {
+    let (env, operator, cluster) = start("backup").await?;
+    let mut shards = json!(cluster.status.unwrap().shards);
+    shards[0]["image"] = json!("example.org/kvnode:1.0.0");
+    env.edit_status::<KvCluster>("prod", json!({ "shards": shards })).await?;
+    let s3 = json!({ "bucket": "backups", "credentialsSecret": "s3", "caBundle": { "configMap": "cas" } });
+    let spec = json!({ "clusterRef": { "name": "prod" }, "repository": { "s3": s3 } });
+    env.create::<KvBackup>(json!({ "metadata": { "name": "daily" }, "spec": spec }))
+        .await?;
+    env.wait_for_condition::<KvBackup>("daily", ConditionType::CURRENT, "AgentSilent", &["no pod"])
+        .await?;
+
+    env.edit_status::<KvBackup>("daily", json!({ "drills": { "firstDue": "2020-01-01T00:00:00Z" } }))
+        .await?;
+    let mut jobs = std::pin::pin!(watcher(env.api::<Job>(), watcher::Config::default()).applied_objects());
+    let job = timeout(TIMEOUT, jobs.try_next()).await??.unwrap().name_any();
+    let volume = json!({ "spec": { "repository": { "s3": null, "volume": { "claimName": "backups" } } } });
+    env.edit::<KvBackup>("daily", volume).await?;
+    env.wait_for(&job, "deleted", |job: Option<&Job>| job.is_none()).await?;
+    let claim = ("/spec/template/spec/volumes/0/persistentVolumeClaim/claimName", json!("backups"));
+    wait_for_fields::<Deployment>(&env, "daily-backup", &[claim]).await?;
+
+    edit(&env, json!({ "networkPolicy": { "enabled": false } })).await?;
+    env.wait_for("daily.backup", "deleted", |policy: Option<&NetworkPolicy>| policy.is_none())
+        .await?;
+    env.delete::<KvCluster>("prod").await?;
+    env.wait_for("daily-backup", "deleted", |agent: Option<&Deployment>| agent.is_none())
+        .await?;
     operator.stop().await
 }

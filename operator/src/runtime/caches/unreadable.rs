@@ -1,4 +1,4 @@
-//! Handles KvClusters and Tenants that this operator cannot deserialize, such as one with a value that only a newer version knows.
+//! Handles custom resources that this operator cannot deserialize, such as one with a value that only a newer version knows.
 //!
 //! An unreadable object is left out of the cache, and its status reports `InvalidSpec`. Other objects are unaffected. The operator does not
 //! act on it or on the objects that it owns. Namespace consent needs no spec, so `tenant::cleanup::orphan` still enforces it.

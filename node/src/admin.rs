@@ -1,4 +1,4 @@
-//! The admin port: membership, group formation, tenants, settings, leadership, stats, and the copies that backups are made of.
+//! The admin port: membership, group formation, tenants, settings, leadership, stats, and the copies and transfers of backups.
 //!
 //! Requests arrive over mTLS and carry the identity of the client certificate, whose role `access` checks. Writes are proposed to the group,
 //! through the leader if this member is a follower. The types are in `kvfleet_api::admin` and `kvfleet_api::backup`.

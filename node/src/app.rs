@@ -25,7 +25,6 @@ pub(crate) mod tests;
 mod throttle;
 mod write;
 
-pub(crate) use accounts::new_id;
 pub use accounts::{AccountCall, AccountOptions, AccountVerb, TokenRequest, UserChange};
 pub use action::{Action, CostEstimate, Keys, Verb};
 pub use admission::{Admission, Identity, SELF_ALIAS};

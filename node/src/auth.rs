@@ -27,7 +27,7 @@ pub use credential::{
 };
 use files::Files;
 pub use files::KeysError;
-pub use issued::{SignedPair, TokenSigner, TokenTemplate, hash_token, random_u128};
+pub use issued::{SignedPair, TokenSigner, TokenTemplate, hash_token, random_u128, random_uuid};
 use kvfleet_api::{
     access::{AccessReport, TlsMode},
     token::JoinClaims,

@@ -11,7 +11,6 @@ mod users;
 use std::time::Duration;
 
 use kvfleet_api::{account::Secret, record::Ack};
-pub(crate) use tokens::new_id;
 use tokio::time::Instant;
 
 use super::{

@@ -64,6 +64,13 @@ pub fn random_u128() -> Option<u128> {
     Some(u128::from_be_bytes(bytes.expose()))
 }
 
+/// Returns a random UUID (RFC 9562, version 4), or `None` if the system's random source fails.
+pub fn random_uuid() -> Option<u128> {
+    const FIXED_BITS: u128 = 0xf << 76 | 0b11 << 62;
+    const VERSION_AND_VARIANT: u128 = 4 << 76 | 0b10 << 62;
+    Some(random_u128()? & !FIXED_BITS | VERSION_AND_VARIANT)
+}
+
 /// Verifies a token whose header has the `typ` of `purpose`.
 pub(super) fn verify(token: &str, purpose: Purpose, (keys, key): (&KeySet, KeyStatus), cluster: &str) -> Result<Credential, &'static str> {
     let claims: IssuedClaims = keys.verify(token)?;

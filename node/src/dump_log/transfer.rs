@@ -98,7 +98,6 @@ impl From<Target> for ReadableTarget {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests {
     use serde_json::json;
 

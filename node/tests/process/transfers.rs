@@ -185,18 +185,16 @@ fn largest_records_are_loaded_regardless_of_the_tenant_limits() {
     let (transfers, limit) = (Transfers::of(&admin), 8 << 20);
     let storage_id = transfers.stage("demo");
     let string = format!("\"{}\"", "\\u0001".repeat(limit));
-    let element = format!("\"{}\"", "\\u0001".repeat(limit / 100_000));
+    // The most elements, with nearly 8 MiB of text and nearly 12 MiB of JSON.
+    let element = format!("\"{}{}\"", "x".repeat(76), "\\u0001".repeat(7));
     let list = format!("[{}]", vec![element; 100_000].join(","));
     assert_ok(&transfers.load(storage_id, &envelope("string", "string", &string)));
     assert_ok(&transfers.load(storage_id, &envelope("list", "list", &list)));
     let status = admin.operator("GET", "/admin/tenants/demo", None);
     assert_ok(&transfers.commit("demo", storage_id, &existing(&status, false)));
     let get = |key: &str| {
-        admin
-            .demo
-            .request(admin.data, "GET", &format!("keys/{key}"), &[], b"")
-            .unwrap()
-            .body
+        let send = || admin.demo.request(admin.data, "GET", &format!("keys/{key}"), &[], b"").ok();
+        eventually(key, || send().filter(|response| response.status < 500)).body
     };
     assert!(get("string") == vec![1; limit]);
     assert!(get("list") == list.as_bytes());

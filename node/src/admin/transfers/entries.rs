@@ -207,7 +207,6 @@ fn parse_elements(json: &[u8]) -> Result<Vec<String>, Failure> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests {
     use serde_json::{Value, json};
 

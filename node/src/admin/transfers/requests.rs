@@ -8,9 +8,8 @@ use kvfleet_api::{
 };
 
 use crate::{
-    admin::tenants,
-    app::new_id,
-    auth::is_supported_hash,
+    admin::{failure, tenants},
+    auth::{is_supported_hash, random_uuid},
     config::is_dns_label,
     protocol::{json, problem::Failure},
     state::{
@@ -84,7 +83,7 @@ fn new_tenant(name: &str, settings: TenantSettings) -> Result<NewTenant, Failure
     }
     let user = |user: CopiedUser| {
         Ok(User {
-            id: new_id()?,
+            id: random_uuid().ok_or_else(|| failure::internal("the system's random source failed; try again"))?,
             name: user.name,
             permissions: (&user.permissions).into(),
             password: PasswordHash(user.password_hash),

@@ -7,7 +7,7 @@ use kvfleet_api::account::Secret;
 use super::{AccountCall, TokenRequest, failure};
 use crate::{
     app::service::App,
-    auth::{ClaimedTenant, TokenTemplate, Trust, hash_token, random_u128},
+    auth::{ClaimedTenant, TokenTemplate, Trust, hash_token, random_u128, random_uuid},
     protocol::problem::Failure,
     state::accounts::{AccountChange, CredentialId, Token},
 };
@@ -67,11 +67,8 @@ impl App {
     }
 }
 
-/// Returns a random UUID (RFC 9562, version 4).
-pub(crate) fn new_id() -> Result<u128, Failure> {
-    const FIXED_BITS: u128 = 0xf << 76 | 0b11 << 62;
-    const VERSION_AND_VARIANT: u128 = 4 << 76 | 0b10 << 62;
-    Ok(random_u128().ok_or_else(failure::no_randomness)? & !FIXED_BITS | VERSION_AND_VARIANT)
+pub(super) fn new_id() -> Result<u128, Failure> {
+    random_uuid().ok_or_else(failure::no_randomness)
 }
 
 /// Members check a token's expiry against their wall clock, so it is set from that clock too.

@@ -253,6 +253,10 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{
+        state::{CommittedEntry, EntryBody, Machine, Proposal, transfers::samples::stage},
+        storage::FjallStore,
+    };
 
     /// Neither continuous expiry nor continuous reaping starves the other.
     #[tokio::test(start_paused = true)]
@@ -265,6 +269,17 @@ mod tests {
             done.push(task == Task::Sweep);
         }
         assert_eq!(done, [true, false, true, false]);
+    }
+
+    #[tokio::test]
+    async fn abandoned_transfer_is_dropped_after_an_hour() {
+        let directory = tempfile::tempdir().unwrap();
+        let (mut machine, views) = Machine::open(FjallStore::open(directory.path()).unwrap()).unwrap();
+        let (id, command) = (EntryId { term: 1, index: 1 }, stage("t", "acme"));
+        let body = EntryBody::Proposal(Proposal { time_ms: 1_000, command });
+        machine.apply(vec![CommittedEntry { id, body }]).unwrap();
+        let task = |now_ms| Scheduler::new().next_reap(&views.latest(), now_ms);
+        assert_eq!((task(3_600_999), task(3_601_000)), (None, Some(Task::DropIdleTransfers)));
     }
 
     /// Remembered requests and deleted tenants are removed even if records are swept only once a day.

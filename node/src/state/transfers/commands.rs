@@ -7,7 +7,10 @@ use super::{
     table::{MAX_STAGED, StagedTransfer},
     types::{TransferCommand, TransferName, TransferRefusal},
 };
-use crate::state::{batch::Batch, refusal::ApplyError, response::Response, tenants::TenantId};
+use crate::state::batch::Batch;
+use crate::state::refusal::ApplyError;
+use crate::state::response::Response;
+use crate::state::tenants::TenantId;
 
 pub(crate) fn apply(batch: &mut Batch, command: TransferCommand) -> Result<Response, ApplyError> {
     let transfers = match command {

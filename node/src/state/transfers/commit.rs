@@ -11,13 +11,11 @@ use super::{
     table::CommittedTransfer,
     types::{Commit, MAX_SOURCE_REVISION, NewTenant, Target, TransferRefusal},
 };
-use crate::state::{
-    access::TenantAccess,
-    accounts,
-    batch::Batch,
-    refusal::ApplyError,
-    tenants::{Restored, Tenant},
-};
+use crate::state::access::TenantAccess;
+use crate::state::accounts;
+use crate::state::batch::Batch;
+use crate::state::refusal::ApplyError;
+use crate::state::tenants::{Restored, Tenant};
 
 /// The tenant of a commit that has passed its checks.
 enum Destination {

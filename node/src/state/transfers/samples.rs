@@ -3,8 +3,12 @@
 use bytes::Bytes;
 use kvfleet_api::backup::TransferSummary;
 
-use super::*;
-use crate::state::{Command, Header, Kind, TenantId, ValueLocation};
+use super::types::{Commit, LoadEntry, LoadedRow, Target, TransferCommand, TransferName};
+use crate::state::{
+    command::Command,
+    record::{Header, Kind, ValueLocation},
+    tenants::TenantId,
+};
 
 pub(crate) const SUMMARY: TransferSummary = TransferSummary {
     point_ms: 3,

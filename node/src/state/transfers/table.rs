@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use kvfleet_api::backup::Transfer;
 
 use super::types::TransferName;
-use crate::state::{codec::numbered::message, tenants::TenantId};
+use crate::state::codec::numbered::message;
+use crate::state::tenants::TenantId;
 
 /// Maximum number of staged transfers.
 pub(crate) const MAX_STAGED: usize = 8;

@@ -6,13 +6,11 @@ use kvfleet_api::{
     tenant::TenantConfig,
 };
 
-use crate::state::{
-    access::TenantAccess,
-    accounts::User,
-    codec::numbered::{choice, message},
-    record::Header,
-    tenants::TenantId,
-};
+use crate::state::access::TenantAccess;
+use crate::state::accounts::User;
+use crate::state::codec::numbered::{choice, message};
+use crate::state::record::Header;
+use crate::state::tenants::TenantId;
 
 /// The highest revision that a transfer accepts from its source. After the commit, 2^32 revisions remain below 2^53, above which JSON
 /// clients lose precision.
@@ -84,7 +82,7 @@ pub enum LoadedRow {
     List {
         /// Apply replaces its `value`.
         header: Header,
-        /// Not JSON, whose escapes could exceed the size limit of a command.
+        /// Parsed by the proposer, so that apply cannot meet invalid JSON.
         elements: Vec<String>,
     },
     Tombstone {

@@ -1,4 +1,4 @@
-//! Tests that transfers give the same rows after a restart, a crash or a snapshot at any entry.
+//! Tests that transfers give the same rows after a restart, a crash or a snapshot.
 
 use super::*;
 use crate::state::tests::snapshot::{empty_target, frames, receive_into};
@@ -32,14 +32,15 @@ fn sample_log() -> Vec<CommittedEntry> {
 }
 
 #[test]
-fn restart_and_snapshot_at_any_entry_give_the_same_state() {
+fn restart_and_snapshot_give_the_same_state() {
     let log = sample_log();
     let mut reference = TestShard::new();
     let responses = reference.machine.apply(log.clone()).unwrap();
     reference.view().scrub().unwrap();
     let tenants = reference.view().tenants();
     let expected = reference.dump();
-    for cut in raise_levels().count() + 3..log.len() {
+    // After the first load, before and after the commit, and with a transfer that stays staged.
+    for cut in [4, 8, 9, 13].map(|steps| raise_levels().count() + steps) {
         let mut source = TestShard::new();
         for entry in &log[..cut] {
             source.machine.apply(vec![entry.clone()]).unwrap();

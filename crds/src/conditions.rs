@@ -161,6 +161,8 @@ impl Reason {
     pub const CLUSTER_UNAVAILABLE: Self = Self("ClusterUnavailable");
     /// Accepted is unknown: `maintenance.paused` of the KvCluster is true.
     pub const CLUSTER_PAUSED: Self = Self("ClusterPaused");
+    /// Accepted is unknown: the tenant is placed once a KvRestore has completed.
+    pub const RESTORING: Self = Self("Restoring");
     /// Not Ready: `maintenance.hibernated` of the KvCluster has stopped its members.
     pub const CLUSTER_HIBERNATED: Self = Self("ClusterHibernated");
     /// CredentialsReady: the Secret is written.
@@ -209,6 +211,40 @@ impl Reason {
     pub const DISABLED: Self = Self("Disabled");
 }
 
+/// Reasons of a KvRestore's Ready condition. It also uses those of a KvBackup for an unreachable repository or cluster.
+impl Reason {
+    /// Ready: all tenants are restored.
+    pub const COMPLETED: Self = Self("Completed");
+    /// Not Ready: the Job cannot start yet, or its pod is starting.
+    pub const WAITING: Self = Self("Waiting");
+    /// Not Ready: the Job is running.
+    pub const LOADING: Self = Self("Loading");
+    /// Not Ready: the Job failed for another reason, and is retried.
+    pub const INTERNAL: Self = Self("Internal");
+    /// Stalled: `acknowledgeDataLoss` is not the id of the cluster.
+    pub const WRONG_CLUSTER: Self = Self("WrongCluster");
+    /// Stalled: the KvBackup is missing, or the repository has no backup of the cluster or the tenant.
+    pub const NO_BACKUP: Self = Self("NoBackup");
+    /// Stalled: the repository has backups of several clusters.
+    pub const AMBIGUOUS_SOURCE: Self = Self("AmbiguousSource");
+    /// Stalled: there is no recovery point at or shortly before `time`.
+    pub const POINT_NOT_COVERED: Self = Self("PointNotCovered");
+    /// Stalled: a target tenant has records, and their loss is not acknowledged.
+    pub const TENANT_NOT_EMPTY: Self = Self("TenantNotEmpty");
+    /// Stalled: a target tenant belongs to another Tenant than in the backup.
+    pub const OTHER_OWNER: Self = Self("OtherOwner");
+    /// Stalled: the tenant in `into` does not exist.
+    pub const TARGET_NOT_FOUND: Self = Self("TargetNotFound");
+    /// Stalled: no identity decrypts the backup.
+    pub const WRONG_KEY: Self = Self("WrongKey");
+    /// Stalled: an object of the backup is missing or corrupt.
+    pub const DAMAGED: Self = Self("Damaged");
+    /// Stalled: a member or the Job lacks disk space.
+    pub const INSUFFICIENT_SPACE: Self = Self("InsufficientSpace");
+    /// Stalled: kvbackup cannot use an argument or a mounted file.
+    pub const INVALID_ARGUMENT: Self = Self("InvalidArgument");
+}
+
 impl Reason {
     /// Returns the value as written in status.
     pub fn as_str(self) -> &'static str {
@@ -239,6 +275,20 @@ const STALLING: &[Reason] = &[
     Reason::STOP_REQUIRED,
     Reason::TENANT_NAME_TAKEN,
     Reason::TLS_UNSUPPORTED,
+];
+/// Reasons of a KvRestore that only user action can resolve.
+pub(crate) const RESTORE_REFUSALS: &[Reason] = &[
+    Reason::AMBIGUOUS_SOURCE,
+    Reason::DAMAGED,
+    Reason::INSUFFICIENT_SPACE,
+    Reason::INVALID_ARGUMENT,
+    Reason::NO_BACKUP,
+    Reason::OTHER_OWNER,
+    Reason::POINT_NOT_COVERED,
+    Reason::TARGET_NOT_FOUND,
+    Reason::TENANT_NOT_EMPTY,
+    Reason::WRONG_CLUSTER,
+    Reason::WRONG_KEY,
 ];
 /// Reasons of Ready that the user requested. No work is in progress, and nothing has failed.
 const SUSPENDED: &[Reason] = &[
@@ -359,7 +409,8 @@ fn kstatus(previous: &[Condition], observations: &[Observation], generation: Opt
         |type_| find(previous, type_).filter(|old| old.reason == ready.reason.as_str() && old.observed_generation == generation);
     let is_overdue = |old: &Condition| now.0.as_second() - old.last_transition_time.0.as_second() >= PROGRESS_DEADLINE_SECONDS;
     let is_past_deadline = previous_of(ConditionType::STALLED).is_some() || previous_of(ConditionType::RECONCILING).is_some_and(is_overdue);
-    let type_ = match STALLING.contains(&ready.reason) || (STALLING_AFTER_DEADLINE.contains(&ready.reason) && is_past_deadline) {
+    let needs_user = STALLING.contains(&ready.reason) || RESTORE_REFUSALS.contains(&ready.reason);
+    let type_ = match needs_user || (STALLING_AFTER_DEADLINE.contains(&ready.reason) && is_past_deadline) {
         true => ConditionType::STALLED,
         false => ConditionType::RECONCILING,
     };

@@ -4,14 +4,15 @@
 use kube::CustomResourceExt;
 use serde_json::{Map, Value};
 
-use crate::{KvBackup, KvCluster, Tenant, backup, cluster, rules::Rules, tenant};
+use crate::{KvBackup, KvCluster, KvRestore, Tenant, backup, cluster, restore, rules::Rules, tenant};
 
 /// Returns all CRDs. Those of KvCluster and Tenant come first, in that order.
-pub fn all() -> [Value; 3] {
+pub fn all() -> [Value; 4] {
     [
         definition::<KvCluster>(cluster::object_rules()),
         definition::<Tenant>(tenant::object_rules()),
         definition::<KvBackup>(backup::object_rules()),
+        definition::<KvRestore>(restore::object_rules()),
     ]
 }
 

@@ -13,6 +13,7 @@ pub mod duration;
 pub mod names;
 pub mod quantity;
 pub mod reference;
+pub mod restore;
 mod rules;
 pub mod tenant;
 
@@ -20,6 +21,7 @@ use serde::Serialize;
 
 pub use backup::{KvBackup, KvBackupSpec, KvBackupStatus};
 pub use cluster::{KvCluster, KvClusterSpec, KvClusterStatus};
+pub use restore::{KvRestore, KvRestoreSpec, KvRestoreStatus};
 pub use tenant::{Tenant, TenantSpec, TenantStatus};
 
 /// The API group of all resources.

@@ -31,6 +31,8 @@ pub const LABEL_ADMITTED: &str = "kvfleet.dev/admitted";
 
 /// The annotation of a volume claim whose shard has been formed.
 pub const ANNOTATION_FORMED: &str = "kvfleet.dev/formed";
+/// The annotation of a volume claim of shard 0 while its cluster waits for `spec.initialRestore`.
+pub const ANNOTATION_INITIAL_RESTORE: &str = "kvfleet.dev/initial-restore";
 /// The annotation of a pod with the hash of the spec fields that affect it.
 pub const ANNOTATION_SPEC_HASH: &str = "kvfleet.dev/spec-hash";
 /// The annotation with the keys of the labels that an object has from `inheritedMetadata`, separated by commas.
@@ -199,12 +201,12 @@ impl ClusterNames {
         format!("{}-operator-tls", self.cluster)
     }
 
-    /// The Secret with the certificate and key of backup agents. It is created with the cluster's first KvBackup.
+    /// The Secret with the certificate and key of backup agents. It exists while the cluster has a KvBackup.
     pub fn backup_tls_secret(&self) -> String {
         format!("{}-backup-tls", self.cluster)
     }
 
-    /// The Secret with the certificate and key of restores. It is created with the cluster's first KvRestore.
+    /// The Secret with the certificate and key of restores. It exists while a KvRestore of the cluster has not completed.
     pub fn transfer_tls_secret(&self) -> String {
         format!("{}-transfer-tls", self.cluster)
     }
@@ -233,6 +235,12 @@ impl ClusterNames {
     pub fn selector(&self) -> Labels {
         let application = with_label(Labels::new(), LABEL_APPLICATION, NODE_APPLICATION);
         with_label(application, LABEL_INSTANCE, &self.cluster)
+    }
+
+    /// The selectors for the cluster's backup agents and restores. Drills are not included: they use a scratch member.
+    pub fn admin_client_selectors(&self) -> [Labels; 2] {
+        let kvbackup = with_label(self.selector(), LABEL_APPLICATION, BACKUP_APPLICATION);
+        ["backup", "restore"].map(|component| with_label(kvbackup.clone(), LABEL_COMPONENT, component))
     }
 
     /// The selector for the members of one shard. It never changes.

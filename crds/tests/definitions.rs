@@ -185,6 +185,7 @@ fn examples_round_trip() {
                 Some("KvCluster") => serde_json::to_value(serde_json::from_value::<KvCluster>(input.clone()).unwrap()),
                 Some("Tenant") => serde_json::to_value(serde_json::from_value::<Tenant>(input.clone()).unwrap()),
                 Some("KvBackup") => serde_json::to_value(serde_json::from_value::<KvBackup>(input.clone()).unwrap()),
+                Some("KvRestore") => serde_json::to_value(serde_json::from_value::<kvfleet_crds::KvRestore>(input.clone()).unwrap()),
                 Some("Namespace") => continue,
                 other => panic!("{name}: unexpected kind {other:?}"),
             };

@@ -8,6 +8,7 @@ mod decide;
 mod execute;
 #[cfg(test)]
 pub(crate) mod fixtures;
+mod initial_restore;
 mod notation;
 pub(crate) mod objects;
 mod observe;

@@ -1,7 +1,7 @@
 //! The kvfleet operator, which reconciles the custom resources of `kvfleet.dev`.
 //!
-//! [`cluster`], [`tenant`] and [`backup`] are controllers, and [`runtime`] is their shared infrastructure. A [`runtime::lease`] elects the
-//! active replica. The operator is not on the data path: members keep serving without it.
+//! [`cluster`], [`tenant`], [`backup`] and [`restore`] are controllers, and [`runtime`] is their shared infrastructure. A
+//! [`runtime::lease`] elects the active replica. The operator is not on the data path: members keep serving without it.
 
 #![allow(missing_docs, reason = "internal to one binary: a self-explanatory name needs no comment")]
 
@@ -16,6 +16,7 @@ mod http_server;
 pub mod kvbackup;
 pub mod lift_finalizers;
 pub mod logging;
+pub mod restore;
 pub mod runtime;
 pub mod tenant;
 
@@ -104,8 +105,16 @@ async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, wat
     let scopes = Scope::from_namespaces(&config.watch_namespaces);
     let (triggers, receivers) = triggers::open(&scopes);
     let (caches, watches) = Caches::open(&client, scopes, &triggers);
-    let clusters = caches.cluster_caches().into_iter().map(|cache| cache.store);
-    metrics.add_collector(Box::new(ConditionsCollector(clusters.collect())));
+    metrics.add_collector(ConditionsCollector::new(
+        "kvfleet_cluster_condition",
+        caches.cluster_caches(),
+        |cluster| Some(cluster.status.as_ref()?.conditions.as_slice()),
+    ));
+    metrics.add_collector(ConditionsCollector::new(
+        "kvfleet_restore_condition",
+        caches.restore_caches(),
+        |restore| Some(restore.status.as_ref()?.conditions.as_slice()),
+    ));
     let context = Context::new(
         client,
         config.clone(),
@@ -122,6 +131,7 @@ async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, wat
     tasks.spawn(cluster::run(context.clone(), receivers.clusters));
     tasks.spawn(tenant::run(context.clone(), receivers.tenants, receivers.changes));
     tasks.spawn(backup::run(context.clone(), receivers.backups));
+    tasks.spawn(restore::run(context.clone(), receivers.restores));
     tasks.spawn(context.clone().prune_loop());
     tasks.spawn(context.clone().issuer_loop());
     tasks.spawn(async move { context.watchdog.run().await });

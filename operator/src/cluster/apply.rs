@@ -14,7 +14,7 @@ use kube::runtime::events::EventType;
 use kvfleet_crds::cluster::Formation;
 
 use super::{
-    execute::{claims::release_retained, settings},
+    execute::{claims::release_retained, settings, trust::ClientDemand},
     objects::Objects,
     observe::{Observed, pods::has_members},
     outcome::{AuthOutcome, Outcome},
@@ -144,7 +144,7 @@ async fn ensure_secrets(
     let is_current = observed.admin.is_some() && !is_invalid && state.secrets.as_ref().is_some_and(is_fresh);
     if is_current
         && !state.signing_key.is_due(observed.now)
-        && state.trust.is_settled(observed)
+        && state.trust.is_settled(observed, ClientDemand::of(context, observed))
         && Box::pin(state.access.is_settled(context, observed)).await
     {
         return Ok(());

@@ -1,9 +1,11 @@
-//! Manages a cluster's keys and certificates: the Secrets `<cluster>-ca`, `-data-ca`, `-jwt`, `-peer-tls` and `-operator-tls`.
+//! Manages a cluster's keys and certificates: the Secrets `<cluster>-ca`, `-data-ca`, `-jwt`, `-peer-tls`, `-operator-tls`,
+//! `-backup-tls` and `-transfer-tls`.
 //!
 //! Unlike other objects, they are generated once and then kept. They are shared by all shards, and are reconciled with shard 0.
 
 pub mod access;
 mod binding;
+mod client_certificates;
 mod data_certificate;
 pub mod issuers;
 mod signing_key;
@@ -19,7 +21,10 @@ use self::{
 };
 pub use self::{signing_key::SigningKeyState, store::Origin};
 use super::{
-    execute::{fence, trust::TrustState},
+    execute::{
+        fence,
+        trust::{ClientDemand, TrustState},
+    },
     observe::Observed,
     validate::Validated,
 };
@@ -70,9 +75,12 @@ pub async fn ensure(
     let files = access
         .as_ref()
         .map_or_else(|_| access::files_in(&peer), |access| access.files.clone());
-    Box::pin(manager.ensure_certificates(authority, &peer, &files, trust_state)).await?;
+    trust_state.demand = ClientDemand::of(context, observed);
+    let mut clients = Box::pin(manager.read_clients(trust_state.demand)).await;
+    Box::pin(manager.ensure_certificates(authority, &peer, &files, &mut clients, trust_state)).await?;
     Box::pin(access_state.record(context, observed, access?)).await;
-    token_key.map(drop)
+    token_key?;
+    clients.error.map_or(Ok(()), Err)
 }
 
 /// The inputs that the Secrets take from the PVCs, for change detection: owner UIDs and fence files.

@@ -17,6 +17,7 @@ use kvfleet_crds::{
 
 use super::{
     apply::apply,
+    initial_restore,
     objects::build,
     observe::{Observed, SiblingShard, claims, fetch::fetch},
     outcome::Outcome,
@@ -76,7 +77,13 @@ impl Shards {
     pub async fn reconcile(&mut self, context: &Context, cluster: &Arc<KvCluster>) -> Result<Vec<ShardResult>, Error> {
         let before = self.status(cluster);
         let count = count::running(cluster, &before, &context.caches.claims(&key(&**cluster)));
-        let shards = self.fetch(context, cluster, count).await;
+        let mut shards = self.fetch(context, cluster, count).await;
+        let restores = context.caches.restores_of(&key(&**cluster)).unwrap_or_default();
+        let initial_restore = shards.first_mut().and_then(|first| {
+            // The step that forms the group writes this status and marks the PVCs.
+            first.status.initial_restore = initial_restore::status(first, &restores);
+            first.status.initial_restore.clone()
+        });
         let (mut results, mut parts) = (Vec::new(), Vec::new());
         let mut rolling = None;
         for (observed, state) in shards.into_iter().zip(&mut self.states) {
@@ -91,7 +98,10 @@ impl Shards {
             });
             results.push(result);
         }
-        let status = merge(&parts, &before, cluster.spec.replicas, &Time(Timestamp::now()));
+        let status = KvClusterStatus {
+            initial_restore,
+            ..merge(&parts, &before, cluster.spec.replicas, &Time(Timestamp::now()))
+        };
         if status != self.status(cluster) {
             write_merged(context, cluster, &mut self.written, status.clone()).await?;
         }

@@ -50,6 +50,8 @@ pub struct Validated {
     pub storage_bytes: u64,
     /// Whether the volumes are deleted with the KvCluster.
     pub when_deleted: WhenDeleted,
+    /// Whether the volumes record a wait for `spec.initialRestore`. Only those of shard 0 do.
+    pub awaits_restore: bool,
     /// The settings that are replicated through the Raft log.
     pub settings: Settings,
     /// The protocols that clients may use on the data port. `Optional` while the mode is changing.
@@ -126,6 +128,7 @@ pub fn validate(observed: &Observed, config: &Config) -> Result<Validated, Error
         architectures: config.node_image_architectures.clone(),
         storage_bytes: bytes("storage.size", spec.storage.size.as_str())?.max(Volumes::of(observed).size_for_new()),
         when_deleted: spec.storage.retention.when_deleted,
+        awaits_restore: observed.shard == 0 && observed.status.initial_restore.is_some(),
         settings,
         data_protocols,
         operator_namespace: config.namespace.clone(),

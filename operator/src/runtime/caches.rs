@@ -25,7 +25,7 @@ use k8s_openapi::api::{
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod},
 };
 use kube::{Client, Resource, api::PartialObjectMeta, runtime::reflector::Store};
-use kvfleet_crds::{KvBackup, KvCluster, Tenant};
+use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant};
 use tokio::sync::watch;
 
 use self::{
@@ -95,6 +95,7 @@ fn required_stores(stores: &Stores) -> Vec<BoxFuture<'static, ()>> {
         tenant_index: _,
         // Their CRDs or permissions may be missing.
         backups: _,
+        restores: _,
         workloads: _,
         // Only lets a primary transfer leadership before it is evicted.
         cordoned: _,
@@ -143,6 +144,23 @@ impl Caches {
 
     pub fn backup(&self, backup: &Key) -> Option<Arc<KvBackup>> {
         self.stores(&backup.0)?.backups.get(backup)
+    }
+
+    /// Returns the KvBackups of a cluster, or `None` until they have been listed.
+    pub fn backups_of(&self, (namespace, cluster): &Key) -> Option<Vec<Arc<KvBackup>>> {
+        let cache = &self.stores(namespace)?.backups;
+        cache.listed_in(namespace, |backup| backup.spec.cluster_ref.name == *cluster)
+    }
+
+    /// Returns the KvRestore cache of each scope.
+    pub fn restore_caches(&self) -> Vec<TypedCache<KvRestore>> {
+        self.scopes.iter().map(|stores| stores.restores.clone()).collect()
+    }
+
+    /// Returns the KvRestores of a cluster, or `None` until they have been listed.
+    pub fn restores_of(&self, (namespace, cluster): &Key) -> Option<Vec<Arc<KvRestore>>> {
+        let cache = &self.stores(namespace)?.restores;
+        cache.listed_in(namespace, |restore| restore.spec.cluster_ref.name == *cluster)
     }
 
     /// Returns the caches of kvbackup's objects, or `None` until they have synced. The first call starts their watches.

@@ -13,7 +13,7 @@ use kube::{
     Resource,
     runtime::reflector::{ObjectRef, Store},
 };
-use kvfleet_crds::{KvBackup, KvCluster, Tenant};
+use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant};
 use tokio::task::JoinSet;
 
 use self::queue::{Cause, WorkQueue};
@@ -50,6 +50,12 @@ impl Reconcilable for Tenant {
 }
 
 impl Reconcilable for KvBackup {
+    fn observed_generation(&self) -> Option<i64> {
+        self.status.as_ref()?.observed_generation
+    }
+}
+
+impl Reconcilable for KvRestore {
     fn observed_generation(&self) -> Option<i64> {
         self.status.as_ref()?.observed_generation
     }

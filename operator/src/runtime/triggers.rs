@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use kube::{Resource, runtime::reflector::ObjectRef};
-use kvfleet_crds::{KvBackup, KvCluster, Tenant};
+use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant};
 
 use super::{caches::scope::Scope, key::Key};
 
@@ -17,7 +17,7 @@ pub type Queues<K> = Vec<UnboundedReceiver<ObjectRef<K>>>;
 /// A change that affects all Tenants of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterChange {
-    /// The KvCluster was created, changed or deleted.
+    /// The KvCluster or one of its KvRestores was created, changed or deleted.
     Cluster(Key),
     /// One of the cluster's Tenants was deleted.
     TenantDeleted(Key),
@@ -28,6 +28,7 @@ pub struct Triggers {
     clusters: Senders<KvCluster>,
     tenants: Senders<Tenant>,
     backups: Senders<KvBackup>,
+    restores: Senders<KvRestore>,
     changes: UnboundedSender<ClusterChange>,
 }
 
@@ -35,6 +36,7 @@ pub struct TriggerReceivers {
     pub clusters: Queues<KvCluster>,
     pub tenants: Queues<Tenant>,
     pub backups: Queues<KvBackup>,
+    pub restores: Queues<KvRestore>,
     pub changes: UnboundedReceiver<ClusterChange>,
 }
 
@@ -43,17 +45,20 @@ pub fn open(scopes: &[Scope]) -> (Arc<Triggers>, TriggerReceivers) {
     let (clusters, cluster_queues) = queues(scopes);
     let (tenants, tenant_queues) = queues(scopes);
     let (backups, backup_queues) = queues(scopes);
+    let (restores, restore_queues) = queues(scopes);
     let (changes, change_queue) = mpsc::unbounded();
     let triggers = Triggers {
         clusters,
         tenants,
         backups,
+        restores,
         changes,
     };
     let receivers = TriggerReceivers {
         clusters: cluster_queues,
         tenants: tenant_queues,
         backups: backup_queues,
+        restores: restore_queues,
         changes: change_queue,
     };
     (Arc::new(triggers), receivers)
@@ -78,6 +83,10 @@ impl Triggers {
 
     pub fn backup(&self, backup: ObjectRef<KvBackup>) {
         send(&self.backups, backup);
+    }
+
+    pub fn restore(&self, restore: ObjectRef<KvRestore>) {
+        send(&self.restores, restore);
     }
 
     pub fn change(&self, change: ClusterChange) {

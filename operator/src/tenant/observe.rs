@@ -5,3 +5,4 @@ pub mod consent;
 pub mod fetch;
 pub mod input;
 pub mod members;
+pub mod restores;

@@ -210,6 +210,7 @@ fn accepted(report: &StatusReport) -> Observation {
         Acceptance::Rejected(rejection) => (ConditionStatus::False, rejection.reason, rejection.message.clone()),
         Acceptance::Unknown(cause) => (ConditionStatus::Unknown, Reason::CLUSTER_UNAVAILABLE, unavailable(cause)),
         Acceptance::Hibernated => (ConditionStatus::Unknown, Reason::CLUSTER_HIBERNATED, hibernated()),
+        Acceptance::Restoring(restore) => (ConditionStatus::Unknown, Reason::RESTORING, restoring(restore)),
         Acceptance::Paused => (ConditionStatus::Unknown, Reason::CLUSTER_PAUSED, paused()),
         Acceptance::Failed(cause) => (ConditionStatus::Unknown, Reason::APPLY_FAILED, not_applied(cause)),
     };
@@ -267,6 +268,7 @@ fn ready(tenant: &Tenant, report: &StatusReport) -> Observation {
         (Acceptance::Rejected(rejection), _, _) => (ConditionStatus::False, rejection.reason, rejection.message.clone()),
         (Acceptance::Unknown(cause), _, _) => (ConditionStatus::False, Reason::CLUSTER_UNAVAILABLE, unavailable(cause)),
         (Acceptance::Hibernated, _, _) => (ConditionStatus::False, Reason::CLUSTER_HIBERNATED, hibernated()),
+        (Acceptance::Restoring(restore), _, _) => (ConditionStatus::False, Reason::RESTORING, restoring(restore)),
         (Acceptance::Paused, _, _) => (ConditionStatus::False, Reason::CLUSTER_PAUSED, paused()),
         (Acceptance::Failed(cause), _, _) => (ConditionStatus::False, Reason::APPLY_FAILED, not_applied(cause)),
     };
@@ -279,6 +281,10 @@ fn unavailable(cause: &str) -> String {
 
 fn hibernated() -> String {
     "maintenance.hibernated of the KvCluster is true: the data is kept, and is served again once it is set to false".to_owned()
+}
+
+fn restoring(restore: &str) -> String {
+    format!("the tenant is placed once the KvRestore {restore} in the namespace of the KvCluster has completed")
 }
 
 fn paused() -> String {
@@ -331,6 +337,7 @@ fn event(old: &TenantStatus, new: &TenantStatus) -> Option<(EventType, String, S
         Reason::CLUSTER_UNAVAILABLE,
         Reason::CLUSTER_PAUSED,
         Reason::CLUSTER_HIBERNATED,
+        Reason::RESTORING,
         Reason::DELETING,
     ];
     if transient.iter().any(|reason| reason.as_str() == ready.reason) {

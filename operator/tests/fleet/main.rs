@@ -30,6 +30,7 @@ mod random_edits;
 mod release_0_1;
 mod resizing;
 mod restarts;
+mod restores;
 mod run;
 mod scale;
 mod signing_key;

@@ -11,6 +11,8 @@ pub struct ObjectKind {
 
 pub const CLUSTER: ObjectKind = ObjectKind::new("kvfleet.dev/v1alpha1", "KvCluster");
 pub const TENANT: ObjectKind = ObjectKind::new("kvfleet.dev/v1alpha1", "Tenant");
+pub const RESTORE: ObjectKind = ObjectKind::new("kvfleet.dev/v1alpha1", "KvRestore");
+pub const JOB: ObjectKind = ObjectKind::new("batch/v1", "Job");
 pub const POD: ObjectKind = ObjectKind::new("v1", "Pod");
 pub const PVC: ObjectKind = ObjectKind::new("v1", "PersistentVolumeClaim");
 pub const SECRET: ObjectKind = ObjectKind::new("v1", "Secret");
@@ -21,9 +23,11 @@ pub const STS: ObjectKind = ObjectKind::new("apps/v1", "StatefulSet");
 pub const PDB: ObjectKind = ObjectKind::new("policy/v1", "PodDisruptionBudget");
 pub const NETWORK_POLICY: ObjectKind = ObjectKind::new("networking.k8s.io/v1", "NetworkPolicy");
 pub const ROLE_BINDING: ObjectKind = ObjectKind::new("rbac.authorization.k8s.io/v1", "RoleBinding");
-pub const KINDS: [ObjectKind; 12] = [
+pub const KINDS: [ObjectKind; 14] = [
     CLUSTER,
     TENANT,
+    RESTORE,
+    JOB,
     POD,
     PVC,
     SECRET,

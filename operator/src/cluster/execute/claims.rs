@@ -7,9 +7,9 @@ use kube::{
 };
 use kvfleet_crds::{
     cluster::WhenDeleted,
-    names::{ANNOTATION_FORMED, ClusterNames, MANAGER},
+    names::{ANNOTATION_FORMED, ANNOTATION_INITIAL_RESTORE, ClusterNames, MANAGER},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
     cluster::{
@@ -20,19 +20,39 @@ use crate::{
     runtime::{adoption::confirm_owner, context::Context},
 };
 
+/// The annotations that [`mark`] manages.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Marks {
+    formed: bool,
+    awaits_restore: bool,
+}
+
+impl Marks {
+    fn of(claim: &Claim) -> Self {
+        Marks {
+            formed: claims::is_formed(claim),
+            awaits_restore: claim.annotations().contains_key(ANNOTATION_INITIAL_RESTORE),
+        }
+    }
+}
+
 /// Marks each PVC of this cluster as formed. The KvCluster owns it only with `whenDeleted: Delete`. The rebuild fence is propagated first,
 /// because that write is conditional on the observed resource version.
 pub async fn mark_formed(context: &Context, validated: &Validated, claims: &[Claim]) -> Result<(), Error> {
     Box::pin(super::fence::propagate(context, validated, claims)).await?;
     let should_own = validated.when_deleted == WhenDeleted::Delete;
     let owner = Some(&validated.owner).filter(|_| should_own);
+    let marks = Marks {
+        formed: true,
+        awaits_restore: validated.awaits_restore,
+    };
     for claim in claims
         .iter()
         .filter(|claim| belongs_to_cluster(&validated.names, &validated.cluster_id, claim))
     {
         let is_live = claim.metadata.deletion_timestamp.is_none();
-        if is_live && (!claims::is_formed(claim) || is_owned(&validated.owner.uid, claim) != should_own) {
-            mark(context, &validated.namespace, claim, true, owner).await?;
+        if is_live && (Marks::of(claim) != marks || is_owned(&validated.owner.uid, claim) != should_own) {
+            mark(context, &validated.namespace, claim, marks, owner).await?;
         }
     }
     Ok(())
@@ -58,7 +78,7 @@ pub async fn release_retained(context: &Context, observed: &Observed) -> Result<
     let names = observed.names();
     for claim in &observed.claims {
         if belongs_to_cluster(&names, &id, claim) && is_owned(&uid, claim) {
-            mark(context, &namespace, claim, claims::is_formed(claim), None).await?;
+            mark(context, &namespace, claim, Marks::of(claim), None).await?;
         }
     }
     Ok(())
@@ -72,7 +92,7 @@ fn is_owned(uid: &str, claim: &Claim) -> bool {
     claim.owner_references().iter().any(|owner| owner.uid == uid)
 }
 
-async fn mark(context: &Context, namespace: &str, claim: &Claim, formed: bool, owner: Option<&OwnerReference>) -> Result<(), Error> {
+async fn mark(context: &Context, namespace: &str, claim: &Claim, marks: Marks, owner: Option<&OwnerReference>) -> Result<(), Error> {
     let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), namespace);
     let name = claim.name_any();
     if let Some(owner) = owner {
@@ -85,7 +105,21 @@ async fn mark(context: &Context, namespace: &str, claim: &Claim, formed: bool, o
         owner.block_owner_deletion = None;
         vec![owner]
     });
-    let annotations = formed.then(|| json!({ ANNOTATION_FORMED: "true" }));
+    let annotations = [
+        (ANNOTATION_FORMED, marks.formed),
+        (ANNOTATION_INITIAL_RESTORE, marks.awaits_restore),
+    ];
+    let annotations: Value = annotations
+        .into_iter()
+        .filter(|(_, is_set)| *is_set)
+        .map(|(key, _)| (key, "true"))
+        .collect();
+    // An apply does not remove an annotation of another field manager, such as a tool that restored the PVC.
+    if Marks::of(claim).awaits_restore && !marks.awaits_restore {
+        let removal = json!({ "metadata": { "uid": claim.metadata.uid, "annotations": { ANNOTATION_INITIAL_RESTORE: null } } });
+        let removed = api.patch_metadata(&name, &PatchParams::default(), &Patch::Merge(removal)).await;
+        removed.map_err(Error::kubernetes(format!("annotate PersistentVolumeClaim {namespace}/{name}")))?;
+    }
     let patch = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
@@ -93,7 +127,7 @@ async fn mark(context: &Context, namespace: &str, claim: &Claim, formed: bool, o
             "name": name,
             // Fails if the PVC has been recreated in the meantime.
             "uid": claim.metadata.uid,
-            "annotations": annotations.unwrap_or_else(|| json!({})),
+            "annotations": annotations,
             "ownerReferences": owners.unwrap_or_default(),
         },
     });

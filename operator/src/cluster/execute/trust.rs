@@ -2,6 +2,8 @@
 //!
 //! Produces the [`TrustStatus`]. `pki` writes the Secrets.
 
+use std::time::{Duration, Instant};
+
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kvfleet_crds::cluster::TrustStatus;
 
@@ -14,6 +16,27 @@ use crate::{
     runtime::context::Context,
 };
 
+/// Time for a changed Secret to take effect in a backup or restore pod. The kubelet needs up to 90 s.
+const CLIENT_LOAD_TIME: Duration = Duration::from_secs(120);
+
+/// Whether the certificates of backups and of restores are needed. `None` until the cache of that kind has synced.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct ClientDemand {
+    pub backup: Option<bool>,
+    pub transfer: Option<bool>,
+}
+
+impl ClientDemand {
+    pub fn of(context: &Context, observed: &Observed) -> Self {
+        let (caches, cluster) = (&context.caches, observed.key());
+        let restores = caches.restores_of(&cluster);
+        ClientDemand {
+            backup: caches.backups_of(&cluster).map(|backups| !backups.is_empty()),
+            transfer: restores.map(|restores| restores.iter().any(|restore| !restore.is_completed())),
+        }
+    }
+}
+
 /// Certificate state that is kept between reconciles.
 #[derive(Default)]
 pub struct TrustState {
@@ -22,12 +45,24 @@ pub struct TrustState {
     /// The value of `rotation_request` at the last check.
     request: (Option<i64>, bool),
     refresh: PodRefresh,
+    /// The demand at the last check.
+    pub demand: ClientDemand,
+    /// The last write of a backup or restore certificate. After a restart of the operator, the first check counts as one.
+    clients_written: Option<Instant>,
 }
 
 impl TrustState {
     /// Whether the Secrets can wait for their next regular check.
-    pub fn is_settled(&self, observed: &Observed) -> bool {
-        self.request == rotation_request(observed) && !self.is_rotating(observed)
+    pub fn is_settled(&self, observed: &Observed, demand: ClientDemand) -> bool {
+        self.request == rotation_request(observed) && self.demand == demand && !self.is_rotating(observed)
+    }
+
+    pub fn record_client_write(&mut self) {
+        self.clients_written = Some(Instant::now());
+    }
+
+    pub fn have_clients_loaded(&mut self) -> bool {
+        self.clients_written.get_or_insert_with(Instant::now).elapsed() >= CLIENT_LOAD_TIME
     }
 
     pub fn is_rotating(&self, observed: &Observed) -> bool {
@@ -89,6 +124,9 @@ pub async fn track_rotation(context: &Context, observed: &Observed, input: &Trus
 
 /// Lists only the first seven pods, so that the message stays short with many shards.
 fn lagging_pods(input: &TrustInput) -> String {
+    if input.lagging().next().is_none() {
+        return "the pods of backups and restores, which get 2 minutes to load their certificates".to_owned();
+    }
     let pods = input.lagging().take(7).map(|(pod, loaded)| match loaded {
         LoadedTls::Files(_) => pod.clone(),
         LoadedTls::NoResponse => format!("{pod} (does not respond)"),

@@ -32,6 +32,7 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
     }
     let members = vec![pods(matching(names.selector()))];
     let operator = operator(&validated.operator_namespace);
+    let kvbackup = names.admin_client_selectors().map(|selector| pods(matching(selector)));
     let scrapers = match policy.metrics_from.is_empty() {
         true => vec![pods(LabelSelector::default())],
         false => policy.metrics_from.clone(),
@@ -66,6 +67,7 @@ pub(super) fn build(validated: &Validated) -> Option<NetworkPolicy> {
                 ingress(Some(scrapers), &[PORT_METRICS]),
                 ingress(Some(members), &MEMBER_PORTS),
                 ingress(Some(vec![operator]), &[PORT_ADMIN]),
+                ingress(Some(kvbackup.into()), &[PORT_ADMIN]),
             ]),
             egress: Some(egress.into_iter().chain(collector).collect()),
         }),

@@ -42,6 +42,7 @@ fn new_defaults_restart_no_pod() {
     for same in [
         "",
         "terminationGracePeriodSeconds: 75",
+        "initialRestore: first",
         "spread: Preferred, terminationGracePeriodSeconds: 45, containerSecurityContext: {}",
         "inheritedMetadata: {labels: {a: b}, annotations: {c: d}}, networkPolicy: {enabled: false}, monitoring: {podMonitor: true}",
     ] {

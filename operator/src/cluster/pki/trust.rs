@@ -9,6 +9,7 @@ use kvfleet_identity::{Authority, Certificate, Pair, Role};
 
 use super::{
     access,
+    client_certificates::ClientSecrets,
     store::{Files, Origin, SecretManager, StoredSecret, bytes},
 };
 use crate::{
@@ -17,15 +18,13 @@ use crate::{
             fence,
             trust::{TrustState, loaded_by_pods, track_rotation},
         },
-        plan::trust::{self, Action, Leaf, TrustInput},
+        plan::trust::{self, Action, LEAF_VALIDITY, Leaf, TrustInput},
     },
     error::{Error, chain},
 };
 
 /// Ten years: in practice only a rotation replaces the CA.
 const CA_VALIDITY: Duration = Duration::from_secs(86_400 * 3_650);
-/// Leaf certificates are renewed after a third of this, so that an operator outage of several weeks breaks no cluster.
-const LEAF_VALIDITY: Duration = Duration::from_secs(86_400 * 90);
 /// Bounds the rotation loop. Without pods to wait for, this covers the rest of one rotation and all of the next.
 const MAX_ROTATION_STEPS: usize = 8;
 
@@ -115,6 +114,7 @@ impl SecretManager<'_> {
         mut authority: Authority,
         peer: &StoredSecret,
         access: &Files,
+        clients: &mut ClientSecrets,
         trust_state: &mut TrustState,
     ) -> Result<(), Error> {
         let names = &self.validated.names;
@@ -130,6 +130,7 @@ impl SecretManager<'_> {
             peer: self.leaf(peer, Role::Member),
             operator: self.leaf(&operator, Role::Operator),
             pods: loaded_by_pods(self.observed),
+            clients_have_loaded: true,
             requested: self
                 .observed
                 .cluster
@@ -142,6 +143,10 @@ impl SecretManager<'_> {
         };
         self.check_new_authority(&input)?;
         for _ in 0..MAX_ROTATION_STEPS {
+            if Box::pin(self.update_clients(clients, &authority, &input)).await {
+                trust_state.record_client_write();
+            }
+            input.clients_have_loaded = clients.is_empty() || trust_state.have_clients_loaded();
             match trust::next(&input) {
                 Action::Replace => {
                     authority = self.new_authority().await?;
@@ -183,7 +188,7 @@ impl SecretManager<'_> {
         Err(Error::Pending("the certificates are being rotated".to_owned()))
     }
 
-    fn leaf(&self, stored: &StoredSecret, role: Role) -> Leaf {
+    pub fn leaf(&self, stored: &StoredSecret, role: Role) -> Leaf {
         Leaf {
             identity: role.identity(&self.validated.cluster_id),
             bundle: stored.text("ca.crt").unwrap_or_default(),

@@ -7,13 +7,17 @@
 //! A bundle lists its CAs in the order in which they were added. Members report over TLS, so the rollback of a CA that has broken TLS must
 //! not wait for them: see [`must_reissue_now`].
 
+use std::time::Duration;
+
 use kvfleet_api::admin::Trust;
 use kvfleet_identity::{Certificate, Pair, fingerprint};
 
+/// Leaf certificates are renewed after a third of this, so that an operator outage of several weeks breaks no cluster.
+pub const LEAF_VALIDITY: Duration = Duration::from_secs(86_400 * 90);
 /// A rotation stops waiting this long before a certificate expires, so that one member is cut off rather than all.
 const EXPIRY_MARGIN_SECONDS: i64 = 7 * 86_400;
 
-/// The content of `-peer-tls` or `-operator-tls`. Missing keys are empty strings.
+/// The content of a Secret with a certificate that the CA issues. Missing keys are empty strings.
 #[derive(Clone)]
 pub struct Leaf {
     /// The identity that the certificate must have.
@@ -38,6 +42,8 @@ pub struct TrustInput {
     pub operator: Leaf,
     /// The pods that may have mounted the Secret. A pod that starts later mounts its then-current content.
     pub pods: Vec<(String, LoadedTls)>,
+    /// Whether the pods of backups and restores have had the time to load their Secrets. They do not report that.
+    pub clients_have_loaded: bool,
     /// `maintenance.trustRotatedAt`, in Unix seconds.
     pub requested: Option<i64>,
     pub now: i64,
@@ -91,7 +97,28 @@ pub fn next(input: &TrustInput) -> Action {
     } else {
         return Action::Settled;
     };
-    if all_have_loaded { action } else { Action::Wait(waiting) }
+    let clients_allow = input.clients_have_loaded || action == Action::Replace;
+    if all_have_loaded && clients_allow {
+        action
+    } else {
+        Action::Wait(waiting)
+    }
+}
+
+/// Returns the bundle to write to the Secret of backups or restores, and whether to reissue its certificate. Returns `None` if the Secret
+/// is up to date. The certificate moves to a new CA once the members' has, because all members trust it by then.
+pub fn next_for_client(input: &TrustInput, client: &Leaf) -> Option<(String, bool)> {
+    let TrustInput { authority, now, .. } = input;
+    let trusted = trusted_authorities(input);
+    let reissue = match client.certificate() {
+        Some(own) if own.is_signed_by(authority) => is_past_thirds(&own, 1, *now),
+        Some(own) if trusted.iter().any(|old| own.is_signed_by(old)) => {
+            input.peer.is_signed_by(authority) || own.expires - now < EXPIRY_MARGIN_SECONDS
+        }
+        _ => true,
+    };
+    let bundle: String = trusted.iter().map(|cert| cert.pem.as_str()).collect();
+    (reissue || client.bundle != bundle).then_some((bundle, reissue))
 }
 
 pub fn is_past_thirds(certificate: &Certificate, thirds: i64, now: i64) -> bool {

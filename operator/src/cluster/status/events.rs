@@ -44,9 +44,21 @@ fn diff(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<StatusEvent> {
     from_shards
         .chain(renewed)
         .chain(tls_events(before, after))
+        .chain(initial_restore_event(before, after))
         .map(normal)
         .chain(condition_events(before, after))
         .collect()
+}
+
+fn initial_restore_event(before: &KvClusterStatus, after: &KvClusterStatus) -> Option<(&'static str, String)> {
+    match (&before.initial_restore, &after.initial_restore) {
+        (None, Some(awaited)) => Some(("InitialRestoreAwaited", awaited.message.clone())),
+        (Some(ended), None) => Some((
+            "InitialRestoreEnded",
+            format!("Tenants and backups no longer wait for the KvRestore {}", ended.name),
+        )),
+        _ => None,
+    }
 }
 
 fn tls_events(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<(&'static str, String)> {

@@ -11,7 +11,7 @@ use k8s_openapi::api::{
 };
 use kube::{Api, Client, Resource, api::PartialObjectMeta, runtime::reflector::ObjectRef};
 use kvfleet_crds::{
-    KvBackup, KvCluster, Tenant,
+    KvBackup, KvCluster, KvRestore, Tenant,
     names::{LABEL_APPLICATION, LABEL_INSTANCE, LABEL_MANAGED_BY, MANAGER, NODE_APPLICATION},
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -40,6 +40,7 @@ pub struct Stores {
     pub tenants: TypedCache<Tenant>,
     pub tenant_index: Arc<Locked<TenantIndex>>,
     pub backups: TypedCache<KvBackup>,
+    pub restores: TypedCache<KvRestore>,
     pub workloads: WorkloadCaches,
     pub pods: Arc<PackedCache<Pod>>,
     pub service_accounts: Arc<PackedCache<PartialObjectMeta<ServiceAccount>>>,
@@ -59,12 +60,14 @@ impl Stores {
         let mut watches = Vec::new();
         let tenant_index = Arc::default();
         let backups = backups(scope.api(client), triggers.clone(), &mut watches);
-        let dependents = dependents(backups.clone(), triggers.clone());
+        let restores = restores(scope.api(client), triggers.clone(), &mut watches);
+        let dependents = dependents(backups.clone(), restores.clone(), triggers.clone());
         let stores = Stores {
             clusters: clusters(scope.api(client), triggers.clone(), dependents.clone(), &mut watches),
             tenants: tenants(scope.api(client), Arc::clone(&tenant_index), triggers.clone(), &mut watches),
             tenant_index,
             backups,
+            restores,
             workloads: WorkloadCaches::open(client, &scope, &dependents, &mut watches),
             pods: managed(scope.api(client), trim_pod, triggers, &mut watches),
             service_accounts: managed(scope.api(client), keep_version_only, triggers, &mut watches),
@@ -106,15 +109,33 @@ fn backups(api: Api<KvBackup>, triggers: Arc<Triggers>, watches: &mut Vec<WatchT
         if presence == Presence::Present {
             triggers.backup(ObjectRef::from_obj(backup));
         }
+        // The cluster issues the agent's certificate.
+        triggers.cluster(reference(&(key(backup).0, backup.spec.cluster_ref.name.clone())));
     })
 }
 
-fn dependents(backups: TypedCache<KvBackup>, triggers: Arc<Triggers>) -> Dependents {
+fn restores(api: Api<KvRestore>, triggers: Arc<Triggers>, watches: &mut Vec<WatchTask>) -> TypedCache<KvRestore> {
+    open_optional(api, strip_managed_fields, watches, move |restore, presence| {
+        if presence == Presence::Present {
+            triggers.restore(ObjectRef::from_obj(restore));
+        }
+        // The cluster issues the restore's certificate. It and its Tenants may wait for the restore.
+        let cluster = (key(restore).0, restore.spec.cluster_ref.name.clone());
+        triggers.cluster(reference(&cluster));
+        triggers.change(ClusterChange::Cluster(cluster));
+    })
+}
+
+fn dependents(backups: TypedCache<KvBackup>, restores: TypedCache<KvRestore>, triggers: Arc<Triggers>) -> Dependents {
     Arc::new(move |(namespace, cluster): &Key| {
         let is_affected =
             |backup: &KvBackup| backup.spec.cluster_ref.name == *cluster && backup.metadata.namespace.as_ref() == Some(namespace);
         for backup in backups.store.state_filter(is_affected) {
             triggers.backup(ObjectRef::from_obj(&backup));
+        }
+        let is_affected = |restore: &KvRestore| restore.spec.cluster_ref.name == *cluster && !restore.is_completed();
+        for restore in restores.listed_in(namespace, is_affected).unwrap_or_default() {
+            triggers.restore(ObjectRef::from_obj(&restore));
         }
     })
 }

@@ -177,6 +177,12 @@ impl<K: Resource<DynamicType = ()> + Clone + 'static> TypedCache<K> {
     pub fn get(&self, key: &Key) -> Option<Arc<K>> {
         self.store.get(&reference(key))
     }
+
+    /// Returns the matching objects of a namespace, or `None` until the initial list is complete.
+    pub fn listed_in(&self, namespace: &str, matches: impl Fn(&K) -> bool) -> Option<Vec<Arc<K>>> {
+        let is_selected = |object: &K| object.meta().namespace.as_deref() == Some(namespace) && matches(object);
+        self.listed.load(Ordering::Relaxed).then(|| self.store.state_filter(is_selected))
+    }
 }
 
 #[cfg(test)]

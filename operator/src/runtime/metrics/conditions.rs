@@ -1,23 +1,38 @@
-//! Exports the conditions of each KvCluster. They are read from the cache on each scrape, so a deleted cluster leaves no series behind.
+//! Exports the conditions of each object of a kind. They are read from the cache on each scrape, so a deleted object leaves no series.
 
 use std::fmt;
 
-use kube::runtime::reflector::Store;
-use kvfleet_crds::KvCluster;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{Resource, runtime::reflector::Store};
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, metrics::MetricType};
 
-use crate::runtime::key::key;
+use crate::runtime::{caches::typed::TypedCache, key::key};
 
 #[derive(Debug)]
-pub struct ConditionsCollector(pub Vec<Store<KvCluster>>);
+pub struct ConditionsCollector<K: Resource<DynamicType = ()> + 'static> {
+    metric: &'static str,
+    stores: Vec<Store<K>>,
+    conditions: fn(&K) -> Option<&[Condition]>,
+}
 
-impl Collector for ConditionsCollector {
+impl<K: Resource<DynamicType = ()> + Clone> ConditionsCollector<K> {
+    pub fn new(metric: &'static str, caches: Vec<TypedCache<K>>, conditions: fn(&K) -> Option<&[Condition]>) -> Box<Self> {
+        let stores = caches.into_iter().map(|cache| cache.store).collect();
+        Box::new(ConditionsCollector {
+            metric,
+            stores,
+            conditions,
+        })
+    }
+}
+
+impl<K: Resource<DynamicType = ()> + Clone + fmt::Debug + Send + Sync> Collector for ConditionsCollector<K> {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let help = "1 for each condition of a KvCluster, with its present status and reason.";
-        let mut family = encoder.encode_descriptor("kvfleet_cluster_condition", help, None, MetricType::Gauge)?;
-        for cluster in self.0.iter().flat_map(Store::state) {
-            let (namespace, name) = key(&*cluster);
-            for condition in cluster.status.iter().flat_map(|status| &status.conditions) {
+        let help = format!("1 for each condition of a {}, with its present status and reason.", K::kind(&()));
+        let mut family = encoder.encode_descriptor(self.metric, &help, None, MetricType::Gauge)?;
+        for object in self.stores.iter().flat_map(Store::state) {
+            let (namespace, name) = key(&*object);
+            for condition in (self.conditions)(&object).unwrap_or_default() {
                 let labels = [
                     ("namespace", namespace.as_str()),
                     ("name", &name),

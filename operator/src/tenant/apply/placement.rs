@@ -27,6 +27,7 @@ use crate::{
             fetch::{Lookup, TenantObservation},
             input::{Confirmation, ReconcileInput},
             members::ShardMembers,
+            restores,
         },
         shared::SharedState,
         status::outcome::{Acceptance, ApplyOutcome, ConfigProgress},
@@ -99,6 +100,13 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
         (None, Err(rejection)) => return finish(Acceptance::Rejected(rejection), None),
         (Some(cluster), Err(rejection)) => return Box::pin(reject(observed, cluster, rejection)).await,
     };
+    if needs_placement(observed, cluster) {
+        match restores::awaited(&shared.context, cluster, &names.tenant).await {
+            Ok(None) => {}
+            Ok(Some(restore)) => return finish(Acceptance::Restoring(restore), None),
+            Err(error) => return Some(ApplyOutcome::failed(error, tenant, names)),
+        }
+    }
     let (members, stored) = match &observed.lookup {
         Lookup::Unavailable(_) if cluster.spec.maintenance.hibernated => return finish(Acceptance::Hibernated, None),
         Lookup::Unavailable(cause) | Lookup::Unreachable { cause, .. } => return finish(Acceptance::Unknown(cause.clone()), None),
@@ -153,6 +161,14 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
             };
             Some(outcome)
         }
+    }
+}
+
+/// Whether the tenant is known to be missing or released. An active one is never held back, so that its access can always be revoked.
+fn needs_placement(observed: &TenantObservation<'_>, cluster: &KvCluster) -> bool {
+    match &observed.lookup {
+        Lookup::Reached { stored, .. } => stored.as_ref().is_none_or(|stored| stored.status.state != TenantState::Active),
+        Lookup::Unavailable(_) | Lookup::Unreachable { .. } | Lookup::Busy { .. } => cluster.awaited_restore().is_some(),
     }
 }
 

@@ -1,12 +1,15 @@
 //! Filters KvCluster changes down to the few that affect Tenants, and requeues the Tenants for those.
 
-use std::collections::HashMap;
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{ResourceExt, runtime::reflector::ObjectRef};
 use kvfleet_api::access::LEVEL_ACCESS;
 use kvfleet_crds::{
-    KvCluster,
+    KvCluster, KvRestore,
     cluster::{Tenancy, TlsMode},
 };
 
@@ -34,6 +37,9 @@ struct ClusterSummary {
     tls: Option<(TlsMode, Option<String>, Option<String>)>,
     /// The names of the OIDC issuers.
     issuers: Vec<String>,
+    /// The pending KvRestores, which placement may wait for.
+    restores: BTreeSet<String>,
+    awaits_restore: bool,
     shards: Vec<ShardSummary>,
 }
 
@@ -51,7 +57,8 @@ impl ClusterFilter {
     /// Handles a changed or deleted KvCluster. Requeues its Tenants and returns true if the change affects them.
     pub fn handle_change(&mut self, shared: &SharedState, key: &Key) -> bool {
         let cluster = shared.context.caches.cluster(key);
-        let summary = ClusterSummary::of(cluster.as_deref());
+        let restores = cluster.as_ref().and_then(|_| shared.context.caches.restores_of(key));
+        let summary = ClusterSummary::of(cluster.as_deref(), &restores.unwrap_or_default());
         let before = self.summaries.get(key);
         if before == Some(&summary) {
             return false;
@@ -81,7 +88,7 @@ impl ClusterFilter {
 }
 
 impl ClusterSummary {
-    fn of(cluster: Option<&KvCluster>) -> Self {
+    fn of(cluster: Option<&KvCluster>, restores: &[Arc<KvRestore>]) -> Self {
         let status = cluster.and_then(|cluster| cluster.status.as_ref());
         let issuers = cluster.into_iter().flat_map(|cluster| &cluster.spec.auth.issuers);
         ClusterSummary {
@@ -95,6 +102,12 @@ impl ClusterSummary {
                 .and_then(|status| status.tls.as_ref())
                 .map(|tls| (tls.mode, tls.endpoint.clone(), tls.ca_bundle.clone())),
             issuers: issuers.map(|issuer| issuer.name.clone()).collect(),
+            restores: restores
+                .iter()
+                .filter(|restore| restore.is_pending())
+                .map(|restore| restore.name_any())
+                .collect(),
+            awaits_restore: cluster.is_some_and(|cluster| cluster.awaited_restore().is_some()),
             shards: cluster
                 .into_iter()
                 .flat_map(|cluster| route::shards(cluster).map(|shard| ShardSummary::of(cluster, shard)))

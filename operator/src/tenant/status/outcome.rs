@@ -85,6 +85,8 @@ pub enum Acceptance {
     Paused,
     /// The cluster's members are stopped on purpose.
     Hibernated,
+    /// The tenant is not placed until this KvRestore has ended.
+    Restoring(String),
     /// A step failed with this error before acceptance was decided.
     Failed(String),
 }

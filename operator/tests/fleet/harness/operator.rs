@@ -45,6 +45,7 @@ impl OperatorProcess {
             .envs(std::env::vars().filter(|(name, _)| name == "KVFLEET_LOG_LEVEL"))
             .envs([
                 ("KVFLEET_NODE_IMAGE", "example.org/kvnode:1.0.0"),
+                ("KVFLEET_BACKUP_IMAGE", "example.org/kvbackup:1.0.0"),
                 ("KVFLEET_NAMESPACE", NAMESPACE),
                 ("KVFLEET_SERVICE_ACCOUNT", RELEASE),
                 ("POD_NAME", "operator"),

@@ -2,11 +2,7 @@
 
 use hyper::http::request::Parts;
 use k8s_openapi::jiff::Timestamp;
-use kvfleet_api::{
-    Code, Problem,
-    access::{LEVEL_ACCESS, TenantAccess},
-    admin::LEVEL_SHARDS,
-};
+use kvfleet_api::{Code, Problem, access::TenantAccess, admin::LEVEL_SHARDS, backup::LEVEL_BACKUP};
 use kvfleet_identity::fingerprint;
 use serde_json::{Value, json};
 
@@ -97,7 +93,7 @@ fn report(state: &SimState, process: &SimProcess) -> Value {
     let own_id = state.id_of(process);
     let highest = |process| {
         if access::is_supported(process) {
-            LEVEL_ACCESS
+            LEVEL_BACKUP
         } else {
             LEVEL_SHARDS
         }

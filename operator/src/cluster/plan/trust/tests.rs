@@ -27,6 +27,7 @@ fn settled(authority_days: u64) -> TrustInput {
     TrustInput {
         pods: vec![("p0".to_owned(), LoadedTls::Files(peer.files()))],
         now: authority.issued + 60,
+        clients_have_loaded: true,
         requested: None,
         authority,
         peer,
@@ -67,6 +68,50 @@ fn all_parties_trust_each_other_throughout_a_rotation() {
     }
     assert_eq!(next(&input), Action::Settled);
     assert!(members.iter().chain([&input.operator]).all(|leaf| leaf.bundle == new.pem));
+}
+
+/// The kubelet delivers the agent's Secret as late as possible, and the members load theirs at once.
+#[test]
+fn backup_agent_and_members_trust_each_other_throughout_a_rotation() {
+    let mut input = settled(3_650);
+    let (mut secret, mut loaded) = (input.operator.clone(), input.operator.clone());
+    let (signer, new) = authority(3_650);
+    input.authority = new.clone();
+    let update = |leaf: &mut Leaf, bundle: &String, reissue| {
+        leaf.bundle.clone_from(bundle);
+        if reissue {
+            leaf.pair = issue(&signer, &leaf.identity);
+        }
+    };
+    for _ in 0..20 {
+        if let Some((bundle, reissue)) = next_for_client(&input, &secret) {
+            update(&mut secret, &bundle, reissue);
+        }
+        input.pods = vec![(String::new(), LoadedTls::Files(input.peer.files()))];
+        input.clients_have_loaded = loaded.files() == secret.files();
+        if let Action::Write { bundle, reissue } = next(&input) {
+            update(&mut input.peer, &bundle, reissue[0]);
+            update(&mut input.operator, &bundle, reissue[1]);
+        } else {
+            loaded = secret.clone();
+        }
+        for (verifier, presenter) in [(&loaded, &input.peer), (&input.peer, &loaded)] {
+            assert!(Certificate::all_in(&verifier.bundle).any(|trusted| presenter.is_signed_by(&trusted)));
+        }
+    }
+    assert_eq!(next(&input), Action::Settled);
+    assert!(loaded.bundle == new.pem && loaded.is_signed_by(&new));
+}
+
+#[test]
+fn client_certificate_is_renewed_after_a_third_of_its_validity_or_if_invalid() {
+    let mut input = settled(3_650);
+    let (mut client, renewal) = (input.operator.clone(), Some((input.authority.pem.clone(), true)));
+    assert_eq!(next_for_client(&input, &client), None);
+    client.pair = input.peer.pair.clone();
+    assert_eq!(next_for_client(&input, &client), renewal, "wrong identity");
+    input.now += 31 * DAY;
+    assert_eq!(next_for_client(&input, &input.operator), renewal);
 }
 
 #[test]

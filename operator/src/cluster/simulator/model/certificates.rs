@@ -35,6 +35,7 @@ impl Certificates {
             pair: signer.issue(identity, &[], VALIDITY).unwrap(),
         });
         let secrets = TrustInput {
+            clients_have_loaded: true,
             pods: Vec::new(),
             requested: None,
             now: authority.issued + 86_400,

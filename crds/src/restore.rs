@@ -1,0 +1,194 @@
+//! The `KvRestore` resource: one restore of tenants from a backup into a running `KvCluster`.
+
+#![allow(
+    clippy::duplicated_attributes,
+    reason = "the lint mistakes the arguments of two printer columns for a duplicated attribute"
+)]
+
+mod status;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::CustomResource;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+pub use status::{FailedAttempts, KvRestoreStatus, RestoreFailure};
+
+use crate::{
+    backup::{LocalClusterRef, PodSettings, Repository},
+    rules::{self, Rules},
+    tenant::DNS_LABEL,
+};
+
+/// The restore to perform. It cannot change.
+#[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[kube(
+    group = "kvfleet.dev",
+    version = "v1alpha1",
+    kind = "KvRestore",
+    plural = "kvrestores",
+    shortname = "kvr",
+    category = "kvfleet",
+    namespaced,
+    doc = "A restore of tenants from a backup into a running KvCluster. It runs once, and each tenant is replaced atomically.",
+    status = "KvRestoreStatus",
+    derive = "PartialEq",
+    printcolumn(
+        name = "Ready",
+        type_ = "string",
+        description = "Whether the restore has completed",
+        json_path = ".status.conditions[?(@.type==\"Ready\")].status"
+    ),
+    printcolumn(
+        name = "Cluster",
+        type_ = "string",
+        description = "The KvCluster that is restored into",
+        json_path = ".spec.clusterRef.name"
+    ),
+    printcolumn(
+        name = "Restored",
+        type_ = "integer",
+        description = "Tenants that are restored",
+        json_path = ".status.restored"
+    ),
+    printcolumn(name = "Total", type_ = "integer", description = "Tenants to restore", json_path = ".status.total"),
+    printcolumn(
+        name = "Records",
+        type_ = "integer",
+        description = "Records that are loaded",
+        json_path = ".status.records"
+    ),
+    printcolumn(
+        name = "Reason",
+        type_ = "string",
+        description = "Why the restore has completed or not",
+        json_path = ".status.conditions[?(@.type==\"Ready\")].reason"
+    ),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(
+        name = "Oldest point",
+        type_ = "string",
+        description = "The oldest recovery point that was used",
+        json_path = ".status.oldestPoint",
+        priority = 1
+    )
+)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = rules::transition(
+    "self == oldSelf",
+    "the spec of a KvRestore may not change: delete it, and create another one",
+)))]
+pub struct KvRestoreSpec {
+    /// The KvCluster to restore into, in the same namespace.
+    pub cluster_ref: LocalClusterRef,
+
+    /// The backup to restore from.
+    pub from: RestoreSource,
+
+    /// Each tenant returns to its newest recovery point at or before this time, in RFC 3339. Default: to its newest one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: Option<Time>,
+
+    /// From 1 to 100 tenants to restore. Default: all tenants of the backup, under their own names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 100), extend("x-kubernetes-validations" = tenants_rules()))]
+    pub tenants: Option<Vec<RestoredTenant>>,
+
+    /// The KvCluster's `status.clusterId`. It permits replacing the records of tenants that are not empty. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64), extend("x-kubernetes-validations" = id_rules("acknowledgeDataLoss", "the KvCluster to restore into")))]
+    pub acknowledge_data_loss: Option<String>,
+
+    /// Settings of the pod that runs the restore.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub pod: PodSettings,
+}
+
+/// The backup to restore from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = rules::rule(
+    "has(self.backupRef) != has(self.repository)",
+    "from needs exactly one of backupRef and repository: set one, and remove the other",
+)))]
+pub struct RestoreSource {
+    /// The name of a KvBackup in the same namespace, whose repository is read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), extend("x-kubernetes-validations" = rules::object_name("from.backupRef", "KvBackup")))]
+    pub backup_ref: Option<String>,
+
+    /// The location of the backup, as in a KvBackup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Repository")]
+    pub repository: Option<Repository>,
+
+    /// The id of the cluster that was backed up. Default: that of the KvBackup's cluster, or the only one in the repository.
+    ///
+    /// For a KvCluster's `initialRestore`, the default is always the only one in the repository.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64), extend("x-kubernetes-validations" = id_rules("from.clusterId", "the cluster that was backed up")))]
+    pub cluster_id: Option<String>,
+
+    /// A Secret whose key `identity` holds the age identities of an encrypted backup. Default: that of the KvBackup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), extend("x-kubernetes-validations" = rules::object_name("from.identitySecret", "Secret")))]
+    pub identity_secret: Option<String>,
+}
+
+/// A tenant to restore.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RestoredTenant {
+    /// The tenant's name in the backup, as in its URLs.
+    #[schemars(length(max = 63), extend("x-kubernetes-validations" = tenant_name_rules("name")))]
+    pub name: String,
+
+    /// An existing tenant that gets the records. Default: the tenant of the same name, which is created if it is missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63), extend("x-kubernetes-validations" = tenant_name_rules("into")))]
+    pub into: Option<String>,
+}
+
+impl KvRestoreSpec {
+    /// Whether the restore creates the tenant `name` if that is missing and in the backup.
+    pub fn may_create(&self, name: &str) -> bool {
+        let keeps_name = |tenant: &RestoredTenant| tenant.name == name && tenant.into.is_none();
+        self.tenants.as_ref().is_none_or(|tenants| tenants.iter().any(keeps_name))
+    }
+}
+
+fn tenants_rules() -> Rules {
+    let target = |tenant| format!("(has({tenant}.into) ? {tenant}.into : {tenant}.name)");
+    [
+        rules::rule(
+            "size(self) > 0",
+            "tenants may not be empty: list a tenant, or remove the field to restore all",
+        ),
+        rules::rule(
+            &format!("self.all(a, self.exists_one(b, {} == {}))", target("a"), target("b")),
+            "tenants has two entries with the same target: remove one, or give it another `into`",
+        ),
+    ]
+    .concat()
+}
+
+fn tenant_name_rules(field: &str) -> Rules {
+    rules::rule(
+        &format!("self.matches('{DNS_LABEL}')"),
+        &format!("tenants[].{field} must be a tenant's name as in its URLs, without a namespace: lower-case letters, digits and `-`"),
+    )
+}
+
+fn id_rules(field: &str, cluster: &str) -> Rules {
+    rules::rule(
+        r"self.matches(r'^\s*[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}\s*$')",
+        &format!("{field} must be a UUID: copy status.clusterId of {cluster}"),
+    )
+}
+
+/// Returns the rules on the root of the object, which can read its name.
+pub(crate) fn object_rules() -> Rules {
+    rules::rule(
+        "self.metadata.name.size() <= 55 && !self.metadata.name.contains('.')",
+        "metadata.name must be at most 55 lower-case letters, digits and `-`: the name of the restore's Job derives from it",
+    )
+}

@@ -1,0 +1,103 @@
+//! The status of a KvRestore.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::KvRestore;
+use crate::conditions::{ConditionStatus, ConditionType, RESTORE_REFUSALS, Reason, find};
+
+/// The progress or result of the restore.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct KvRestoreStatus {
+    /// The generation of the spec that this status describes; -1 until the operator has seen the object.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+
+    /// Ready, which is true once the restore has completed; Reconciling or Stalled until then.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
+    pub conditions: Vec<Condition>,
+
+    /// The id of the cluster that is restored into. Absent until the Job is created.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
+
+    /// The number of tenants to restore.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total: Option<u64>,
+
+    /// The number of tenants that are restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restored: Option<u64>,
+
+    /// The number of loaded records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub records: Option<u64>,
+
+    /// The number of records that were not loaded because they had expired.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expired: Option<u64>,
+
+    /// The oldest recovery point that was used.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_point: Option<Time>,
+
+    /// Up to 20 failures of the last attempt. Absent once the next attempt is due.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failures: Vec<RestoreFailure>,
+
+    /// The attempts that have failed. Absent if none has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "FailedAttempts")]
+    pub failed_attempts: Option<FailedAttempts>,
+}
+
+/// A failure of a restore.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RestoreFailure {
+    /// The affected tenant. Absent if the failure affects all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+
+    /// The kind of failure, as in the Ready condition.
+    pub reason: String,
+
+    /// The cause and the remedy.
+    pub message: String,
+}
+
+/// The failed attempts of a restore.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FailedAttempts {
+    /// The number of Jobs that have failed.
+    pub count: u32,
+
+    /// The time at which the last failure was recorded.
+    pub last_time: Time,
+
+    /// A hash of the repository, the identity Secret's version and the target tenants that the last attempt used.
+    pub inputs_hash: String,
+}
+
+impl KvRestore {
+    /// Whether all tenants are restored. That is final.
+    pub fn is_completed(&self) -> bool {
+        self.ready().is_some_and(|ready| ready.status == ConditionStatus::True.as_str())
+    }
+
+    /// Whether the restore is running, or will run without a change by the user.
+    pub fn is_pending(&self) -> bool {
+        let mut refusals = RESTORE_REFUSALS.iter().chain([&Reason::INVALID_SPEC]);
+        let is_refused = self
+            .ready()
+            .is_some_and(|ready| refusals.any(|reason| reason.as_str() == ready.reason));
+        !self.is_completed() && !is_refused && self.metadata.deletion_timestamp.is_none()
+    }
+
+    fn ready(&self) -> Option<&Condition> {
+        find(&self.status.as_ref()?.conditions, ConditionType::READY)
+    }
+}

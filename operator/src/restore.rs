@@ -1,0 +1,83 @@
+//! The KvRestore controller: observe, validate, plan, apply, status.
+//!
+//! Each attempt is one Job that runs `kvbackup restore`. All attempts share a transfer id, so a repeated one skips the tenants that are
+//! restored. There is no finalizer: a terminated Job drops its staged records, and the members drop abandoned ones.
+
+mod apply;
+#[cfg(test)]
+mod fixtures;
+mod job;
+mod observe;
+mod plan;
+mod progress;
+mod status;
+mod validate;
+
+use std::{sync::Arc, time::Duration};
+
+use kvfleet_crds::KvRestore;
+use tokio::sync::Mutex;
+
+use self::{
+    apply::apply,
+    observe::observe,
+    plan::{Step, plan},
+    progress::ProgressPoller,
+    status::{Outcome, report},
+    validate::validate,
+};
+use crate::{
+    error::{Error, ErrorKind, chain},
+    runtime::{
+        context::Context,
+        controller::{self, Reconciler},
+        object_state::ObjectState,
+        triggers::Queues,
+    },
+};
+
+/// Requeue delay until the caches of Jobs and pods have synced.
+const CACHE_SYNC_RETRY: Duration = Duration::from_millis(500);
+/// Consecutive failures before status reports an error that a retry may fix.
+const SILENT_RETRIES: u32 = 3;
+
+struct RestoreReconciler {
+    context: Arc<Context>,
+    /// Held from the check that no other restore runs until the Job exists.
+    starting: Mutex<()>,
+}
+
+/// Runs the controller until the future is dropped.
+pub async fn run(context: Arc<Context>, triggers: Queues<KvRestore>) {
+    let reconciler = RestoreReconciler {
+        context: context.clone(),
+        starting: Mutex::default(),
+    };
+    controller::run_optional(&context, reconciler, context.caches.restore_caches(), triggers).await;
+}
+
+impl Reconciler for RestoreReconciler {
+    const KIND: &'static str = "KvRestore";
+    type Object = KvRestore;
+    type State = ProgressPoller;
+
+    async fn reconcile(&self, restore: &Arc<KvRestore>, state: &mut ObjectState<ProgressPoller>) -> Result<Option<Duration>, Error> {
+        if restore.is_completed() || restore.metadata.deletion_timestamp.is_some() {
+            return Ok(None);
+        }
+        let context = &*self.context;
+        let Some(observed) = Box::pin(observe(context, restore)).await? else {
+            return Ok(Some(CACHE_SYNC_RETRY));
+        };
+        let step = plan(&observed, validate(&observed, &context.config));
+        let requeue = Step::requeue(&step);
+        let (outcome, result) = match Box::pin(apply(context, &observed, step, &self.starting, &mut state.data)).await {
+            Ok(outcome) => (outcome, Ok(requeue)),
+            Err(error) if error.kind() == ErrorKind::Conflict => return Err(error),
+            Err(error) if error.kind() != ErrorKind::Permanent && state.failures < SILENT_RETRIES => return Err(error),
+            Err(error) => (Outcome::ApplyFailed(chain(&error)), Err(error)),
+        };
+        Box::pin(report(context, &observed, outcome)).await?;
+        result
+    }
+}

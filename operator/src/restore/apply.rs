@@ -1,0 +1,100 @@
+//! Executes a [`Step`]. Caches can lag, so a Job is created only after reads from the API server.
+
+use k8s_openapi::api::batch::v1::Job;
+use kube::{Api, ResourceExt, api::ListParams, core::Selector};
+use kvfleet_crds::{
+    KvRestore,
+    names::{LABEL_MANAGED_BY, LABEL_OWNER, MANAGER},
+};
+use tokio::sync::Mutex;
+
+use super::{
+    job::build,
+    observe::{ANNOTATION_INPUTS, Observed, attempt, failed_attempts, is_own, job_name},
+    plan::{Step, is_starting},
+    progress::ProgressPoller,
+    status::Outcome,
+    validate::{Blocker, Validated},
+};
+use crate::{
+    error::Error,
+    kvbackup::{diagnose, job, network_policy},
+    runtime::{context::Context, key::key},
+};
+
+pub async fn apply(
+    context: &Context,
+    observed: &Observed,
+    step: Step<'_>,
+    starting: &Mutex<()>,
+    progress: &mut ProgressPoller,
+) -> Result<Outcome, Error> {
+    Ok(match step {
+        Step::Wait(blocker) => Outcome::Blocked(blocker),
+        Step::Hold(_) => Outcome::Unchanged,
+        Step::Start(validated) => {
+            let _guard = starting.lock().await;
+            Box::pin(start(context, &observed.restore, &validated)).await?
+        }
+        Step::Replace(outdated) => {
+            job::delete(context, outdated).await?;
+            Outcome::Unchanged
+        }
+        Step::Follow(_, Some(pod)) if !is_starting(pod) => Outcome::Running(Box::pin(progress.get(pod)).await),
+        Step::Follow(job, pod) => Outcome::Starting {
+            cause: Box::pin(diagnose::job(context, job, pod)).await,
+        },
+        Step::Record(job, result) => Outcome::Ended {
+            result,
+            attempt: attempt(job),
+            inputs_hash: job.annotations().get(ANNOTATION_INPUTS).cloned().unwrap_or_default(),
+        },
+    })
+}
+
+/// Creates the Job in place of a failed one, unless a Job of another restore of the cluster is unfinished.
+async fn start(context: &Context, restore: &KvRestore, validated: &Validated<'_>) -> Result<Outcome, Error> {
+    let ((namespace, name), workload) = (key(restore), &validated.workload);
+    // A stale KvRestore may since have completed or been refused.
+    let live = Api::<KvRestore>::namespaced(context.client.clone(), &namespace)
+        .get_metadata_opt(&name)
+        .await;
+    let live = live.map_err(Error::kubernetes(format!("read KvRestore {namespace}/{name}")))?;
+    if live.is_none_or(|live| live.resource_version() != restore.resource_version()) {
+        return Err(Error::Stale);
+    }
+    let api = Api::<Job>::namespaced(context.client.clone(), &namespace);
+    let of_cluster: Selector = workload.selector().into_iter().filter(|(key, _)| key != LABEL_OWNER).collect();
+    let jobs = api.list(&ListParams::default().labels_from(&of_cluster)).await;
+    let jobs = jobs.map_err(Error::kubernetes(format!("list the restore Jobs of {namespace}")))?;
+    if let Some(other) = jobs.iter().find(|job| !is_own(restore, job) && !has_ended(job)) {
+        let message = format!("the Job {} of another restore of the same cluster has not ended", other.name_any());
+        return Ok(Outcome::Blocked(Blocker::waiting(message)));
+    }
+    let (name, started) = (job_name(restore), Outcome::Started(validated.cluster_id.to_owned()));
+    let existing = api.get_opt(&name).await;
+    match existing.map_err(Error::kubernetes(format!("read Job {namespace}/{name}")))? {
+        None => {}
+        Some(job) if is_own(restore, &job) && attempt(&job) >= failed_attempts(restore) => return Ok(started),
+        Some(job) if is_own(restore, &job) => job::delete(context, &job).await?,
+        Some(job) if job.labels().get(LABEL_MANAGED_BY).is_some_and(|manager| manager == MANAGER) => {
+            let message = format!("the Job {name} of an earlier KvRestore is being deleted: if it stays, delete it");
+            return Ok(Outcome::Blocked(Blocker::waiting(message)));
+        }
+        Some(_) => {
+            return Err(Error::NotOwned {
+                kind: "Job".to_owned(),
+                name,
+            });
+        }
+    }
+    Box::pin(network_policy::apply(context, workload)).await?;
+    let job = build(restore, validated, job::agent_node(context, workload))?;
+    Box::pin(job::create(context, &job)).await?;
+    Ok(started)
+}
+
+fn has_ended(job: &Job) -> bool {
+    let mut conditions = job.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    conditions.any(|condition| condition.status == "True" && matches!(condition.type_.as_str(), "Complete" | "Failed"))
+}

@@ -1,0 +1,46 @@
+//! Test fixtures for the KvRestore controller.
+
+use std::sync::Arc;
+
+use k8s_openapi::jiff::Timestamp;
+
+use super::observe::Observed;
+use crate::{
+    config::Config,
+    kvbackup::fixtures::{BUCKET, backup, cluster},
+};
+
+pub const ID: &str = "7b0c0000-0000-4000-8000-000000000001";
+pub const OTHER_ID: &str = "7b0c0000-0000-4000-8000-000000000002";
+pub const FROM_BACKUP: &str = "from: {backupRef: daily}";
+
+pub fn config() -> Config {
+    Config {
+        backup_image: Some("example.org/kvbackup:1.0.0".to_owned()),
+        ..crate::cluster::fixtures::config()
+    }
+}
+
+/// The new KvRestore `undo` of an available cluster that has a KvBackup. `spec` holds the fields other than `clusterRef`.
+pub fn observed(spec: &str) -> Observed {
+    let mut cluster = cluster("");
+    let status = cluster.status.as_mut().unwrap();
+    status.shards[0].level = Some(kvfleet_api::backup::LEVEL_BACKUP);
+    let available = "[{type: Available, status: 'True', reason: R, message: m, lastTransitionTime: '2026-01-01T00:00:00Z'}]";
+    status.conditions = serde_yaml::from_str(available).unwrap();
+    let restore =
+        format!("metadata: {{name: undo, namespace: storage, uid: u1, generation: 1}}\nspec: {{clusterRef: {{name: prod}}, {spec}}}");
+    let cluster = Some(Arc::new(cluster));
+    Observed {
+        restore: Arc::new(serde_yaml::from_str(&restore).unwrap()),
+        backup_cluster: cluster.clone(),
+        cluster,
+        backup: Some(Arc::new(backup(BUCKET))),
+        identity_version: None,
+        placed_targets: Vec::new(),
+        restores: Vec::new(),
+        job: None,
+        pods: Vec::new(),
+        now: Timestamp::from_second(1_800_000_000).unwrap(),
+    }
+}

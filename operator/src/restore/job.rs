@@ -1,0 +1,111 @@
+//! Builds the Job of one attempt.
+
+use k8s_openapi::api::batch::v1::Job;
+use kube::ResourceExt;
+use kvfleet_crds::KvRestore;
+use serde_json::json;
+
+use super::{
+    observe::{ANNOTATION_ATTEMPT, ANNOTATION_INPUTS, failed_attempts, job_name},
+    validate::Validated,
+};
+use crate::{
+    error::Error,
+    hash,
+    kvbackup::{
+        job::{self, JobOptions},
+        pod,
+    },
+};
+
+/// Builds a Job that runs once, on `node` if that is set. The operator does the retries, so that status shows each failure.
+pub fn build(restore: &KvRestore, validated: &Validated, node: Option<String>) -> Result<Job, Error> {
+    let template = pod::template(&validated.workload, flags(restore, validated))?;
+    let options = JobOptions {
+        backoff_limit: 0,
+        deadline_seconds: None,
+        node,
+    };
+    let mut job = job::build(&validated.workload, job_name(restore), template, options);
+    job.annotations_mut().extend([
+        (ANNOTATION_ATTEMPT.to_owned(), failed_attempts(restore).to_string()),
+        (ANNOTATION_INPUTS.to_owned(), validated.inputs_hash.clone()),
+    ]);
+    Ok(job)
+}
+
+fn flags(restore: &KvRestore, validated: &Validated) -> Vec<String> {
+    let spec = &restore.spec;
+    let mut flags = vec![format!("--transfer={}", transfer_id(restore))];
+    flags.extend(validated.source_id.iter().map(|id| format!("--cluster-id={id}")));
+    flags.extend(spec.time.iter().map(|time| format!("--time={}", time.0)));
+    // Validation has compared the acknowledgement with this id.
+    flags.extend(
+        spec.acknowledge_data_loss
+            .iter()
+            .map(|_| format!("--overwrite={}", validated.cluster_id)),
+    );
+    flags.extend(spec.tenants.iter().flatten().map(|tenant| match &tenant.into {
+        Some(into) => format!("--tenant={}={into}", tenant.name),
+        None => format!("--tenant={}", tenant.name),
+    }));
+    flags
+}
+
+/// Hashes the name and the fields that decide the result. The members remember the id, so it must be the same in every release: another
+/// one would repeat a completed restore that is applied again.
+fn transfer_id(restore: &KvRestore) -> String {
+    let (spec, from) = (&restore.spec, &restore.spec.from);
+    let source = (
+        &from.backup_ref,
+        from.repository.as_ref().map(ToString::to_string),
+        &from.cluster_id,
+    );
+    let tenants: Vec<_> = spec.tenants.iter().flatten().map(|tenant| (&tenant.name, &tenant.into)).collect();
+    let time = spec.time.as_ref().map(|time| time.0.as_millisecond());
+    let fields = json!([restore.name_any(), source, time, tenants, spec.acknowledge_data_loss]);
+    format!("kvrestore-{}", hash::short(fields.to_string().as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::restore::{
+        fixtures::{FROM_BACKUP, ID, config, observed},
+        validate::validate,
+    };
+
+    fn flags_of(spec: &str) -> Vec<String> {
+        let observed = observed(&format!("{FROM_BACKUP}, {spec}"));
+        flags(&observed.restore, &validate(&observed, &config()).unwrap())
+    }
+
+    #[test]
+    fn records_are_overwritten_only_with_the_acknowledgement() {
+        assert_eq!(flags_of("")[1..], [format!("--cluster-id={ID}")]);
+        let spec = format!("time: '2026-12-01T10:30:00.25+01:00', acknowledgeDataLoss: {ID}, tenants: [{{name: a}}, {{name: b, into: c}}]");
+        assert_eq!(
+            flags_of(&spec)[2..].join(" "),
+            format!("--time=2026-12-01T09:30:00.25Z --overwrite={ID} --tenant=a --tenant=b=c")
+        );
+    }
+
+    #[test]
+    fn transfer_id_depends_on_name_and_request_only() {
+        let mut restore = KvRestore::clone(&observed(FROM_BACKUP).restore);
+        let id = transfer_id(&restore);
+        assert_eq!(id, "kvrestore-a6f78d28f430ef46");
+        restore.metadata.uid = Some("recreated".to_owned());
+        restore.spec.pod.image = Some("example.org/kvbackup:2".to_owned());
+        assert_eq!(transfer_id(&restore), id);
+        restore.metadata.name = Some("again".to_owned());
+        assert_ne!(transfer_id(&restore), id);
+        for other in [
+            "time: '2026-12-01T09:30:00Z'",
+            "tenants: [{name: a}]",
+            &format!("acknowledgeDataLoss: {ID}"),
+        ] {
+            assert_ne!(flags_of(other)[0], flags_of("")[0], "{other}");
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! Chooses the next step of a restore, without I/O.
+
+use std::time::Duration;
+
+use k8s_openapi::{
+    api::{batch::v1::Job, core::v1::Pod},
+    jiff::SignedDuration,
+};
+use kube::ResourceExt;
+use kvfleet_api::backup::FailureReason;
+use kvfleet_crds::{KvRestore, restore::RestoreFailure};
+
+use super::{
+    observe::{ANNOTATION_INPUTS, Observed},
+    progress::POLL_INTERVAL,
+    validate::{Blocker, Validated},
+};
+use crate::kvbackup::outcome::{self, JobOutcome};
+
+/// The delay after the first failed attempt, and its limit. It doubles with each attempt.
+const RETRY_DELAY: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(300));
+/// Interval between checks for a corrected input. The operator does not watch the users' Secrets.
+const INPUT_POLL_INTERVAL: Duration = Duration::from_secs(15);
+
+#[derive(Debug)]
+pub enum Step<'a> {
+    /// Report why the next attempt cannot start.
+    Wait(Blocker),
+    /// Create the Job of the next attempt.
+    Start(Box<Validated<'a>>),
+    /// Report the progress of the Job. Holds its newest pod.
+    Follow(&'a Job, Option<&'a Pod>),
+    /// Delete a Job whose pod has not started and has outdated inputs.
+    Replace(&'a Job),
+    /// Record the result of the Job.
+    Record(&'a Job, Box<JobOutcome>),
+    /// Keep reporting the last failure, and reconcile again after this time.
+    Hold(Option<Duration>),
+}
+
+impl Step<'_> {
+    pub fn requeue(&self) -> Option<Duration> {
+        match self {
+            Step::Hold(delay) => *delay,
+            // The status write triggers the next reconcile.
+            Step::Record(..) => None,
+            Step::Wait(_) | Step::Start(_) | Step::Follow(..) | Step::Replace(_) => Some(POLL_INTERVAL),
+        }
+    }
+}
+
+pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker>) -> Step<'a> {
+    let has_changed = |used: Option<&String>| validated.as_ref().is_ok_and(|validated| Some(&validated.inputs_hash) != used);
+    if let Some(job) = observed.job.as_deref() {
+        let pod = outcome::last_pod(job, &observed.pods);
+        return match outcome::outcome(job, &observed.pods) {
+            Some(outcome) => Step::Record(job, Box::new(outcome)),
+            None if pod.is_some_and(is_starting) && has_changed(job.annotations().get(ANNOTATION_INPUTS)) => Step::Replace(job),
+            None => Step::Follow(job, pod),
+        };
+    }
+    let status = observed.status();
+    if let (Some(failure), Some(failed)) = (decisive(&status.failures), &status.failed_attempts) {
+        match reason_of(failure) {
+            reason if reason.is_transient() => {
+                let elapsed = observed.now.duration_since(failed.last_time.0).max(SignedDuration::ZERO);
+                let remaining = retry_delay(failed.count).saturating_sub(elapsed.unsigned_abs());
+                if !remaining.is_zero() {
+                    return Step::Hold(Some(remaining));
+                }
+            }
+            FailureReason::WrongKey | FailureReason::TargetNotFound | FailureReason::InvalidArgument => {
+                if !has_changed(Some(&failed.inputs_hash)) {
+                    return Step::Hold(Some(INPUT_POLL_INTERVAL));
+                }
+            }
+            // An unrelated change must not replace records long after the user has given up.
+            _ => return Step::Hold(None),
+        }
+    }
+    match (validated, predecessor(observed)) {
+        (Err(blocker), _) => Step::Wait(blocker),
+        (Ok(_), Some(earlier)) => Step::Wait(Blocker::waiting(format!(
+            "the KvRestore {earlier} of the same cluster comes first: wait for it, or delete it"
+        ))),
+        // Status must make Tenants and other restores wait before the Job can run.
+        (Ok(_), None) if !observed.restore.is_pending() => Step::Wait(Blocker::waiting("the restore is about to start")),
+        (Ok(validated), None) => Step::Start(Box::new(validated)),
+    }
+}
+
+/// Returns the failure that decides what happens next. A transient one comes first, because another attempt may restore more tenants.
+pub fn decisive(failures: &[RestoreFailure]) -> Option<&RestoreFailure> {
+    failures
+        .iter()
+        .find(|failure| reason_of(failure).is_transient())
+        .or(failures.first())
+}
+
+pub fn reason_of(failure: &RestoreFailure) -> FailureReason {
+    serde_json::from_value(failure.reason.as_str().into()).unwrap_or(FailureReason::Internal)
+}
+
+pub fn is_starting(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+    phase.is_none_or(|phase| phase == "Pending")
+}
+
+fn retry_delay(failed_attempts: u32) -> Duration {
+    let (first, limit) = RETRY_DELAY;
+    first
+        .saturating_mul(2_u32.saturating_pow(failed_attempts.saturating_sub(1)))
+        .min(limit)
+}
+
+/// Returns the name of the oldest pending restore, unless that is this one.
+fn predecessor(observed: &Observed) -> Option<String> {
+    let order = |restore: &KvRestore| (restore.creation_timestamp(), restore.name_any());
+    let pending = observed.restores.iter().filter(|restore| restore.is_pending());
+    let first = pending.map(|restore| order(restore)).min()?;
+    (first < order(&observed.restore)).then_some(first.1)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::restore::{
+        fixtures::{FROM_BACKUP, config, observed},
+        validate::validate,
+    };
+
+    fn next(observed: &Observed) -> String {
+        match plan(observed, validate(observed, &config())) {
+            Step::Wait(blocker) => blocker.message,
+            Step::Start(_) => "start".to_owned(),
+            Step::Follow(..) => "follow".to_owned(),
+            Step::Replace(_) => "replace".to_owned(),
+            Step::Record(..) => "record".to_owned(),
+            Step::Hold(delay) => format!("hold {delay:?}"),
+        }
+    }
+
+    /// A restore without a Job, whose last attempt has just failed.
+    fn failed(reasons: &[&str], count: u32) -> Observed {
+        let mut observed = observed(FROM_BACKUP);
+        let (time, hash) = (observed.now.to_string(), validate(&observed, &config()).unwrap().inputs_hash);
+        let failures: Vec<_> = reasons.iter().map(|reason| json!({"reason": reason, "message": "m"})).collect();
+        let ready = json!({"type": "Ready", "status": "False", "reason": reasons.last(), "message": "", "lastTransitionTime": time});
+        let attempts = json!({"count": count, "lastTime": time, "inputsHash": hash});
+        let status = json!({"conditions": [ready], "failures": failures, "failedAttempts": attempts});
+        Arc::make_mut(&mut observed.restore).status = serde_json::from_value(status).unwrap();
+        observed
+    }
+
+    #[test]
+    fn transient_failure_is_retried_with_a_growing_bounded_delay() {
+        for (count, seconds) in [(1, 10), (3, 40), (6, 300), (u32::MAX, 300)] {
+            let mut observed = failed(&["Damaged", "AccessDenied"], count);
+            observed.now += Duration::from_secs(seconds - 1);
+            assert_eq!(next(&observed), "hold Some(1s)");
+            observed.now += Duration::from_secs(1);
+            assert_eq!(next(&observed), "start");
+        }
+    }
+
+    #[test]
+    fn refused_restore_runs_again_only_if_a_changed_input_can_fix_it() {
+        for (reason, unchanged, changed) in [
+            ("WrongKey", "hold Some(15s)", "the restore is about to start"),
+            ("InsufficientSpace", "hold None", "hold None"),
+            ("TenantNotEmpty", "hold None", "hold None"),
+        ] {
+            let mut observed = failed(&[reason], 1);
+            observed.now += Duration::from_hours(24);
+            assert_eq!(next(&observed), unchanged);
+            observed.identity_version = Some("2".to_owned());
+            assert_eq!(next(&observed), changed);
+        }
+    }
+
+    #[test]
+    fn restore_waits_only_for_an_earlier_pending_one() {
+        for (name, reason, expected) in [
+            ("first", "AccessDenied", "the KvRestore first"),
+            ("first", "Damaged", "start"),
+            ("zzz", "AccessDenied", "start"),
+        ] {
+            let (mut observed, mut other) = (observed(FROM_BACKUP), failed(&[reason], 1).restore);
+            Arc::make_mut(&mut other).metadata.name = Some(name.to_owned());
+            observed.restores = vec![observed.restore.clone(), other];
+            assert!(next(&observed).starts_with(expected), "{name} {reason}");
+        }
+    }
+
+    #[test]
+    fn changed_inputs_replace_a_job_only_before_its_pod_runs() {
+        for (phase, expected) in [("Pending", "replace"), ("Running", "follow")] {
+            let mut observed = observed(FROM_BACKUP);
+            let job = json!({"metadata": {"uid": "j", "annotations": {ANNOTATION_INPUTS: "earlier"}}});
+            let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": "undo-restore", "uid": "j", "controller": true});
+            let pod = json!({"metadata": {"ownerReferences": [owner]}, "status": {"phase": phase}});
+            observed.job = Some(Arc::new(serde_json::from_value(job).unwrap()));
+            observed.pods = vec![Arc::new(serde_json::from_value(pod).unwrap())];
+            assert_eq!(next(&observed), expected);
+        }
+    }
+}

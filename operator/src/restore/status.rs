@@ -1,0 +1,283 @@
+//! Builds and writes a KvRestore's status and events. Status is the only record of a completed or failed attempt, because its Job may be
+//! deleted.
+
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{Patch, PatchParams},
+    runtime::events::EventType,
+};
+use kvfleet_api::backup::{Failure, FailureReason, MAX_LISTED, RestoreReport};
+use kvfleet_crds::{
+    KvRestore,
+    conditions::{ConditionType, Observation, Reason, find, transition},
+    names::MANAGER,
+    restore::{FailedAttempts, KvRestoreStatus, RestoreFailure},
+    variant_name,
+};
+use serde_json::json;
+
+use super::{
+    observe::{Observed, job_name},
+    plan::{decisive, reason_of},
+    validate::Blocker,
+};
+use crate::{
+    error::Error,
+    kvbackup::{
+        outcome::{JobOutcome, truncated},
+        poll::PollError,
+    },
+    runtime::{context::Context, key::key},
+};
+
+/// The result of a step.
+pub enum Outcome {
+    Unchanged,
+    Blocked(Blocker),
+    /// The Job was created for the cluster with this id.
+    Started(String),
+    /// The Job's pod is not running yet.
+    Starting {
+        cause: Option<String>,
+    },
+    Running(Result<RestoreReport, PollError>),
+    Ended {
+        result: Box<JobOutcome>,
+        /// The number of attempts that failed before this one.
+        attempt: u32,
+        inputs_hash: String,
+    },
+    /// A request to the API server failed with this error.
+    ApplyFailed(String),
+}
+
+/// Writes the status if it has changed, and publishes an event for a new reason.
+pub async fn report(context: &Context, observed: &Observed, outcome: Outcome) -> Result<(), Error> {
+    let (restore, old, new) = (&*observed.restore, observed.status(), compose(observed, outcome));
+    if new == old {
+        return Ok(());
+    }
+    let (namespace, name) = key(restore);
+    let change = json!({
+        "apiVersion": KvRestore::api_version(&()),
+        "kind": KvRestore::kind(&()),
+        // The precondition keeps a stale cache from overwriting a result.
+        "metadata": { "name": name, "resourceVersion": restore.resource_version() },
+        "status": new,
+    });
+    Api::<KvRestore>::namespaced(context.client.clone(), &namespace)
+        .patch_status(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(&change))
+        .await
+        .map_err(Error::kubernetes(format!("write the status of KvRestore {namespace}/{name}")))?;
+    let [before, after] = [&old, &new].map(|status| find(&status.conditions, ConditionType::READY));
+    let is = |reason: Reason| after.is_some_and(|after| after.reason == reason.as_str());
+    if let Some(after) = after.filter(|after| !is(Reason::WAITING) && before.is_none_or(|before| before.reason != after.reason)) {
+        let type_ = match is(Reason::LOADING) || is(Reason::COMPLETED) {
+            true => EventType::Normal,
+            false => EventType::Warning,
+        };
+        context.event(restore, type_, &after.reason, "Restore", after.message.clone()).await;
+    }
+    Ok(())
+}
+
+fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
+    let (mut status, job) = (observed.status(), job_name(&observed.restore));
+    // The stored time has whole seconds.
+    let now = Time(Timestamp::from_second(observed.now.as_second()).unwrap_or(observed.now));
+    if matches!(outcome, Outcome::Unchanged) {
+        return status;
+    }
+    status.failures.clear();
+    if observed.job.is_some() && status.cluster_id.is_none() {
+        status.cluster_id = observed
+            .cluster
+            .as_ref()
+            .and_then(|cluster| cluster.status.as_ref()?.cluster_id.clone());
+    }
+    let starting = format!("the Job {job} is starting");
+    let (reason, message) = match outcome {
+        Outcome::Blocked(Blocker { reason, message }) => (reason, message),
+        Outcome::Started(cluster_id) => {
+            status.cluster_id = Some(cluster_id);
+            (Reason::WAITING, starting)
+        }
+        Outcome::Starting { cause: Some(cause) } => (Reason::WAITING, format!("the Job {job} has not started: {cause}")),
+        Outcome::Starting { cause: None } | Outcome::Unchanged => (Reason::WAITING, starting),
+        Outcome::Running(Ok(report)) => {
+            set_progress(&mut status, &report);
+            (Reason::LOADING, format!("the Job {job} is running"))
+        }
+        Outcome::Running(Err(PollError::NotRunning)) => (Reason::LOADING, format!("the Job {job} is running")),
+        Outcome::Running(Err(error)) => (
+            Reason::LOADING,
+            format!("the Job {job} is running, but its progress is unknown: {error}"),
+        ),
+        Outcome::Ended {
+            result,
+            attempt,
+            inputs_hash,
+        } => {
+            set_result(&mut status, *result);
+            if !status.failures.is_empty() {
+                status.failed_attempts = Some(FailedAttempts {
+                    count: attempt.saturating_add(1),
+                    last_time: now.clone(),
+                    inputs_hash,
+                });
+            }
+            describe_result(&status)
+        }
+        Outcome::ApplyFailed(error) => (Reason::APPLY_FAILED, format!("the restore cannot start; retrying: {error}")),
+    };
+    let ready = Observation::new(ConditionType::READY, reason == Reason::COMPLETED, reason, message);
+    status.observed_generation = observed.restore.metadata.generation;
+    status.conditions = transition(&status.conditions, vec![ready], status.observed_generation, &now);
+    status
+}
+
+/// Ignores the report of an attempt that has not found its tenants yet, which would hide those that earlier attempts restored.
+fn set_progress(status: &mut KvRestoreStatus, report: &RestoreReport) {
+    if report.total == 0 && !(report.finished && report.failures.is_empty()) {
+        return;
+    }
+    // The schema's integers are signed.
+    let count = |count: u64| Some(count.min(i64::MAX.unsigned_abs()));
+    (status.total, status.restored) = (count(report.total), count(report.restored));
+    (status.records, status.expired) = (count(report.records), count(report.expired));
+    let second = report.oldest_point_ms.and_then(|time| i64::try_from(time / 1_000).ok());
+    status.oldest_point = second.and_then(|second| Timestamp::from_second(second).ok()).map(Time);
+}
+
+fn set_result(status: &mut KvRestoreStatus, JobOutcome { report, failure, .. }: JobOutcome) {
+    match &report {
+        Some(report) => set_progress(status, report),
+        // The last polled numbers are too low.
+        None if failure.is_none() => {
+            (status.restored, status.records, status.expired, status.oldest_point) = (status.total, None, None, None)
+        }
+        None => {}
+    }
+    let reported = report.map(|report| report.failures).filter(|failures| !failures.is_empty());
+    let entry = |failure: Failure| RestoreFailure {
+        tenant: failure.tenant.as_deref().map(truncated),
+        reason: variant_name(&failure.reason),
+        message: truncated(&failure.message),
+    };
+    let failures = reported.unwrap_or_else(|| Vec::from_iter(failure));
+    status.failures = failures.into_iter().take(MAX_LISTED).map(entry).collect();
+}
+
+fn describe_result(status: &KvRestoreStatus) -> (Reason, String) {
+    let Some(failure) = decisive(&status.failures) else {
+        let counts = status.restored.zip(status.records);
+        let counts = counts.map(|(tenants, records)| format!(" (tenants: {tenants}, records: {records})"));
+        return (
+            Reason::COMPLETED,
+            format!("the restore has completed{}", counts.unwrap_or_default()),
+        );
+    };
+    let (reason, remedy) = remedy(reason_of(failure));
+    let tenant = failure
+        .tenant
+        .as_ref()
+        .map(|tenant| format!("tenant {tenant}: "))
+        .unwrap_or_default();
+    (reason, format!("{tenant}{}. {remedy}", failure.message.trim_end_matches('.')))
+}
+
+/// Returns the condition's reason, and the remedy in terms of the resource. The failure's own message names the flags of `kvbackup`.
+fn remedy(reason: FailureReason) -> (Reason, &'static str) {
+    const RETRIED: &str = "The restore is retried automatically";
+    match reason {
+        FailureReason::RepositoryUnreachable => (Reason::REPOSITORY_UNREACHABLE, RETRIED),
+        FailureReason::AccessDenied => (
+            Reason::ACCESS_DENIED,
+            "Correct the credentials: the restore is retried automatically",
+        ),
+        FailureReason::ClusterUnavailable => (Reason::CLUSTER_UNAVAILABLE, RETRIED),
+        FailureReason::LevelTooLow => (Reason::LEVEL_TOO_LOW, RETRIED),
+        FailureReason::NoBackup => (Reason::NO_BACKUP, "Check from and tenants, and create another KvRestore"),
+        FailureReason::AmbiguousSource => (Reason::AMBIGUOUS_SOURCE, "Create a KvRestore with from.clusterId"),
+        FailureReason::PointNotCovered => (Reason::POINT_NOT_COVERED, "Create a KvRestore with another time"),
+        FailureReason::TenantNotEmpty => (
+            Reason::TENANT_NOT_EMPTY,
+            "Create a KvRestore with the KvCluster's status.clusterId in acknowledgeDataLoss, or with an empty tenant in tenants[].into",
+        ),
+        FailureReason::OtherOwner => (Reason::OTHER_OWNER, "Create a KvRestore with tenants[].into"),
+        FailureReason::TargetNotFound => (Reason::TARGET_NOT_FOUND, "Create the Tenant: the restore then continues"),
+        FailureReason::WrongKey => (
+            Reason::WRONG_KEY,
+            "Put the identity into the key `identity` of the Secret that identitySecret names: the restore then continues",
+        ),
+        FailureReason::Damaged => (
+            Reason::DAMAGED,
+            "Recover the object, then delete this KvRestore and create it again, or choose an earlier time",
+        ),
+        FailureReason::InsufficientSpace => (
+            Reason::INSUFFICIENT_SPACE,
+            "Add space, then delete this KvRestore and create it again",
+        ),
+        FailureReason::InvalidArgument => (
+            Reason::INVALID_ARGUMENT,
+            "Correct the value. Unless it is in the identity Secret or the KvBackup, delete this KvRestore and create it again",
+        ),
+        _ => (Reason::INTERNAL, RETRIED),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::restore::fixtures::{FROM_BACKUP, observed};
+
+    fn ended(report: Option<RestoreReport>) -> Outcome {
+        let failure = report.as_ref().and_then(|report| report.failures.first().cloned());
+        Outcome::Ended {
+            result: Box::new(JobOutcome {
+                time: None,
+                report,
+                failure,
+            }),
+            attempt: 0,
+            inputs_hash: String::new(),
+        }
+    }
+
+    #[test]
+    fn only_a_failure_that_needs_the_user_stalls_and_ends_the_wait_of_others() {
+        let reasons = "RepositoryUnreachable AccessDenied ClusterUnavailable LevelTooLow NoBackup AmbiguousSource PointNotCovered \
+                       TenantNotEmpty OtherOwner TargetNotFound WrongKey Damaged InsufficientSpace InvalidArgument Internal";
+        for reason in reasons.split_whitespace() {
+            let report: RestoreReport = serde_json::from_value(json!({"failures": [{"reason": reason, "message": "m"}]})).unwrap();
+            let (is_transient, observed) = (report.failures[0].reason.is_transient(), observed(FROM_BACKUP));
+            let mut restore = KvRestore::clone(&observed.restore);
+            let status = restore.status.insert(compose(&observed, ended(Some(report))));
+            assert_eq!(
+                (status.conditions[0].status.as_str(), status.conditions[0].reason.as_str()),
+                ("False", reason)
+            );
+            assert_eq!(
+                status.conditions[1].type_,
+                if is_transient { "Reconciling" } else { "Stalled" },
+                "{reason}"
+            );
+            assert_eq!(restore.is_pending(), is_transient, "{reason}");
+        }
+    }
+
+    #[test]
+    fn success_without_a_report_keeps_no_partial_counts() {
+        let mut observed = observed(FROM_BACKUP);
+        let report = serde_json::from_value(json!({"total": 3, "restored": 1, "records": 7})).unwrap();
+        let running = compose(&observed, Outcome::Running(Ok(report)));
+        assert_eq!((running.restored, running.records), (Some(1), Some(7)));
+        Arc::make_mut(&mut observed.restore).status = Some(running);
+        let status = compose(&observed, ended(None));
+        assert_eq!((status.restored, status.records), (Some(3), None));
+        assert_eq!((status.conditions.len(), status.conditions[0].status.as_str()), (1, "True"));
+    }
+}

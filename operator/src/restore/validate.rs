@@ -1,0 +1,216 @@
+//! Resolves the source of a restore, and checks that the cluster can take it.
+
+use kube::ResourceExt;
+use kvfleet_api::backup::LEVEL_BACKUP;
+use kvfleet_crds::{
+    KvCluster,
+    backup::Repository,
+    cluster::Formation,
+    conditions::{ConditionStatus, ConditionType, Reason, find},
+    names::ClusterNames,
+};
+use serde_json::json;
+
+use super::observe::Observed;
+use crate::{
+    config::Config,
+    error::chain,
+    hash,
+    kvbackup::workload::{Component, Workload},
+    runtime::apply::controller_of,
+};
+
+/// A restore that can start.
+#[derive(Debug)]
+pub struct Validated<'a> {
+    pub workload: Workload<'a>,
+    /// The id of the cluster to restore into.
+    pub cluster_id: &'a str,
+    /// The id of the cluster that was backed up. `None` selects the only one in the repository.
+    pub source_id: Option<String>,
+    /// Changes with each input that a user can correct without a new KvRestore.
+    pub inputs_hash: String,
+}
+
+/// The reason why a restore cannot start.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Blocker {
+    pub reason: Reason,
+    pub message: String,
+}
+
+impl Blocker {
+    pub fn waiting(message: impl Into<String>) -> Self {
+        Blocker::new(Reason::WAITING, message)
+    }
+
+    fn new(reason: Reason, message: impl Into<String>) -> Self {
+        let message = message.into();
+        Blocker { reason, message }
+    }
+}
+
+pub fn validate<'a>(observed: &'a Observed, config: &'a Config) -> Result<Validated<'a>, Blocker> {
+    let spec = &observed.restore.spec;
+    let name = &spec.cluster_ref.name;
+    let cluster = observed
+        .cluster
+        .as_deref()
+        .filter(|cluster| cluster.metadata.deletion_timestamp.is_none());
+    let cluster = cluster.ok_or_else(|| Blocker::waiting(format!("there is no KvCluster {name} in this namespace: create it")))?;
+    let cluster_id = id_of(cluster).ok_or_else(|| Blocker::waiting(format!("the KvCluster {name} is new")))?;
+    if spec.acknowledge_data_loss.as_deref().is_some_and(|id| normalized(id) != cluster_id) {
+        return Err(Blocker::new(
+            Reason::WRONG_CLUSTER,
+            format!(
+                "acknowledgeDataLoss is not the id of the KvCluster {name}, so nothing is restored: to replace records in this cluster, \
+                 create a KvRestore with acknowledgeDataLoss: {cluster_id}"
+            ),
+        ));
+    }
+    check_serving(cluster)?;
+    let (repository, source_id) = source(observed, cluster)?;
+    let invalid = |error| Blocker::new(Reason::INVALID_SPEC, chain(&error));
+    let workload = Workload {
+        component: Component::Restore,
+        owner: controller_of(&*observed.restore).map_err(invalid)?,
+        cluster,
+        repository,
+        settings: &spec.pod,
+        certificate_secret: Some(ClusterNames::new(name).transfer_tls_secret()),
+        identity_secret: observed.identity_secret(),
+        config,
+    };
+    workload.image().map_err(invalid)?;
+    let identity = (workload.identity_secret, &observed.identity_version);
+    let inputs = json!([repository, identity, observed.placed_targets]);
+    Ok(Validated {
+        workload,
+        cluster_id,
+        source_id,
+        inputs_hash: hash::short(inputs.to_string().as_bytes()),
+    })
+}
+
+fn id_of(cluster: &KvCluster) -> Option<&str> {
+    cluster.status.as_ref()?.cluster_id.as_deref()
+}
+
+fn normalized(id: &str) -> String {
+    id.trim().to_ascii_lowercase()
+}
+
+/// Requires every shard, because any of them may hold a target tenant.
+fn check_serving(cluster: &KvCluster) -> Result<(), Blocker> {
+    let (name, status) = (cluster.name_any(), cluster.status.clone().unwrap_or_default());
+    if cluster.spec.maintenance.paused {
+        return Err(Blocker::waiting(format!("maintenance.paused of the KvCluster {name} is true")));
+    }
+    let is_available = find(&status.conditions, ConditionType::AVAILABLE).is_some_and(|own| own.status == ConditionStatus::True.as_str());
+    let formed = status
+        .shards
+        .iter()
+        .filter(|shard| shard.formation == Formation::Formed && shard.level.is_some());
+    if !is_available || formed.count() < usize::try_from(cluster.spec.shards).unwrap_or(1) {
+        return Err(Blocker::waiting(format!(
+            "not all shards of the KvCluster {name} are available: see its conditions"
+        )));
+    }
+    match status.shards.iter().find(|shard| shard.level < Some(LEVEL_BACKUP)) {
+        Some(shard) => Err(Blocker::new(
+            Reason::LEVEL_TOO_LOW,
+            format!(
+                "shard {} of the KvCluster {name} is below feature level {LEVEL_BACKUP}: upgrade its image, and clear maintenance.holdLevel",
+                shard.index
+            ),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Returns the repository, and the id of the cluster to read from it.
+fn source<'a>(observed: &'a Observed, target: &KvCluster) -> Result<(&'a Repository, Option<String>), Blocker> {
+    let from = &observed.restore.spec.from;
+    let chosen = from.cluster_id.as_deref().map(normalized);
+    if let Some(repository) = &from.repository {
+        return Ok((repository, chosen));
+    }
+    let name = from.backup_ref.as_deref().unwrap_or_default();
+    let no_backup = |message| Blocker::new(Reason::NO_BACKUP, message);
+    let Some(backup) = &observed.backup else {
+        return Err(no_backup(format!(
+            "there is no KvBackup {name} in this namespace: create it, or create a KvRestore with from.repository"
+        )));
+    };
+    // The KvBackup of an initial restore names the new cluster, which has no backups yet.
+    if chosen.is_some() || target.awaited_restore() == observed.restore.metadata.name.as_deref() {
+        return Ok((&backup.spec.repository, chosen));
+    }
+    let recorded = backup.status.as_ref().and_then(|status| status.cluster_id.as_deref());
+    match observed.backup_cluster.as_deref().and_then(id_of).or(recorded) {
+        Some(id) => Ok((&backup.spec.repository, Some(id.to_owned()))),
+        None => Err(no_backup(format!(
+            "the cluster of the KvBackup {name} is unknown: create a KvRestore with from.clusterId"
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use kvfleet_crds::cluster::InitialRestoreStatus;
+
+    use super::*;
+    use crate::restore::fixtures::{FROM_BACKUP, ID, OTHER_ID, config, observed};
+
+    fn blocker(observed: &Observed) -> Option<Reason> {
+        validate(observed, &config()).err().map(|blocker| blocker.reason)
+    }
+
+    #[test]
+    fn acknowledgement_must_be_the_id_of_the_target() {
+        let with = |id: &str| blocker(&observed(&format!("{FROM_BACKUP}, acknowledgeDataLoss: '{id}'")));
+        assert_eq!(with(OTHER_ID), Some(Reason::WRONG_CLUSTER));
+        assert_eq!((with(ID), with(&format!(" {} ", ID.to_uppercase()))), (None, None));
+    }
+
+    #[test]
+    fn restore_needs_every_shard_at_the_backup_level() {
+        for (change, expected) in [
+            ((|cluster| cluster.spec.shards = 2) as fn(&mut KvCluster), Reason::WAITING),
+            (|cluster| cluster.spec.maintenance.paused = true, Reason::WAITING),
+            (|cluster| cluster.status.as_mut().unwrap().conditions.clear(), Reason::WAITING),
+            (
+                |cluster| cluster.status.as_mut().unwrap().shards[0].level = Some(5),
+                Reason::LEVEL_TOO_LOW,
+            ),
+        ] {
+            let mut observed = observed(FROM_BACKUP);
+            change(Arc::make_mut(observed.cluster.as_mut().unwrap()));
+            assert_eq!(blocker(&observed), Some(expected));
+        }
+    }
+
+    #[test]
+    fn backup_ref_selects_its_cluster_except_in_an_initial_restore() {
+        let source_id = |observed: &Observed| validate(observed, &config()).unwrap().source_id;
+        let chosen = observed(&format!("from: {{backupRef: daily, clusterId: {OTHER_ID}}}"));
+        assert_eq!(source_id(&chosen).as_deref(), Some(OTHER_ID));
+        let mut observed = observed(FROM_BACKUP);
+        Arc::make_mut(observed.cluster.as_mut().unwrap()).spec.initial_restore = Some("undo".to_owned());
+        assert_eq!(
+            source_id(&observed).as_deref(),
+            Some(ID),
+            "the field was added to a running cluster"
+        );
+        let status = Arc::make_mut(observed.cluster.as_mut().unwrap()).status.as_mut().unwrap();
+        status.initial_restore = Some(InitialRestoreStatus {
+            name: "undo".to_owned(),
+            message: String::new(),
+        });
+        assert_eq!(source_id(&observed), None);
+        observed.backup = None;
+        assert_eq!(blocker(&observed), Some(Reason::NO_BACKUP));
+    }
+}

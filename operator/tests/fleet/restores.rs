@@ -1,0 +1,351 @@
+//! Tests KvRestore and `initialRestore`. The control plane has no Job controller, so the tests create each Job's pod and set its result.
+
+use std::{convert::Infallible, net::Ipv4Addr};
+
+use anyhow::{Context, Result, ensure};
+use http_body_util::Full;
+use hyper::{Response, body::Bytes, server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
+use k8s_openapi::jiff::Timestamp;
+use kvfleet_api::backup::{EXIT_REFUSED, STATUS_PORT};
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+
+use crate::{
+    convergence::converged,
+    fleet::{ApiRoute, Fleet},
+    objects::{CLUSTER, JOB, JsonExt, NETWORK_POLICY, ObjectKind, POD, PVC, RESTORE, SECRET, TENANT},
+    run::TestRun,
+    simulator::{
+        FOREIGN,
+        certificates::{certificate, file, trusts},
+        state::{PROD, SimState},
+    },
+};
+
+const TRANSFER_SECRET: &str = "prod-transfer-tls";
+
+fn repository() -> Value {
+    json!({ "s3": { "bucket": "backups", "credentialsSecret": "s3" } })
+}
+
+async fn create_restore(run: &TestRun<'_>, name: &str, mut spec: Value) -> Result<()> {
+    spec["clusterRef"] = json!({ "name": PROD });
+    spec["from"]["repository"] = repository();
+    run.create(RESTORE, name, spec).await
+}
+
+async fn wait_for_condition(run: &TestRun<'_>, kind: ObjectKind, name: &str, [type_, reason, fragment]: [&str; 3]) -> Result<()> {
+    run.wait_until(&|state| {
+        let object = state.get(kind, name).context("the object is missing")?;
+        let matches = |own: &Value| own["type"] == type_ && own["reason"] == reason && own.text("/message").contains(fragment);
+        ensure!(
+            object.items("/status/conditions").any(matches),
+            "{name} is not {type_} {reason}: {}",
+            object["status"]
+        );
+        Ok(())
+    })
+    .await
+}
+
+async fn wait_for_job(run: &TestRun<'_>, restore: &str, attempt: u64) -> Result<Value> {
+    let name = format!("{restore}-restore");
+    let is_attempt = |job: &Value| job.number("/metadata/annotations/kvfleet.dev~1attempt") == attempt;
+    run.wait_until(&|state| {
+        ensure!(
+            state.get(JOB, &name).is_some_and(is_attempt),
+            "no Job for {:?}",
+            state.get(RESTORE, restore)
+        );
+        Ok(())
+    })
+    .await?;
+    run.get(JOB, &name)
+}
+
+fn flag<'a>(job: &'a Value, name: &str) -> Option<&'a str> {
+    let mut arguments = job.items("/spec/template/spec/containers/0/args");
+    arguments.find_map(|argument| argument.as_str()?.strip_prefix(name)?.strip_prefix('='))
+}
+
+/// Creates the Job's pod, which serves `report` on a loopback address of its own. Returns the pod's path.
+async fn start_pod(run: &TestRun<'_>, job: &Value, report: Value) -> Result<String> {
+    let address = Ipv4Addr::from(fastrand::u32(0x7f10_0000..0x7ff0_0000));
+    let listener = TcpListener::bind((address, STATUS_PORT)).await?;
+    let body = Bytes::from(report.to_string());
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let respond = service_fn(|_| std::future::ready(Ok::<_, Infallible>(Response::new(Full::new(body.clone())))));
+            // The operator closes the connection once it has the response.
+            let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), respond).await;
+        }
+    });
+    let mut pod = job["spec"]["template"].clone();
+    (pod["apiVersion"], pod["kind"]) = (json!("v1"), json!("Pod"));
+    (pod["metadata"]["name"], pod["metadata"]["namespace"]) = (json!(job.uid()), json!(run.namespace));
+    pod["metadata"]["labels"][FOREIGN] = json!("true");
+    pod["metadata"]["ownerReferences"] =
+        json!([{ "apiVersion": JOB.version, "kind": JOB.name, "name": job.name(), "uid": job.uid(), "controller": true }]);
+    let (rest, path) = (&run.fleet.plane.rest, POD.path(&run.namespace, job.uid()));
+    rest.create(&pod).await?;
+    rest.merge(
+        &format!("{path}/status"),
+        &json!({ "status": { "phase": "Running", "podIP": address } }),
+    )
+    .await?;
+    Ok(path)
+}
+
+async fn end_job(run: &TestRun<'_>, job: &Value, pod: &str, exit_code: u8, report: Value) -> Result<()> {
+    let (rest, now) = (&run.fleet.plane.rest, format!("{:.0}", Timestamp::now()));
+    let state = json!({ "terminated": { "exitCode": exit_code, "message": report.to_string() } });
+    let container = json!({ "name": "kvbackup", "image": "i", "imageID": "", "ready": false, "restartCount": 0, "state": state });
+    let (phase, types, completed) = match exit_code {
+        0 => ("Succeeded", ["SuccessCriteriaMet", "Complete"], Some(&now)),
+        _ => ("Failed", ["FailureTarget", "Failed"], None),
+    };
+    rest.merge(
+        &format!("{pod}/status"),
+        &json!({ "status": { "phase": phase, "containerStatuses": [container] } }),
+    )
+    .await?;
+    let conditions = types.map(|type_| json!({ "type": type_, "status": "True", "lastTransitionTime": now }));
+    let status = json!({ "status": { "startTime": now, "completionTime": completed, "conditions": conditions } });
+    rest.merge(&format!("{}/status", JOB.path(&run.namespace, job.name())), &status)
+        .await?;
+    Ok(())
+}
+
+async fn fail_job(run: &TestRun<'_>, job: &Value, exit_code: u8, reason: &str) -> Result<()> {
+    let report = json!({ "finished": true, "failures": [{ "tenant": "acme", "reason": reason, "message": "the cause" }] });
+    end_job(run, job, &start_pod(run, job, json!({})).await?, exit_code, report).await
+}
+
+/// Deletes the Job with its pod. By default the API server would orphan the pod.
+async fn delete_job(run: &TestRun<'_>, job: &Value) -> Result<()> {
+    let options = json!({ "propagationPolicy": "Background" });
+    run.fleet
+        .plane
+        .rest
+        .call("DELETE", &JOB.path(&run.namespace, job.name()), &options)
+        .await?;
+    run.wait_for("the Job is deleted", &|state| state.current(JOB, job).is_none()).await
+}
+
+/// Stores a released tenant on a shard, as the commit of a missing tenant does.
+fn commit_tenant(run: &TestRun<'_>, shard: u64, name: &str) {
+    let config = json!({
+        "uid": "lost", "owner": format!("{}/{name}", run.namespace), "generation": 9, "clusterGeneration": 9, "credentialGeneration": 1,
+        "limits": kvfleet_api::tenant::TenantLimits::default(),
+    });
+    let tenant = json!({
+        "name": name, "id": 77, "state": "Released", "revision": 1, "config": config, "credentialIssuedAt": 0, "usage": { "storage": 9, "keys": 1 },
+    });
+    run.state
+        .send_modify(|state| _ = state.groups.get_mut(&shard).unwrap().tenants.insert(name.to_owned(), tenant));
+}
+
+/// Erases the KvCluster's status while the operator is down, and waits until it is rebuilt.
+async fn erase_status(run: &TestRun<'_>) -> Result<()> {
+    run.fleet.operator.kill();
+    let path = format!("{}/status", CLUSTER.path(&run.namespace, PROD));
+    run.fleet.plane.rest.merge(&path, &json!({ "status": null })).await?;
+    run.wait_for("status is erased", &|state| !state.cluster().is_ready()).await?;
+    run.fleet.operator.start();
+    run.wait_for("status is rebuilt", &|state| state.cluster().is_ready()).await
+}
+
+fn is_waiting(state: &SimState) -> bool {
+    !state.cluster().at("/status/initialRestore").is_null()
+}
+
+#[tokio::test]
+async fn new_cluster_waits_for_its_initial_restore_once() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::new(&fleet, 0).await?;
+    run.create(
+        CLUSTER,
+        PROD,
+        json!({ "storage": { "size": "1Gi" }, "shards": 2, "replicas": 1, "initialRestore": "first" }),
+    )
+    .await?;
+    run.create_tenant("acme", "Delete").await?;
+    wait_for_condition(&run, TENANT, "acme", ["Accepted", "Restoring", "KvRestore first"]).await?;
+    run.wait_for("the cluster is ready", &|state| state.cluster().is_ready()).await?;
+    erase_status(&run).await?;
+    ensure!(is_waiting(&run.state.borrow()), "the wait was lost with the status");
+    ensure!(
+        run.get(SECRET, TRANSFER_SECRET).is_err(),
+        "a certificate was issued without a restore"
+    );
+
+    create_restore(&run, "first", json!({})).await?;
+    let job = wait_for_job(&run, "first", 0).await?;
+    ensure!(flag(&job, "--shards") == Some("2") && flag(&job, "--overwrite").is_none(), "{job}");
+    let pod = start_pod(&run, &job, json!({ "total": 2, "restored": 1, "records": 5 })).await?;
+    commit_tenant(&run, 1, "acme");
+    commit_tenant(&run, 0, "unclaimed");
+    run.wait_for("status shows the progress", &|state| {
+        state.get(RESTORE, "first").is_some_and(|restore| restore["status"]["records"] == 5)
+    })
+    .await?;
+    run.fixed_point(|state| state.get(SECRET, TRANSFER_SECRET).map(drop).context("there is no certificate"))
+        .await?;
+    ensure!(
+        run.state.borrow().stored_tenant("acme")["state"] == "Released",
+        "the tenant was adopted early"
+    );
+    check_access_of(&run, &job)?;
+
+    let report = json!({ "finished": true, "total": 2, "restored": 2, "records": 9, "expired": 1, "oldestPointMs": 1_800_000_000_500_u64 });
+    end_job(&run, &job, &pod, 0, report).await?;
+    run.wait_until(&converged).await?;
+    let status = run.get(RESTORE, "first")?["status"].clone();
+    ensure!(
+        status["records"] == 9 && status["oldestPoint"] == "2027-01-15T08:00:00Z",
+        "{status}"
+    );
+    ensure!(run.get(TENANT, "acme")?["status"]["shard"] == 1 && run.state.borrow().stored_tenant("acme")["id"] == 77);
+    run.wait_for_event("Completed", "records: 9").await?;
+    run.wait_for("the certificate and the marks are removed", &|state| {
+        let is_marked = |claim: &Value| !claim.at("/metadata/annotations/kvfleet.dev~1initial-restore").is_null();
+        state.get(SECRET, TRANSFER_SECRET).is_none() && !state.all(PVC).any(is_marked)
+    })
+    .await?;
+
+    let completed = run.get(RESTORE, "first")?;
+    delete_job(&run, &job).await?;
+    run.fixed_point(converged).await?;
+    ensure!(
+        run.get(JOB, job.name()).is_err() && run.get(RESTORE, "first")? == completed,
+        "a completed restore changed"
+    );
+    run.delete(RESTORE, "first").await?;
+    erase_status(&run).await?;
+    run.create_tenant("later", "Retain").await?;
+    run.wait_until(&converged).await?;
+    let state = run.state.borrow();
+    ensure!(!is_waiting(&state) && state.stored_tenant("unclaimed")["state"] == "Released");
+    ensure!(state.starts == 2, "a member was restarted");
+    Ok(())
+}
+
+/// Checks that the members accept the certificate of the Job's pod, and that their NetworkPolicy admits it to the admin port only.
+fn check_access_of(run: &TestRun<'_>, job: &Value) -> Result<()> {
+    let (own, members) = (run.get(SECRET, TRANSFER_SECRET)?, run.get(SECRET, "prod-peer-tls")?);
+    let identity = certificate(&own["data"]).and_then(|own| own.identity).unwrap_or_default();
+    ensure!(identity.ends_with("/transfer") && trusts(&members["data"], &own["data"]) && trusts(&own["data"], &members["data"]));
+    let selects_pod = |peer: &Value| {
+        let labels = peer.at("/podSelector/matchLabels").as_object();
+        labels.is_some_and(|labels| {
+            labels
+                .iter()
+                .all(|(key, value)| job["spec"]["template"]["metadata"]["labels"][key] == *value)
+        })
+    };
+    let policy = run.get(NETWORK_POLICY, PROD)?;
+    let rules = policy.items("/spec/ingress").filter(|rule| rule.items("/from").any(selects_pod));
+    let ports: Vec<u64> = rules
+        .flat_map(|rule| rule.items("/ports"))
+        .map(|port| port.number("/port"))
+        .collect();
+    ensure!(ports == [9443], "{ports:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn restores_run_one_at_a_time_and_recover_from_failures() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    let id = run.state.borrow().cluster().text("/status/clusterId").to_owned();
+    run.edit_cluster(json!({ "initialRestore": "a" })).await?;
+    create_restore(
+        &run,
+        "wrong",
+        json!({ "acknowledgeDataLoss": "7b0c0000-0000-4000-8000-000000000001" }),
+    )
+    .await?;
+    wait_for_condition(&run, RESTORE, "wrong", ["Stalled", "WrongCluster", &id]).await?;
+
+    let spec =
+        json!({ "from": { "identitySecret": "key" }, "acknowledgeDataLoss": id, "tenants": [{ "name": "acme" }, { "name": "gone" }] });
+    create_restore(&run, "a", spec).await?;
+    let first = wait_for_job(&run, "a", 0).await?;
+    ensure!(flag(&first, "--overwrite") == Some(&id), "{first}");
+    create_restore(&run, "b", json!({ "tenants": [{ "name": "acme" }] })).await?;
+    wait_for_condition(&run, RESTORE, "b", ["Reconciling", "Waiting", "KvRestore a"]).await?;
+    run.create_tenant("gone", "Retain").await?;
+    run.create_tenant("unrelated", "Retain").await?;
+    wait_for_condition(&run, TENANT, "gone", ["Accepted", "Restoring", "KvRestore a"]).await?;
+    wait_for_condition(&run, TENANT, "unrelated", ["Ready", "Ready", ""]).await?;
+    ensure!(run.get(TENANT, "acme")?.is_ready() && !is_waiting(&run.state.borrow()));
+
+    fail_job(&run, &first, 1, "AccessDenied").await?;
+    run.wait_for_event("AccessDenied", "tenant acme: the cause").await?;
+    let second = wait_for_job(&run, "a", 1).await?;
+    ensure!(flag(&second, "--transfer") == flag(&first, "--transfer") && run.get(JOB, "b-restore").is_err());
+
+    // A refusal ends the wait of the next restore and of the Tenant.
+    fail_job(&run, &second, EXIT_REFUSED, "WrongKey").await?;
+    wait_for_condition(&run, RESTORE, "a", ["Stalled", "WrongKey", "identitySecret"]).await?;
+    let other = wait_for_job(&run, "b", 0).await?;
+    run.wait_until(&converged).await?;
+
+    let key = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "key", "namespace": run.namespace } });
+    fleet.plane.rest.create(&key).await?;
+    wait_for_condition(&run, RESTORE, "a", ["Reconciling", "Waiting", "the Job b-restore"]).await?;
+    fail_job(&run, &other, EXIT_REFUSED, "TenantNotEmpty").await?;
+    wait_for_condition(&run, RESTORE, "b", ["Stalled", "TenantNotEmpty", "acknowledgeDataLoss"]).await?;
+    delete_job(&run, &other).await?;
+    let third = wait_for_job(&run, "a", 2).await?;
+    let pod = start_pod(&run, &third, json!({})).await?;
+    end_job(&run, &third, &pod, 0, json!({ "finished": true, "total": 2, "restored": 2 })).await?;
+    wait_for_condition(&run, RESTORE, "a", ["Ready", "Completed", "tenants: 2"]).await?;
+    run.fixed_point(converged).await?;
+    let state = run.state.borrow();
+    ensure!(state.all(JOB).count() == 1, "a refused restore has a Job");
+    ensure!(state.starts == 3, "a member was restarted");
+    Ok(())
+}
+
+#[tokio::test]
+async fn ca_rotation_waits_for_the_backup_agent_while_there_is_one() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    let (metadata, spec) = (
+        json!({ "name": "daily", "namespace": run.namespace }),
+        json!({ "clusterRef": { "name": PROD }, "repository": repository(), "suspend": true }),
+    );
+    let backup = json!({ "apiVersion": CLUSTER.version, "kind": "KvBackup", "metadata": metadata, "spec": spec });
+    fleet.plane.rest.create(&backup).await?;
+    run.wait_for("the certificate is issued", &|state| state.get(SECRET, "prod-backup-tls").is_some())
+        .await?;
+    let loaded = run.get(SECRET, "prod-backup-tls")?["data"].clone();
+    ensure!(
+        certificate(&loaded)
+            .and_then(|own| own.identity)
+            .is_some_and(|identity| identity.ends_with("/backup"))
+    );
+
+    run.delete(SECRET, "prod-ca").await?;
+    run.wait_for("the rotation waits for the agent", &|state| {
+        let step = state.cluster().text("/status/trust/rotation");
+        step.starts_with("step 1 of 3") && step.contains("the pods of backups and restores")
+    })
+    .await?;
+    let (written, members) = (run.get(SECRET, "prod-backup-tls")?, run.get(SECRET, "prod-peer-tls")?);
+    ensure!(file(&written["data"], "ca.crt") == file(&members["data"], "ca.crt") && written["data"] != loaded);
+    ensure!(
+        trusts(&loaded, &members["data"]) && trusts(&members["data"], &loaded),
+        "the agent is cut off"
+    );
+
+    let path = format!("/apis/{}/namespaces/{}/kvbackups/daily", CLUSTER.version, run.namespace);
+    fleet.plane.rest.call("DELETE", &path, &Value::Null).await?;
+    run.wait_for("the certificate is deleted", &|state| {
+        state.get(SECRET, "prod-backup-tls").is_none()
+    })
+    .await?;
+    run.wait_until(&converged).await
+}

@@ -8,6 +8,7 @@ mod manifests;
 mod prune;
 mod report;
 mod restore;
+mod run;
 mod signal;
 mod source;
 mod terminal;
@@ -35,6 +36,8 @@ struct Arguments {
 
 #[derive(clap::Subcommand)]
 enum Command {
+    /// Back up a cluster, continuously or once
+    Run(run::Arguments),
     /// Show the tenants and recovery points of a repository
     List(list::Arguments),
     /// Delete the objects that the retention no longer needs
@@ -53,6 +56,7 @@ enum Command {
 
 async fn dispatch(command: Command) -> Result<()> {
     match command {
+        Command::Run(arguments) => run::run(arguments).await,
         Command::List(arguments) => list::run(arguments).await,
         Command::Prune(arguments) => prune::run(arguments).await,
         Command::Restore(arguments) => restore::run(arguments).await,

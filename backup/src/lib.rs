@@ -6,9 +6,11 @@
 //! - [`members`] sends requests to the cluster.
 //! - [`merge`] computes a tenant's state from a chain, and [`recovery`] finds the tenants of a time.
 //! - [`restore`] and [`drill`] load that state with a [`transfer`], and report their [`progress`]. [`export`] and [`manifests`] print it.
+//! - [`agent`] copies the cluster continuously.
 //! - [`cli`] is the command line.
 #![allow(missing_docs)]
 
+pub mod agent;
 pub mod catalog;
 pub mod cli;
 pub mod clock;

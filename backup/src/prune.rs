@@ -9,14 +9,14 @@ mod plan;
 #[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt, TryStreamExt, future, stream};
 
 use self::plan::{Plan, Protected};
 use crate::{
     catalog::{self, MAX_POINT_AGE_MS, TimelineIndex},
-    error::Result,
+    error::{Error, Reason, Result},
     repository::{
         Repository,
         names::{FullFile, Object},
@@ -45,21 +45,32 @@ pub struct Pruned {
     pub earliest_point_ms: Option<u64>,
 }
 
+/// Runs on a blocking thread, because planning takes seconds for many tenants, and the agent's increments must not wait for it.
+async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
+    let result = tokio::task::spawn_blocking(work).await;
+    result.map_err(|error| Error::new(Reason::Internal, format!("cannot plan the pruning: {error}")))
+}
+
 /// Holds only one timeline in memory at a time.
 pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions) -> Result<Pruned> {
     let timelines = catalog::timelines(repository, cluster).await?;
     let mut protected = Protected::default();
     for timeline in &timelines {
-        protected.add(&TimelineIndex::load(repository, timeline).await?);
-        tokio::task::yield_now().await;
+        let index = TimelineIndex::load(repository, timeline).await?;
+        protected = compute(move || {
+            protected.add(&index);
+            protected
+        })
+        .await?;
     }
+    let protected = Arc::new(protected);
     let retention_ms = u64::try_from(options.retention.as_millis()).unwrap_or(u64::MAX);
     let cutoff_ms = options.now_ms.saturating_sub(retention_ms).saturating_sub(MAX_POINT_AGE_MS);
     let mut pruned = Pruned::default();
     for timeline in &timelines {
         let index = TimelineIndex::load(repository, timeline).await?;
-        let plan = Plan::new(&index, &protected, cutoff_ms, options.now_ms);
-        drop(index);
+        let protected = Arc::clone(&protected);
+        let plan = compute(move || Plan::new(&index, &protected, cutoff_ms, options.now_ms)).await?;
         pruned.retired += plan.retire.len() as u64;
         pruned.earliest_point_ms = pruned.earliest_point_ms.into_iter().chain(plan.earliest_point_ms).min();
         if !options.dry_run {

@@ -14,7 +14,7 @@ use crate::{
     error::{Error, Result, describe},
 };
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Shorter than the time after which a member closes an idle connection.
 const POOL_TIMEOUT: Duration = Duration::from_secs(8);
 

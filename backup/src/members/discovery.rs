@@ -16,7 +16,7 @@ use tokio::{net::lookup_host, time::timeout};
 use super::{
     certificates::Certificates,
     options::{Endpoint, MemberOptions},
-    request::AdminPort,
+    request::{AdminPort, IDLE_TIMEOUT},
 };
 use crate::error::{Error, Reason, Result};
 
@@ -125,7 +125,7 @@ impl Members {
         self.reload_certificates(&mut discovery).await;
         let unresolved = self.resolve(&mut discovery).await;
         let addresses: BTreeSet<SocketAddr> = discovery.addresses.values().flatten().copied().collect();
-        let ports: Vec<AdminPort> = addresses.iter().map(|address| self.port(*address)).collect();
+        let ports: Vec<AdminPort> = addresses.iter().map(|address| self.port(*address, IDLE_TIMEOUT)).collect();
         let reports = stream::iter(ports).map(|port| async move { (port.address, port.report().await) });
         let reports: Vec<_> = reports.buffered(CONCURRENT_REPORTS).collect().await;
 
@@ -193,9 +193,13 @@ impl Members {
         unresolved
     }
 
-    pub(super) fn port(&self, address: SocketAddr) -> AdminPort {
+    pub(super) fn port(&self, address: SocketAddr, idle_timeout: Duration) -> AdminPort {
         let certificates = Arc::clone(&self.state().certificates);
-        AdminPort { address, certificates }
+        AdminPort {
+            address,
+            certificates,
+            idle_timeout,
+        }
     }
 
     pub(super) fn record_failure(&self, address: SocketAddr) {

@@ -10,16 +10,16 @@ use kvfleet_api::{
 };
 use reqwest::{RequestBuilder, Response, header::CONTENT_TYPE};
 use serde::de::DeserializeOwned;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    certificates::Certificates,
+    certificates::{CONNECT_TIMEOUT, Certificates},
     error::{RequestError, RequestResult},
 };
 use crate::error::describe;
 
-/// A member holds a view for up to 60 s, and may compute a fingerprint for all of that time.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(70);
+/// A member ends a copy after 60 s.
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(70);
 /// An idle request probes its member at this interval, so that a member that hangs or is cut off does not cost the whole idle timeout.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,6 +31,7 @@ const MAX_JSON_BYTES: usize = 32 << 20;
 pub(super) struct AdminPort {
     pub(super) address: SocketAddr,
     pub(super) certificates: Arc<Certificates>,
+    pub(super) idle_timeout: Duration,
 }
 
 impl AdminPort {
@@ -95,17 +96,16 @@ impl AdminPort {
         let probes = async {
             loop {
                 sleep(PROBE_INTERVAL).await;
-                // A member that drains refuses new connections, but completes its requests.
-                if timeout(PROBE_TIMEOUT / 2, Box::pin(self.report())).await.is_err()
-                    && timeout(PROBE_TIMEOUT / 2, Box::pin(self.report())).await.is_err()
-                {
-                    return self.silent(PROBE_TIMEOUT);
+                // Only a timeout counts, because a member that drains refuses new connections but completes its requests.
+                let started = Instant::now();
+                if Box::pin(self.report()).await.is_err() && started.elapsed() >= CONNECT_TIMEOUT {
+                    return self.silent(PROBE_INTERVAL + CONNECT_TIMEOUT);
                 }
             }
         };
         tokio::select! {
             biased;
-            result = timeout(IDLE_TIMEOUT, step) => result.map_err(|_| self.silent(IDLE_TIMEOUT))?,
+            result = timeout(self.idle_timeout, step) => result.map_err(|_| self.silent(self.idle_timeout))?,
             error = probes => Err(error),
         }
     }

@@ -21,7 +21,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{
     discovery::{Member, Members},
     error::{RequestError, RequestResult},
-    request::AdminPort,
+    request::{AdminPort, IDLE_TIMEOUT},
     stream::CopyStream,
 };
 use crate::error::{Error, Reason, Result};
@@ -31,6 +31,8 @@ const FIRST_RETRY_DELAY: Duration = Duration::from_millis(100);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
 /// A member is tried last for this long after it failed a request.
 const FAILURE_PENALTY: Duration = Duration::from_secs(60);
+/// A member sends nothing while it computes a fingerprint, which it gives up after 10 minutes.
+const FINGERPRINT_IDLE_TIMEOUT: Duration = Duration::from_secs(610);
 const JSON: &str = "application/json";
 const NDJSON: &str = "application/x-ndjson";
 
@@ -40,6 +42,7 @@ pub struct Shard {
     members: Members,
     number: u32,
     retry_timeout: Duration,
+    idle_timeout: Duration,
     /// Restricts requests to one member.
     only: Option<SocketAddr>,
 }
@@ -50,6 +53,7 @@ impl Members {
             members: self.clone(),
             number,
             retry_timeout: DEFAULT_RETRY_TIMEOUT,
+            idle_timeout: IDLE_TIMEOUT,
             only: None,
         }
     }
@@ -142,11 +146,14 @@ impl Shard {
 
     /// Starts to read an increment. A failure after its `begin` line is not retried.
     pub async fn increment(&self, request: &IncrementRequest) -> RequestResult<CopyStream> {
-        self.stream(path::COPY_INCREMENT, encode(request)?).await
+        let slow = (!request.fingerprints.is_empty()).then(|| self.for_fingerprints());
+        slow.as_ref().unwrap_or(self).stream(path::COPY_INCREMENT, encode(request)?).await
     }
 
     pub async fn fingerprint(&self, request: &FingerprintRequest) -> RequestResult<Fingerprint> {
-        self.json(Role::Follower, path::COPY_FINGERPRINT, JSON, encode(request)?).await
+        self.for_fingerprints()
+            .json(Role::Follower, path::COPY_FINGERPRINT, JSON, encode(request)?)
+            .await
     }
 
     pub async fn transfers(&self, selector: &TransferSelector) -> RequestResult<Vec<Transfer>> {
@@ -169,6 +176,13 @@ impl Shard {
 
     pub async fn drop_transfers(&self, selector: &TransferSelector) -> RequestResult<Vec<Transfer>> {
         self.json(Role::Primary, path::TRANSFERS_DROP, JSON, encode(selector)?).await
+    }
+
+    fn for_fingerprints(&self) -> Self {
+        Shard {
+            idle_timeout: FINGERPRINT_IDLE_TIMEOUT,
+            ..self.clone()
+        }
     }
 
     async fn json<T: DeserializeOwned>(&self, preferred: Role, path: &str, content_type: &str, body: Bytes) -> RequestResult<T> {
@@ -197,7 +211,7 @@ impl Shard {
             for member in self.candidates(preferred) {
                 let result = match member.report.supported_levels.highest < LEVEL_BACKUP {
                     true => Err(RequestError::level_too_low(member.address)),
-                    false => attempt(self.members.port(member.address)).await,
+                    false => attempt(self.members.port(member.address, self.idle_timeout)).await,
                 };
                 match result {
                     Err(failed) if failed.is_retryable() => errors.push(failed),
@@ -231,7 +245,8 @@ impl Shard {
         members
     }
 
-    fn no_member(&self) -> RequestError {
+    /// Returns the error for a shard of which no member responds.
+    pub fn no_member(&self) -> RequestError {
         let cause = self.members.topology().error.clone();
         let cause = cause.map_or_else(|| "check --member and --shards".to_owned(), |cause| cause.message);
         RequestError::unavailable(format!("no member of shard {} was found: {cause}", self.number))

@@ -1,0 +1,90 @@
+//! The state that all tasks of an agent share.
+
+use std::{
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use tokio::sync::watch;
+
+use super::{limits::Limits, status::Board, ticks::Tick};
+use crate::{
+    members::Members,
+    repository::{RepositoryOptions, keys::Recipients},
+};
+
+/// A single run does not wait a whole interval for the next step.
+const SINGLE_RUN_INTERVAL: Duration = Duration::from_millis(500);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
+
+pub struct AgentOptions {
+    pub repository: RepositoryOptions,
+    pub recipients: Recipients,
+    /// Must satisfy [`is_writer`](crate::repository::names::is_writer).
+    pub writer: String,
+    pub interval: Duration,
+    pub full_every: Duration,
+    pub retention: Duration,
+    /// Limits the uncompressed bytes of all full copies.
+    pub bytes_per_second: u64,
+    /// Stops when every tenant has a new recovery point with a fingerprint, and does not prune.
+    pub once: bool,
+}
+
+pub(super) struct Context {
+    pub(super) options: AgentOptions,
+    pub(super) members: Members,
+    pub(super) limits: Limits,
+    started: Tick,
+    /// Must not be locked while the progress of a shard is.
+    board: Mutex<Board>,
+    is_stopping: watch::Sender<bool>,
+}
+
+impl Context {
+    pub(super) fn new(options: AgentOptions, members: Members) -> Self {
+        Context {
+            limits: Limits::new(options.bytes_per_second),
+            options,
+            members,
+            started: Tick::now(),
+            board: Mutex::default(),
+            is_stopping: watch::Sender::new(false),
+        }
+    }
+
+    pub(super) fn board(&self) -> MutexGuard<'_, Board> {
+        self.board.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn interval(&self) -> Duration {
+        match self.options.once {
+            true => SINGLE_RUN_INTERVAL,
+            false => self.options.interval,
+        }
+    }
+
+    pub(super) fn retry_delay(&self) -> Duration {
+        self.interval().min(MAX_RETRY_DELAY)
+    }
+
+    /// A tenant needs a new full copy if its last one precedes the result. A single run never repeats its own copies.
+    pub(super) fn full_due_before(&self) -> Tick {
+        let due = Tick::ago(self.options.full_every);
+        if self.options.once { due.min(self.started) } else { due }
+    }
+
+    pub(super) fn stop(&self) {
+        self.is_stopping.send_replace(true);
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        *self.is_stopping.borrow()
+    }
+
+    /// Completes once [`Self::stop`] has been called.
+    pub(super) async fn stopping(&self) {
+        // The sender is `self`, so it cannot have been dropped.
+        let _ = self.is_stopping.subscribe().wait_for(|is_stopping| *is_stopping).await;
+    }
+}

@@ -1,0 +1,107 @@
+//! Stores the increments of a whole shard, without a gap. One that has no changes is stored only when a recovery point is needed.
+
+use std::{sync::Arc, time::Duration};
+
+use kvfleet_api::backup::{Begin, IncrementRequest, OmissionReason, Position};
+
+use super::{session::Session, tenants, ticks::Tick};
+use crate::{error::Result, members::CopyStream};
+
+/// An idle shard gets a recovery point at about this interval.
+const IDLE_POINT_INTERVAL: Duration = Duration::from_secs(60);
+/// If a member lacks the history of more tenants, one increment from another member is cheaper than theirs.
+const MAX_WITHOUT_HISTORY: usize = 8;
+
+/// The last stored increment, if it is a recovery point.
+#[derive(Clone, Copy)]
+struct StoredPoint {
+    view: Position,
+    index: u64,
+    requested: Tick,
+}
+
+/// Returns after the last increment, when the agent stops.
+pub(super) async fn run(session: Arc<Session>) {
+    let (context, mut last) = (&session.context, None);
+    loop {
+        let (requested, is_last) = (Tick::now(), context.is_stopping());
+        let result = copy(&session, &mut last, requested).await;
+        {
+            let mut progress = session.progress();
+            let task = format_args!("the backup of shard {}", session.timeline.shard);
+            progress.increment_problem.record(task, &result);
+            progress.is_healthy = result.is_ok();
+        }
+        let period = match result {
+            Ok(begin) if !begin.is_point() && begin.to > begin.from => continue,
+            Ok(_) => context.interval(),
+            Err(_) => context.retry_delay(),
+        };
+        if is_last {
+            return;
+        }
+        let _ = tokio::time::timeout(period.saturating_sub(requested.elapsed()), context.stopping()).await;
+    }
+}
+
+async fn copy(session: &Session, last: &mut Option<StoredPoint>, requested: Tick) -> Result<Begin> {
+    let mut stream = request(session).await?;
+    let begin = stream.begin().clone();
+    tenants::reconcile(session, &begin).await?;
+    let is_recent = |last: StoredPoint| last.requested.elapsed() + session.context.interval() / 2 < IDLE_POINT_INTERVAL;
+    if last.is_some_and(|last| (last.view, last.index) == (begin.view, begin.index) && is_recent(last)) {
+        session.verify_history(&begin).await?;
+        // One lock covers both, so that a full copy which completes in between is not taken to have a point.
+        let is_confirmed = {
+            let mut progress = session.progress();
+            let is_needed = progress.awaits_point();
+            if !is_needed {
+                progress.confirm(&begin, requested);
+            }
+            !is_needed
+        };
+        if is_confirmed {
+            // Reading to the end keeps the connection open.
+            while stream.next().await?.is_some() {}
+            return Ok(begin);
+        }
+    }
+    // After a failure nothing is confirmed until the repository works again.
+    *last = None;
+    let slots = &session.context.limits.large_increments;
+    session.store(&mut stream, None, Some(slots)).await?;
+    session.progress().record_increment(&begin, requested);
+    session.record_point(&begin);
+    let (view, index) = (begin.view, begin.index);
+    *last = begin.is_point().then_some(StoredPoint { view, index, requested });
+    Ok(begin)
+}
+
+async fn request(session: &Session) -> Result<CopyStream> {
+    let request = IncrementRequest {
+        from: session.progress().position,
+        ..IncrementRequest::default()
+    };
+    let mut best = session.request(&session.shard, &request).await?;
+    let first = best.member();
+    for member in session.shard.members() {
+        let missing = count_without_history(session, best.begin());
+        if missing > MAX_WITHOUT_HISTORY
+            && member.responded
+            && member.address != first
+            && let Ok(other) = session.request(&session.shard.only(member.address), &request).await
+            && count_without_history(session, other.begin()) < missing
+        {
+            session.shard.avoid(best.member());
+            best = other;
+        }
+    }
+    Ok(best)
+}
+
+fn count_without_history(session: &Session, begin: &Begin) -> usize {
+    let progress = session.progress();
+    let omitted = begin.omitted.iter().filter(|omitted| omitted.reason == OmissionReason::History);
+    let tenants = omitted.filter_map(|omitted| progress.tenants.get(&omitted.id));
+    tenants.filter(|tenant| tenant.chain.is_some()).count()
+}

@@ -1,0 +1,127 @@
+//! Computes the agent's status from the progress of its shards.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use kvfleet_api::backup::{AgentStatus, ChainRestart, MAX_LISTED};
+
+use super::{
+    problem::Problem,
+    progress::{SharedProgress, TenantProgress},
+    ticks::Tick,
+};
+use crate::{clock, error::Error, repository::Repository};
+
+#[derive(Default)]
+pub(super) struct Board {
+    pub(super) repository: Option<Repository>,
+    pub(super) shards: BTreeMap<u32, ShardEntry>,
+    /// Whether a discovery has found all shards.
+    pub(super) has_all_shards: bool,
+    pub(super) repository_problem: Problem,
+    pub(super) discovery_problem: Problem,
+    pub(super) prune_problem: Problem,
+    pub(super) earliest_point_ms: Option<u64>,
+    last_full_ms: Option<u64>,
+    restarts: VecDeque<ChainRestart>,
+}
+
+#[derive(Default)]
+pub(super) struct ShardEntry {
+    /// `None` until a timeline is open.
+    pub(super) progress: Option<SharedProgress>,
+    pub(super) timeline_problem: Problem,
+}
+
+impl Board {
+    pub(super) fn record_point(&mut self, time_ms: u64) {
+        self.earliest_point_ms = Some(self.earliest_point_ms.map_or(time_ms, |earliest| earliest.min(time_ms)));
+    }
+
+    pub(super) fn record_full(&mut self, time_ms: u64) {
+        self.last_full_ms = self.last_full_ms.max(Some(time_ms));
+    }
+
+    pub(super) fn record_restart(&mut self, message: String) {
+        tracing::warn!("{message}");
+        let at_ms = clock::now_ms().max(self.restarts.back().map_or(0, |last| last.at_ms + 1));
+        if self.restarts.len() == MAX_LISTED {
+            self.restarts.pop_front();
+        }
+        self.restarts.push_back(ChainRestart { at_ms, message });
+    }
+
+    /// Whether a shard other than `shard` has a tenant with this name.
+    pub(super) fn exists_elsewhere(&self, name: &str, shard: u32) -> bool {
+        let others = self.shards.iter().filter(|(number, _)| **number != shard);
+        let mut others = others.filter_map(|(_, entry)| entry.progress.as_ref());
+        others.any(|progress| progress.lock().tenants.values().any(|tenant| tenant.key.name == name))
+    }
+
+    pub(super) fn status(&self) -> AgentStatus {
+        let problem = self.find_problem(|_| true);
+        let mut status = AgentStatus {
+            problem: problem.map(|(tenant, error)| error.into_failure(tenant.as_deref())),
+            earliest_point_ms: self.earliest_point_ms,
+            last_full_ms: self.last_full_ms,
+            bytes_written: self.repository.as_ref().map_or(0, Repository::bytes_written),
+            restarts: self.restarts.iter().cloned().collect(),
+            ..AgentStatus::default()
+        };
+        let (mut is_known, mut oldest) = (self.has_all_shards, Tick::now());
+        for entry in self.shards.values() {
+            let progress = entry.progress.as_ref().map(SharedProgress::lock);
+            let Some(progress) = progress.filter(|progress| progress.listed.is_some()) else {
+                is_known = false;
+                continue;
+            };
+            // A tenant that is not known yet is as far behind as its shard.
+            let slowest = progress.tenants.values().min_by_key(|tenant| tenant.lag_start());
+            let start = slowest.map_or(progress.confirmed, |tenant| tenant.lag_start().min(progress.confirmed));
+            if start <= oldest {
+                (oldest, status.slowest_tenant) = (start, slowest.map(|tenant| tenant.key.name.clone()));
+            }
+            status.tenants += progress.tenants.len() as u64;
+            status.tenants_without_point += progress.tenants.values().filter(|tenant| tenant.point.is_none()).count() as u64;
+        }
+        status.lag_ms = is_known.then(|| u64::try_from(oldest.elapsed().as_millis()).unwrap_or(u64::MAX));
+        status.slowest_tenant.take_if(|_| !is_known);
+        status
+    }
+
+    /// Whether every tenant has a full copy that is not due, and a recovery point with a fingerprint from this process.
+    pub(super) fn is_complete(&self, full_due_before: Tick) -> bool {
+        let is_complete = |tenant: &TenantProgress| {
+            tenant.last_full() >= Some(full_due_before) && tenant.chain.as_ref().is_some_and(|chain| chain.fingerprinted.is_some())
+        };
+        self.has_all_shards
+            && self.shards.values().all(|entry| {
+                let progress = entry.progress.as_ref().map(SharedProgress::lock);
+                progress.is_some_and(|progress| progress.has_stored_point && progress.tenants.values().all(is_complete))
+            })
+    }
+
+    pub(super) fn persistent_problem(&self) -> Option<Error> {
+        let (tenant, error) = self.find_problem(Problem::is_persistent)?;
+        let subject = tenant.map(|tenant| format!("tenant {tenant}: ")).unwrap_or_default();
+        Some(Error::new(error.reason, format!("{subject}{error}")))
+    }
+
+    /// Returns the matching problem that stops the most, with its tenant.
+    fn find_problem(&self, filter: impl Fn(&Problem) -> bool) -> Option<(Option<String>, Error)> {
+        let error = |problem: &Problem| problem.error().filter(|_| filter(problem)).cloned();
+        let general = |problem: &Problem| Some((None, error(problem)?));
+        let of_tenant = |tenant: &TenantProgress| {
+            let increments = error(&tenant.increment_problem).filter(|_| tenant.needs_own_increments());
+            let error = increments.or_else(|| error(&tenant.full_problem))?;
+            Some((Some(tenant.key.name.clone()), error))
+        };
+        let shards = || self.shards.values().filter_map(|entry| entry.progress.as_ref());
+        general(&self.repository_problem)
+            .or_else(|| general(&self.discovery_problem))
+            .or_else(|| self.shards.values().find_map(|entry| general(&entry.timeline_problem)))
+            .or_else(|| shards().find_map(|shard| general(&shard.lock().increment_problem)))
+            .or_else(|| shards().find_map(|shard| shard.lock().tenants.values().find_map(of_tenant)))
+            .or_else(|| shards().find_map(|shard| general(&shard.lock().fingerprint_problem)))
+            .or_else(|| general(&self.prune_problem))
+    }
+}

@@ -1,0 +1,185 @@
+//! Opens the repository, finds the shards, and keeps a session running for each.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use tokio::{
+    task::{AbortHandle, JoinSet},
+    time::sleep,
+};
+
+use super::{context::Context, fingerprints, increments, jobs, resume, session::Session, ticks::Tick};
+use crate::{
+    clock,
+    error::{Error, Reason, Result},
+    members::Topology,
+    prune::{PruneOptions, prune},
+    repository::{Access, Repository},
+};
+
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(5);
+const INCOMPLETE_DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
+const FIRST_PRUNE_DELAY: Duration = Duration::from_secs(15);
+const PRUNE_INTERVAL: Duration = Duration::from_secs(3_600);
+const PRUNE_RETRY_DELAY: Duration = Duration::from_secs(300);
+
+/// Returns when every shard has tried its last increment.
+pub(super) async fn run(context: &Arc<Context>) -> Result<()> {
+    let mut shards = JoinSet::new();
+    let work = async {
+        let repository = open(context).await?;
+        let mut pruner = JoinSet::new();
+        if !context.options.once {
+            pruner.spawn(prune_regularly(Arc::clone(context), repository.clone()));
+        }
+        let mut running = BTreeMap::new();
+        loop {
+            let topology = context.members.discover().await;
+            update_shards(context, &topology, &mut running, |shard| {
+                shards.spawn(run_shard(Arc::clone(context), repository.clone(), shard))
+            });
+            while shards.try_join_next().is_some() {}
+            let incomplete = topology.incomplete.as_ref();
+            sleep(incomplete.map_or(DISCOVERY_INTERVAL, |_| INCOMPLETE_DISCOVERY_INTERVAL)).await;
+        }
+    };
+    tokio::select! {
+        result = work => return result,
+        () = context.stopping() => {}
+    }
+    while shards.join_next().await.is_some() {}
+    Ok(())
+}
+
+async fn open(context: &Context) -> Result<Repository> {
+    loop {
+        let options = context.options.repository.clone();
+        let opened = tokio::task::spawn_blocking(move || Repository::open(&options, Access::Create)).await;
+        match opened.unwrap_or_else(|error| Err(Error::new(Reason::Internal, error.to_string()))) {
+            Err(error) if context.options.once || error.reason == Reason::InvalidArgument => return Err(error),
+            result => {
+                let mut board = context.board();
+                board.repository_problem.record("opening the repository", &result);
+                if let Ok(repository) = result {
+                    return Ok(board.repository.insert(repository).clone());
+                }
+            }
+        }
+        sleep(context.retry_delay()).await;
+    }
+}
+
+/// A shard that has disappeared is forgotten only if it had no tenants. Otherwise their lag must keep growing.
+fn update_shards(
+    context: &Context,
+    topology: &Topology,
+    running: &mut BTreeMap<u32, AbortHandle>,
+    mut spawn: impl FnMut(u32) -> AbortHandle,
+) {
+    let mut board = context.board();
+    for shard in &topology.shards {
+        board.shards.entry(*shard).or_default();
+        running.entry(*shard).or_insert_with(|| spawn(*shard));
+    }
+    running.retain(|shard, task| {
+        let progress = board.shards.get(shard).and_then(|entry| entry.progress.as_ref());
+        let is_removed = !topology.shards.contains(shard) && progress.is_some_and(|progress| progress.lock().tenants.is_empty());
+        if is_removed {
+            task.abort();
+            board.shards.remove(shard);
+        }
+        !is_removed
+    });
+    let result = topology.incomplete.clone().map_or(Ok(()), Err);
+    board.discovery_problem.record("the discovery of the shards", &result);
+    board.has_all_shards |= result.is_ok();
+}
+
+async fn run_shard(context: Arc<Context>, repository: Repository, shard: u32) {
+    // Set after a divergence, with the time from which each tenant's lag counts.
+    let mut diverged: Option<BTreeMap<String, Tick>> = None;
+    loop {
+        let session = tokio::select! {
+            session = Box::pin(open_timeline(&context, &repository, shard, diverged.as_ref())) => session,
+            () = context.stopping() => return,
+        };
+        let (mut main, mut others) = (JoinSet::new(), JoinSet::new());
+        main.spawn(increments::run(Arc::clone(&session)));
+        others.spawn(jobs::run(Arc::clone(&session)));
+        others.spawn(fingerprints::run(Arc::clone(&session)));
+        if !context.options.once {
+            others.spawn(resume::audit(Arc::clone(&session)));
+        }
+        tokio::select! {
+            _ = main.join_next() => return,
+            () = session.diverged.notified() => {}
+        }
+        main.shutdown().await;
+        others.shutdown().await;
+        {
+            let mut progress = session.progress();
+            progress.has_stored_point = false;
+            let lags = progress
+                .tenants
+                .values()
+                .map(|tenant| (tenant.key.name.clone(), tenant.lag_start()));
+            diverged = Some(lags.collect());
+        }
+        context.board().record_restart(format!(
+            "all tenants of shard {shard} need new full copies, because the shard has lost changes that the backup has; the earlier \
+             recovery points remain in the timeline {}",
+            session.timeline
+        ));
+        sleep(INCOMPLETE_DISCOVERY_INTERVAL).await;
+    }
+}
+
+async fn open_timeline(
+    context: &Arc<Context>,
+    repository: &Repository,
+    shard: u32,
+    diverged: Option<&BTreeMap<String, Tick>>,
+) -> Arc<Session> {
+    loop {
+        let result = match diverged {
+            Some(lags) => resume::start(context, repository, shard, lags).await,
+            None => resume::resume(context, repository, shard).await,
+        };
+        if let Some(entry) = context.board().shards.get_mut(&shard) {
+            entry
+                .timeline_problem
+                .record(format_args!("starting the backup of shard {shard}"), &result);
+            if let Ok(session) = result {
+                entry.progress = Some(session.progress.clone());
+                return session;
+            }
+        }
+        sleep(context.retry_delay()).await;
+    }
+}
+
+async fn prune_regularly(context: Arc<Context>, repository: Repository) {
+    let mut delay = FIRST_PRUNE_DELAY;
+    loop {
+        sleep(delay).await;
+        let options = PruneOptions {
+            retention: context.options.retention,
+            now_ms: clock::now_ms(),
+            dry_run: false,
+        };
+        let result = prune(&repository, context.members.cluster(), options).await;
+        let mut board = context.board();
+        board.prune_problem.record("pruning", &result);
+        delay = result.as_ref().map_or(PRUNE_RETRY_DELAY, |_| PRUNE_INTERVAL);
+        if let Ok(pruned) = result {
+            tracing::info!(
+                retired = pruned.retired,
+                objects = pruned.objects,
+                bytes = pruned.bytes,
+                "pruned the repository"
+            );
+            // A first point may have been stored after the repository was listed.
+            let recent = board.earliest_point_ms.filter(|time_ms| *time_ms >= options.now_ms);
+            board.earliest_point_ms = pruned.earliest_point_ms.or(recent);
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Notices the tenants that an increment adds and removes.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use futures::{StreamExt, TryStreamExt, stream};
+use kvfleet_api::backup::{Begin, TenantSummary};
+
+use super::{
+    progress::{ShardProgress, TenantProgress},
+    session::Session,
+    ticks::Tick,
+};
+use crate::{
+    error::Result,
+    repository::names::{EndCause, Moment, Object, TenantKey},
+};
+
+/// The sizes of the tenants are read again at this interval.
+const LISTING_INTERVAL: Duration = Duration::from_secs(60);
+/// The approximate length of an entry without its key, value and metadata.
+const ENTRY_OVERHEAD_BYTES: u64 = 200;
+pub(super) const CONCURRENT_MARKERS: usize = 8;
+
+/// Adds the new tenants of `begin` to the progress, and stores the end of those that it lacks. Must precede storing the increment, which
+/// would otherwise count as a recovery point of a tenant that no longer exists.
+pub(super) async fn reconcile(session: &Session, begin: &Begin) -> Result<()> {
+    {
+        let progress = session.progress();
+        if progress.tenants.keys().eq(&begin.tenants) && progress.listed.is_some_and(|listed| listed.elapsed() < LISTING_INTERVAL) {
+            return Ok(());
+        }
+    }
+    // The listing is newer than the increment. A tenant that only the listing has is added with the next increment.
+    let mut listed = session.shard.tenants().await?.tenants;
+    listed.retain(|tenant| begin.tenants.binary_search(&tenant.id).is_ok());
+    let has_reused_id = {
+        let progress = session.progress();
+        let is_renamed = |tenant: &TenantSummary| progress.tenants.get(&tenant.id).is_some_and(|known| known.key.name != tenant.name);
+        listed.iter().any(is_renamed)
+    };
+    if has_reused_id {
+        return session.diverge().await;
+    }
+    session.verify_history(begin).await?;
+    let (ended, moment) = {
+        let mut progress = session.progress();
+        add(&mut progress, &listed, |_| Tick::now());
+        let missing = progress.tenants.iter().filter(|(id, _)| begin.tenants.binary_search(id).is_err());
+        let ended: Vec<TenantKey> = missing.map(|(_, tenant)| tenant.key.clone()).collect();
+        let (position, time_ms) = (progress.last_view, begin.read_at_ms);
+        (ended, Moment { position, time_ms })
+    };
+    let names: BTreeSet<String> = listed.into_iter().map(|tenant| tenant.name).collect();
+    let ends = stream::iter(ended).map(|key| end(session, key, &names, moment));
+    ends.buffer_unordered(CONCURRENT_MARKERS).try_collect().await
+}
+
+/// Adds the tenants that are new, and updates the sizes of all. `first_seen` returns the time from which a new name's lag counts.
+pub(super) fn add(progress: &mut ShardProgress, listed: &[TenantSummary], first_seen: impl Fn(&str) -> Tick) {
+    for summary in listed {
+        let tenant = progress.tenants.entry(summary.id).or_insert_with(|| {
+            let (name, id) = (summary.name.clone(), summary.id);
+            TenantProgress::new(TenantKey { name, id }, first_seen(&summary.name))
+        });
+        tenant.keys = summary.keys;
+        tenant.stream_bytes = summary.bytes.saturating_add(summary.keys.saturating_mul(ENTRY_OVERHEAD_BYTES));
+    }
+    progress.listed = Some(Tick::now());
+}
+
+async fn end(session: &Session, key: TenantKey, names: &BTreeSet<String>, moment: Moment) -> Result<()> {
+    let exists = names.contains(&key.name) || session.context.board().exists_elsewhere(&key.name, session.timeline.shard);
+    let cause = if exists { EndCause::Replaced } else { EndCause::Deleted };
+    let marker = session.timeline.name(&Object::End(key.clone(), cause, moment));
+    session.repository.mark(&marker).await?;
+    session.progress().tenants.remove(&key.id);
+    match cause {
+        EndCause::Replaced => session.record_restart(&key.name, "it was restored, or deleted and created again"),
+        EndCause::Deleted => tracing::info!("the tenant {} was deleted; its recovery points remain for the retention", key.name),
+    }
+    Ok(())
+}

@@ -1,6 +1,12 @@
 //! Serves the status of the process as JSON, for the operator and for monitoring.
 
-use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    io,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -39,9 +45,19 @@ pub async fn start<T: Serialize>(options: &StatusOptions, status: impl Fn() -> T
             "cannot listen on --status-address {address}: {error}; choose another address"
         ))
     };
-    let listener = TcpListener::bind(address).await.map_err(unusable)?;
+    let listener = listen(address).await.map_err(unusable)?;
     tokio::spawn(serve(listener, Arc::new(move || serde_json::to_vec(&status()).unwrap_or_default())));
     Ok(())
+}
+
+/// `[::]` accepts both IP families, and falls back to IPv4 on a host without IPv6.
+async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    match TcpListener::bind(address).await {
+        Err(error) if address.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != io::ErrorKind::AddrInUse => {
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await
+        }
+        bound => bound,
+    }
 }
 
 async fn serve(listener: TcpListener, status: Arc<dyn Fn() -> Vec<u8> + Send + Sync>) {

@@ -17,9 +17,12 @@ use crate::runtime::{
     locked::Locked,
 };
 
-/// The time up to which each KvBackup is known to be complete, with its uid.
+/// The uid of a KvBackup, and the time up to which it is known to be complete.
+type Point = (Option<String>, Option<Timestamp>);
+
+/// The results of the polls, shared with the collector.
 #[derive(Debug, Default)]
-pub struct RecoveryPoints(Locked<HashMap<Key, (Option<String>, Option<Timestamp>)>>);
+pub struct RecoveryPoints(Locked<HashMap<Key, Point>>);
 
 impl RecoveryPoints {
     /// Records a point. A new entry also drops those of deleted objects.

@@ -75,7 +75,7 @@ impl Schedule {
             ),
             Some(failure) => (False, Reason::DRILL_FAILED, failure.message.as_str()),
             None if is_overdue => (False, Reason::DRILL_OVERDUE, "no drill has ended in time: check the drill's Job"),
-            None if status.last_drill.is_some() => (True, Reason::DRILL_PASSED, "the last drill restored and verified every tenant"),
+            None if status.last_drill.is_some() => (True, Reason::DRILL_PASSED, "the last drill restored every tenant"),
             None => (
                 Unknown,
                 Reason::NOT_YET,

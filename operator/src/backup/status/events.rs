@@ -30,7 +30,7 @@ pub fn changes(old: &KvBackupStatus, new: &KvBackupStatus) -> Vec<BackupEvent> {
     if new.drills.finished > old.drills.finished {
         let (reason, note) = match (&new.drills.failure, new.last_drill.as_ref().and_then(|drill| drill.records)) {
             (Some(failure), _) => (Reason::DRILL_FAILED, failure.message.clone()),
-            (None, Some(records)) => (Reason::DRILL_PASSED, format!("the drill restored and verified {records} records")),
+            (None, Some(records)) => (Reason::DRILL_PASSED, format!("the drill restored {records} records")),
             (None, None) => (Reason::DRILL_PASSED, "the drill passed".to_owned()),
         };
         events.push(event(reason.as_str(), "Drill", note));

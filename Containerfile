@@ -1,12 +1,15 @@
-# The operator and node images. `make images` builds both; with a container engine alone (Docker with BuildKit, or podman 4.3):
+# The operator, node and backup images. `make images` builds all three; with a container engine alone (Docker with BuildKit, or podman 4.3):
 #
 #   docker build --file Containerfile --target operator --tag localhost/kvfleet-operator:dev .
 #   docker build --file Containerfile --target node --tag localhost/kvfleet-node:dev .
+#   docker build --file Containerfile --target backup --tag localhost/kvfleet-backup:dev .
 
 # A glibc-based image with cargo, a C compiler and bash. The default has the Rust version of rust-toolchain.toml.
 ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
 
 FROM ${BUILDER} AS build
+# The releases before 0.3.0 have no backup image.
+ARG IMAGES="operator node backup"
 WORKDIR /src
 COPY . .
 # Cargo detects changes by modification time, and all checkouts on a host share the cache. `touch` prevents it from reusing workspace
@@ -15,9 +18,10 @@ RUN --mount=type=cache,id=kvfleet-registry,target=/usr/local/cargo/registry,shar
     --mount=type=cache,id=kvfleet-target,target=/cache \
     target="/cache/$(uname -m)" \
     && find . -type f -exec touch {} + \
-    && cargo build --release --locked --target-dir "$target" -p kvfleet-operator -p kvfleet-node \
+    && cargo build --release --locked --target-dir "$target" $(printf -- '-p kvfleet-%s ' $IMAGES) \
     && bash dev/images/stage operator "$target/release/kvfleet-operator" /image \
-    && bash dev/images/stage node "$target/release/kvnode" /image
+    && bash dev/images/stage node "$target/release/kvnode" /image \
+    && case $IMAGES in *backup*) bash dev/images/stage backup "$target/release/kvbackup" /image ;; esac
 
 # When dev/images/build compiles on the host, it uses the stages below without `--from=build /image/`.
 FROM scratch AS operator
@@ -32,3 +36,8 @@ COPY --chown=65532:65532 --from=build /image/node/data /var/lib/kvnode
 USER 65532:65532
 EXPOSE 8080 8081 9090 9443 7400
 ENTRYPOINT ["/usr/local/bin/kvnode"]
+
+FROM scratch AS backup
+COPY --from=build /image/backup/root /
+USER 65532:65532
+ENTRYPOINT ["/usr/local/bin/kvbackup"]

@@ -1,6 +1,6 @@
 # Publishes a release when the tag vVERSION is pushed. VERSION must be the workspace version in Cargo.toml.
 #
-#   images     ghcr.io/OWNER/kvfleet-operator:VERSION and ghcr.io/OWNER/kvfleet-node:VERSION, for amd64 and arm64
+#   images     ghcr.io/OWNER/kvfleet-{operator,node,backup}:VERSION, for amd64 and arm64
 #   chart      oci://ghcr.io/OWNER/charts/kvfleet, and a release asset
 #   binaries   one release asset for each architecture, and SHA256SUMS
 name: release
@@ -59,6 +59,7 @@ jobs:
           dev/images/build
           docker run --rm localhost/kvfleet-operator:dev --version
           docker run --rm localhost/kvfleet-node:dev --version
+          docker run --rm localhost/kvfleet-backup:dev --version
       - name: Push the images
         env:
           TOKEN: ${{ github.token }}
@@ -89,7 +90,7 @@ jobs:
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
       - name: Publish the multi-architecture images
         run: |
-          for image in "$REGISTRY"/kvfleet-{operator,node}:"$VERSION"; do
+          for image in "$REGISTRY"/kvfleet-{operator,node,backup}:"$VERSION"; do
             docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
           done
       - name: Publish the chart

@@ -18,6 +18,7 @@ case $* in
   *Architecture*) echo arm64 ;;
   *Id*operator*) echo "sha256:${OPERATOR_ID:-aaaaaaaaaaaa}" ;;
   *Id*node*) echo "${NODE_ID:-bbbbbbbbbbbb}" ;;
+  *Id*backup*) echo "${BACKUP_ID:-dddddddddddd}" ;;
   push*) [ -z "${PUSH_ERROR:-}" ] || { echo "$PUSH_ERROR" >&2; exit 1; } ;;
 esac
 """
@@ -127,7 +128,7 @@ def test_password_in_registry_is_rejected_and_not_printed(checkout):
 def test_common_spellings_of_a_registry_are_accepted(checkout, typed, registry):
     result = checkout.push(REGISTRY=typed, TAG=" RC1 ")
     assert result.returncode == 0, result.stderr
-    assert checkout.calls("docker push") == [f"docker push {registry}/kvfleet-{name}:RC1" for name in ("operator", "node")]
+    assert checkout.calls("docker push") == [f"docker push {registry}/kvfleet-{name}:RC1" for name in ("operator", "node", "backup")]
 
 
 def test_standard_output_is_only_the_helm_command(checkout):
@@ -136,22 +137,23 @@ def test_standard_output_is_only_the_helm_command(checkout):
         *("helm", "install", "kvfleet", "charts/kvfleet", "--namespace", "kvfleet-system", "--create-namespace", "--wait"),
         *("--set-string", "image.repository=registry.example.com/team/kvfleet-operator,image.tag=1"),
         *("--set-string", "node.image.repository=registry.example.com/team/kvfleet-node,node.image.tag=1"),
+        *("--set-string", "backup.image.repository=registry.example.com/team/kvfleet-backup,backup.image.tag=1"),
         *("--set", "architectures={arm64}"),
     ]
 
 
-def test_default_tag_changes_with_either_image(checkout):
+def test_default_tag_changes_with_any_image(checkout):
     def tag(**ids):
         return re.search(r",image\.tag=(\S+)", checkout.push(**ids).stdout).group(1)
 
-    assert tag() == "1.2.3-aaaaaaaa-bbbbbbbb"
-    assert len({tag(), tag(OPERATOR_ID="c" * 64), tag(NODE_ID="c" * 64)}) == 3
+    assert tag() == "1.2.3-aaaaaaaa-bbbbbbbb-dddddddd"
+    assert len({tag(), tag(OPERATOR_ID="c" * 64), tag(NODE_ID="c" * 64), tag(BACKUP_ID="c" * 64)}) == 4
 
 
 def test_podman_is_used_when_docker_is_not_running(checkout):
     assert checkout.push(STOPPED="docker").returncode == 0
     assert checkout.calls("build") == ["build podman"]
-    assert len(checkout.calls("podman push")) == 2
+    assert len(checkout.calls("podman push")) == 3
 
 
 def test_missing_engine_is_named_before_the_build(checkout):
@@ -169,7 +171,7 @@ def test_missing_engine_is_named_before_the_build(checkout):
 )
 def test_podman_skips_tls_verification_only_on_loopback(checkout, registry, verified):
     checkout.push(REGISTRY=registry, ENGINE="podman")
-    assert ["--tls-verify=false" not in call for call in checkout.calls("podman push")] == [verified, verified]
+    assert ["--tls-verify=false" not in call for call in checkout.calls("podman push")] == [verified] * 3
 
 
 def test_failed_build_pushes_nothing(checkout):

@@ -111,6 +111,7 @@ fn operator_parses_rendered_environment() -> Result<()> {
     let config = Config::new(arguments.common, arguments.run)?;
     assert_eq!(config.node_image_repository, "example.org:5000/team/kvnode");
     assert_eq!(config.node_image_pull_secrets, ["one", "two"]);
+    assert_eq!(config.backup_image.as_deref(), Some("example.org:5000/team/kvbackup:3.0"));
     assert_eq!(config.watch_namespaces, ["a", "b"]);
     assert_eq!(
         (config.tenant_metrics, config.metrics_listen.port(), config.lease_duration.as_secs()),
@@ -172,6 +173,8 @@ fn invalid_value_is_named_in_error() {
         ("image.repository=kvfleet-operator:dev", "a tag goes into image.tag"),
         ("node.image.repository=kvfleet-node:dev", "a tag goes into node.image.tag"),
         ("node.image.repository=example.org/Team/kvnode", "lower case"),
+        ("backup.image.repository=kvfleet-backup:dev", "a tag goes into backup.image.tag"),
+        ("backup.image.pullPolicy=Never", "pullPolicy"),
         ("image.tag=kvfleet:1", "the tag alone"),
         ("global.imageRegistry=https://example.org", "without a scheme"),
         ("resources.limits.memory=256m", "256Mi"),
@@ -334,7 +337,8 @@ async fn crds_survive_upgrade_rollback_and_takeover() -> Result<()> {
     ])?;
     assert_crds_outdated().await?;
     env.create_cluster(json!({})).await?;
-    helm(&["upgrade", "first", CHART, "--reuse-values"])?;
+    // The older chart did not take over the CRDs of the kinds that it lacks.
+    helm(&["upgrade", "first", CHART, "--reuse-values", "--take-ownership", "--force-conflicts"])?;
     check::crds(&env.client, TIMEOUT).await?;
     env.edit::<KvCluster>("prod", json!({ "spec": { "spread": "Required" } })).await?;
 

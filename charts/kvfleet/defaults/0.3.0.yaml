@@ -12,7 +12,7 @@ commonLabels: {}
 commonAnnotations: {}
 
 global:
-  # The registry of both images. Overrides image.registry and node.image.registry.
+  # The registry of all images. Overrides the `registry` of each.
   imageRegistry: ""
 
 # The operator's image. `registry` replaces the registry in `repository`. `tag` defaults to the chart's appVersion. `digest` (sha256:…)
@@ -38,13 +38,21 @@ node:
   # Pull secrets of all members: [{name: …}]. They are not copied: they must exist in the namespace of each KvCluster.
   imagePullSecrets: []
 
-# The architectures of both images, such as [amd64]. Pods run only on matching nodes. Empty means any.
+backup:
+  # The image of backup agents, restores and drills. Their pods use node.image.pullPolicy and node.imagePullSecrets.
+  image:
+    registry: ""
+    repository: localhost/kvfleet-backup
+    tag: ""
+    digest: ""
+
+# The architectures of the images, such as [amd64]. Pods run only on matching nodes. Empty means any.
 architectures: []
 
 crds:
   # Whether the chart installs and upgrades the CustomResourceDefinitions.
   install: true
-  # Whether the CRDs are kept on uninstall. Deleting them deletes every KvCluster and Tenant.
+  # Whether the CRDs are kept on uninstall. Deleting them deletes every KvCluster, Tenant, KvBackup and KvRestore.
   keep: true
   # Whether an operator pod refuses to start with CRDs that are older than itself.
   check: true
@@ -67,7 +75,7 @@ serviceAccount:
 rbac:
   # Whether the chart creates roles and bindings. If false, the uninstall hook does not run.
   create: true
-  # Whether the roles view, edit and admin include KvClusters and Tenants: true, false, or auto, which is true without watchNamespaces.
+  # Whether the roles view, edit and admin include kvfleet's kinds: true, false, or auto, which is true without watchNamespaces.
   aggregateClusterRoles: auto
 
 admissionPolicies:
@@ -119,8 +127,8 @@ dashboards:
     grafana_dashboard: "1"
   annotations: {}
 
-# A NetworkPolicy for the operator. It allows ingress to the metrics port, and egress to the API server, DNS, the members' admin port
-# and the ports of oidc.allowedHosts.
+# A NetworkPolicy for the operator. It allows ingress to the metrics port, and egress to the API server, DNS, the members' admin port,
+# the status port of backup pods and the ports of oidc.allowedHosts.
 networkPolicy:
   enabled: false
   # Peers that may scrape metrics, as `from` in a NetworkPolicy. Empty means the operator's namespace.

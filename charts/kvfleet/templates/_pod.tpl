@@ -89,6 +89,7 @@ KVFLEET_NODE_IMAGE: {{ include "kvfleet.image" (dict "root" . "image" .Values.no
 KVFLEET_NODE_IMAGE_PULL_POLICY: {{ .Values.node.image.pullPolicy }}
 KVFLEET_NODE_IMAGE_PULL_SECRETS: "{{ range $index, $secret := .Values.node.imagePullSecrets }}{{ if $index }},{{ end }}{{ $secret.name }}{{ end }}"
 KVFLEET_NODE_IMAGE_ARCHITECTURES: {{ join "," .Values.architectures | quote }}
+KVFLEET_BACKUP_IMAGE: {{ include "kvfleet.image" (dict "root" . "image" .Values.backup.image) | quote }}
 KVFLEET_WATCH_NAMESPACES: {{ join "," .Values.watchNamespaces | quote }}
 KVFLEET_HEALTH_LISTEN: "[::]:{{ .Values.health.port }}"
 KVFLEET_METRICS_LISTEN: "[::]:{{ .Values.metrics.port }}"

@@ -16,7 +16,7 @@
 {{- fail "leaderElection.leaseDuration must be a whole number of seconds from 2s to 5m" }}
 {{- end }}
 {{- /* Rejects values with which no pod can run. */}}
-{{- range $field, $image := dict "image" .Values.image "node.image" .Values.node.image }}
+{{- range $field, $image := dict "image" .Values.image "node.image" .Values.node.image "backup.image" .Values.backup.image }}
 {{- if not (regexMatch "^([a-zA-Z0-9][-a-zA-Z0-9.]*(:[0-9]+)?/|\\[[0-9a-fA-F:]+\\](:[0-9]+)?/)?[a-z0-9]+(([./]|__?|-+)[a-z0-9]+)*(@sha256)?$" $image.repository) }}
 {{- fail (printf "%s.repository is %q: write the repository alone, in lower case and without a scheme; a tag goes into %s.tag, and a digest into %s.digest" $field $image.repository $field $field) }}
 {{- end }}

@@ -9,6 +9,8 @@ imagePullSecrets: [{name: own}]
 node:
   image: {repository: team/kvnode, tag: "2.0", pullPolicy: Never}
   imagePullSecrets: [{name: one}, {name: two}]
+backup:
+  image: {repository: team/kvbackup, tag: "3.0"}
 architectures: [amd64, arm64]
 serviceAccount: {name: own-account, annotations: {role: none}}
 leaderElection: {leaseDuration: 20s}

@@ -2,7 +2,8 @@
 
 use anyhow::{Context, Result};
 use k8s_openapi::api::{
-    apps::v1::StatefulSet,
+    apps::v1::{Deployment, StatefulSet},
+    batch::v1::Job,
     core::v1::{ConfigMap, Pod, Secret, Service},
     networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
@@ -11,6 +12,7 @@ use kube::{
     Api, Client,
     api::{DeleteParams, EvictParams, Patch, PatchParams, PostParams},
 };
+use kvfleet_crds::KvCluster;
 use kvfleet_operator::runtime::apply::Object;
 use serde_json::{Value, json};
 
@@ -107,4 +109,74 @@ async fn operator_token_cannot_reach_accounts_nodes_or_traffic() -> Result<()> {
     };
     assert_rejected("evicting a foreign pod", || pods.evict("theirs", &evict)).await?;
     pods.evict("prod-s0-0", &evict).await.context("evicting a member").map(drop)
+}
+
+#[tokio::test]
+async fn operator_token_runs_only_unprivileged_backup_workloads() -> Result<()> {
+    let env = TestEnv::new("workloads").await?;
+    let cluster = env.create_cluster(json!({})).await?;
+    let (_, mut kube_config) = install_release(&env).await?;
+    kube_config.default_namespace.clone_from(&env.namespace);
+    let account = Client::try_from(kube_config)?;
+    let (deployments, jobs) = (
+        Api::<Deployment>::default_namespaced(account.clone()),
+        Api::<Job>::default_namespaced(account.clone()),
+    );
+
+    let labels = json!({ "app.kubernetes.io/name": "kvbackup", "a": "b" });
+    let mut template = json!({ "metadata": { "labels": labels }, "spec": pod_spec() });
+    template["spec"]["volumes"] = json!([{ "name": "v", "persistentVolumeClaim": { "claimName": "backups" } }]);
+    let of_backup = |spec| {
+        let mut object = owned("own", &cluster, spec);
+        object["metadata"]["ownerReferences"][0]["kind"] = json!("KvBackup");
+        object
+    };
+    let deployment = of_backup(json!({ "selector": { "matchLabels": labels }, "template": template }));
+    template["spec"]["restartPolicy"] = json!("Never");
+    template["spec"]["initContainers"] =
+        json!([{ "name": "init", "image": "i", "securityContext": { "allowPrivilegeEscalation": false } }]);
+    let job = of_backup(json!({ "template": template }));
+
+    let foreign = |object: &Value| json!({ "metadata": { "name": "theirs", "labels": { "a": "b" } }, "spec": object["spec"] });
+    env.create::<Deployment>(foreign(&deployment)).await?;
+    env.create::<Job>(foreign(&job)).await?;
+    let start = Instant::now();
+    while let Err(error) = jobs.get("theirs").await {
+        anyhow::ensure!(start.elapsed() < TIMEOUT, "the RBAC permissions did not take effect: {error}");
+    }
+    let (patch, delete) = (PatchParams::default().dry_run(), DeleteParams::default().dry_run());
+    let adoption =
+        Patch::Merge(json!({ "metadata": { "labels": job["metadata"]["labels"], "ownerReferences": job["metadata"]["ownerReferences"] } }));
+    assert_rejected("adopting a foreign Deployment", || deployments.patch("theirs", &patch, &adoption)).await?;
+    assert_rejected("deleting a foreign Deployment", || deployments.delete("theirs", &delete)).await?;
+    assert_rejected("adopting a foreign Job", || jobs.patch("theirs", &patch, &adoption)).await?;
+    assert_rejected("deleting a foreign Job", || jobs.delete("theirs", &delete)).await?;
+
+    let token = json!([{ "name": "v", "projected": { "sources": [{ "serviceAccountToken": { "path": "token" } }] } }]);
+    let privileged = json!({ "allowPrivilegeEscalation": true });
+    let shared = [
+        ("/metadata/ownerReferences", json!([])),
+        ("/spec/template/spec/hostNetwork", json!(true)),
+        ("/spec/template/spec/automountServiceAccountToken", json!(true)),
+        ("/spec/template/spec/volumes", json!([{ "name": "v", "hostPath": { "path": "/" } }])),
+        ("/spec/template/spec/volumes", token),
+        ("/spec/template/spec/securityContext", json!({})),
+        ("/spec/template/spec/containers/0/securityContext", privileged.clone()),
+    ];
+    let of_deployment = [("/spec/selector/matchLabels", json!({ "a": "b" }))];
+    assert_fields_rejected::<Deployment>(&account, deployment, &[&shared[..], &of_deployment].concat()).await?;
+    let of_job = [
+        ("/spec/template/spec/initContainers/0/securityContext", privileged),
+        ("/spec/template/metadata/labels", json!({ "app.kubernetes.io/name": "kvnode" })),
+    ];
+    assert_fields_rejected::<Job>(&account, job.clone(), &[&shared[..], &of_job].concat()).await?;
+    let mut selecting = job.clone();
+    selecting["spec"]["manualSelector"] = json!(true);
+    selecting["spec"]["selector"] = json!({ "matchLabels": { "a": "b" } });
+    let (selecting, job, dry): (Job, Job, _) = (from_json(selecting), from_json(job), DRY_RUN);
+    assert_rejected("a Job with its own selector", || jobs.create(&dry, &selecting)).await?;
+
+    // The Job is admitted above, so only the missing KvCluster rejects it here.
+    env.delete::<KvCluster>("prod").await?;
+    assert_rejected("a Job in a namespace without a KvCluster", || jobs.create(&dry, &job)).await
 }

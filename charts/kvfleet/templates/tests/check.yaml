@@ -1,4 +1,4 @@
-# `helm test` checks that the CRDs match the operator, that it can read both kinds in all watched namespaces, and that one replica is active.
+# `helm test` checks that the CRDs match the operator, that it can read their kinds in all watched namespaces, and that one replica is active.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -1,4 +1,4 @@
-# Unit tests of the chart's alerts, for `promtool test rules`. Each series lasts 20 minutes, longer than any `for`.
+# Unit tests of the chart's alerts, for `promtool test rules`. Each series lasts at least 20 minutes, longer than any `for`.
 rule_files: [../../charts/kvfleet/monitoring/alerts.yaml]
 tests:
 - name: a healthy or hibernated fleet fires no alert
@@ -56,3 +56,66 @@ tests:
   - expr: count(ALERTS{alertstate="firing", alertname="KvfleetOperatorInactive"})
     eval_time: 20m
     exp_samples: [{labels: '{}', value: 1}]
+- name: backups and restores fire only the alert of their own failure
+  interval: 1m
+  input_series:
+  - {series: 'kvfleet_backup_lag_seconds{namespace="a", name="current"}', values: 5+0x20}
+  - {series: 'kvfleet_backup_max_lag_seconds{namespace="a", name="current"}', values: 120+0x20}
+  - {series: 'kvfleet_backup_suspended{namespace="a", name="current"}', values: 0+0x20}
+  - {series: 'kvfleet_backup_drill_failed{namespace="a", name="current"}', values: 0+0x20}
+  - {series: 'kvfleet_backup_lag_seconds{namespace="a", name="behind"}', values: 0+60x20}
+  - {series: 'kvfleet_backup_max_lag_seconds{namespace="a", name="behind"}', values: 120+0x20}
+  - {series: 'kvfleet_backup_suspended{namespace="a", name="behind"}', values: 0+0x20}
+  - {series: 'kvfleet_backup_lag_seconds{namespace="a", name="caught-up"}', values: 0+60x17 5 5 5}
+  - {series: 'kvfleet_backup_max_lag_seconds{namespace="a", name="caught-up"}', values: 120+0x20}
+  - {series: 'kvfleet_backup_suspended{namespace="a", name="caught-up"}', values: 0+0x20}
+  - {series: 'kvfleet_backup_lag_seconds{namespace="a", name="suspended"}', values: 9000+0x20}
+  - {series: 'kvfleet_backup_max_lag_seconds{namespace="a", name="suspended"}', values: 120+0x20}
+  - {series: 'kvfleet_backup_suspended{namespace="a", name="suspended"}', values: 1+0x20}
+  - {series: 'kvfleet_backup_drill_failed{namespace="a", name="suspended"}', values: 1+0x20}
+  - {series: 'kvfleet_backup_suspended{namespace="a", name="unknown"}', values: 0+0x20}
+  - {series: 'kvfleet_backup_drill_failed{namespace="a", name="failed"}', values: 1+0x20}
+  - {series: 'kvfleet_backup_suspended{namespace="a", name="replaced"}', values: 0 stale}
+  - {series: 'kvfleet_backup_suspended{namespace="b", name="deleted"}', values: 0 stale}
+  - {series: 'kvfleet_cluster_condition{namespace="b", name="prod", type="Ready", status="True"}', values: 1+0x20}
+  - {series: 'kvfleet_cluster_condition{namespace="a", name="prod", type="Ready", status="True"}', values: 1+0x20}
+  - {series: 'kvfleet_backup_suspended{namespace="c", name="deleted-with-cluster"}', values: 0 stale}
+  - {series: 'kvfleet_backup_suspended{namespace="b", name="suspended-then-deleted"}', values: 0 1 stale}
+  - {series: 'kvfleet_restore_condition{namespace="a", name="stalled", type="Stalled", status="True", reason="WrongKey"}', values: 1+0x20}
+  - {series: 'kvfleet_restore_condition{namespace="a", name="loading", type="Reconciling", status="True", reason="Loading"}', values: 1+0x20}
+  promql_expr_test:
+  - expr: count by (alertname, name) (ALERTS{alertstate="firing", alertname=~"Kvfleet(Backup|Restore).*"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="KvfleetBackupBehind", name="behind"}', value: 1}
+    - {labels: '{alertname="KvfleetBackupUnknown", name="unknown"}', value: 1}
+    - {labels: '{alertname="KvfleetBackupDrillFailed", name="failed"}', value: 1}
+    - {labels: '{alertname="KvfleetBackupAbsent", name="deleted"}', value: 1}
+    - {labels: '{alertname="KvfleetRestoreStalled", name="stalled"}', value: 1}
+- name: a drill is overdue after two intervals, or a day after the first full copy
+  interval: 5m
+  input_series:
+  - {series: 'kvfleet_backup_drill_interval_seconds{namespace="a", name="on-time"}', values: 86400+0x300}
+  - {series: 'kvfleet_backup_last_drill_timestamp_seconds{namespace="a", name="on-time"}', values: 0+0x300}
+  - {series: 'kvfleet_backup_last_full_timestamp_seconds{namespace="a", name="on-time"}', values: 0+0x300}
+  - {series: 'kvfleet_backup_drill_interval_seconds{namespace="a", name="late"}', values: 3600+0x300}
+  - {series: 'kvfleet_backup_last_drill_timestamp_seconds{namespace="a", name="late"}', values: 0+0x300}
+  - {series: 'kvfleet_backup_drill_interval_seconds{namespace="a", name="never"}', values: 86400+0x300}
+  - {series: 'kvfleet_backup_last_full_timestamp_seconds{namespace="a", name="never"}', values: 0+0x300}
+  - {series: 'kvfleet_backup_drill_interval_seconds{namespace="a", name="new"}', values: 86400+0x300}
+  - {series: 'kvfleet_backup_last_full_timestamp_seconds{namespace="a", name="new"}', values: _x200 60000+0x100}
+  - {series: 'kvfleet_backup_drill_interval_seconds{namespace="a", name="disabled"}', values: 0+0x300}
+  - {series: 'kvfleet_backup_last_drill_timestamp_seconds{namespace="a", name="disabled"}', values: 0+0x300}
+  - {series: 'kvfleet_backup_drill_interval_seconds{namespace="a", name="suspended"}', values: 3600+0x300}
+  - {series: 'kvfleet_backup_last_drill_timestamp_seconds{namespace="a", name="suspended"}', values: 0+0x300}
+  - {series: 'kvfleet_backup_suspended{namespace="a", name="suspended"}', values: 1+0x300}
+  - {series: 'kvfleet_backup_drill_interval_seconds{namespace="a", name="failed"}', values: 3600+0x300}
+  - {series: 'kvfleet_backup_last_drill_timestamp_seconds{namespace="a", name="failed"}', values: 0+0x300}
+  - {series: 'kvfleet_backup_drill_failed{namespace="a", name="failed"}', values: 1+0x300}
+  promql_expr_test:
+  - expr: count by (alertname, name) (ALERTS{alertstate="firing", alertname=~"Kvfleet(Backup|Restore).*"})
+    eval_time: 25h
+    exp_samples:
+    - {labels: '{alertname="KvfleetBackupDrillOverdue", name="late"}', value: 1}
+    - {labels: '{alertname="KvfleetBackupDrillOverdue", name="never"}', value: 1}
+    - {labels: '{alertname="KvfleetBackupDrillFailed", name="failed"}', value: 1}

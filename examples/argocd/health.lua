@@ -1,4 +1,4 @@
--- Argo CD health check for KvClusters and Tenants. See docs/operations/status.md for the installation.
+-- Argo CD health check for kvfleet's kinds. See docs/operations/status.md for the installation.
 local status = obj.status or {}
 local conditions = {}
 for _, condition in ipairs(status.conditions or {}) do

@@ -1,5 +1,5 @@
 # Prometheus rules for the operator's metrics. In the first rule, the chart replaces the name `kvfleet` with that of the release's Lease.
-# No alert fires for an intended state: hibernation, a pause, a fenced member or a full cache.
+# No alert fires for an intended state: hibernation, a pause, a fenced member, a full cache or a suspended backup.
 groups:
 - name: kvfleet
   rules:
@@ -54,3 +54,59 @@ groups:
     annotations:
       summary: Tenant {{ $labels.namespace }}/{{ $labels.name }} uses {{ $value | humanizePercentage }} of its storage quota.
       description: At the quota, its writes are rejected. Raise quota.storage, or delete records.
+  # The lag also grows before the first recovery point, and while the agent is missing or silent.
+  - alert: KvfleetBackupBehind
+    expr: >-
+      max by (namespace, name) (kvfleet_backup_lag_seconds > kvfleet_backup_max_lag_seconds)
+      unless on (namespace, name) kvfleet_backup_suspended == 1
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: KvBackup {{ $labels.namespace }}/{{ $labels.name }} is {{ $value | humanizeDuration }} behind.
+      description: Newer writes cannot be restored. Its Current condition gives the cause.
+  - alert: KvfleetBackupUnknown
+    expr: max by (namespace, name) (kvfleet_backup_suspended) == 0 unless on (namespace, name) kvfleet_backup_lag_seconds
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: The lag of KvBackup {{ $labels.namespace }}/{{ $labels.name }} is unknown.
+      description: Its status may be stale. Check the operator's log.
+  - alert: KvfleetBackupAbsent
+    expr: >-
+      max by (namespace, name) (last_over_time(kvfleet_backup_suspended[6h])) == 0
+      and on (namespace) kvfleet_cluster_condition
+      unless on (namespace) kvfleet_backup_suspended
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: KvBackup {{ $labels.namespace }}/{{ $labels.name }} was deleted, and the namespace has a KvCluster but no other KvBackup.
+      description: Create it again, unless the cluster needs no backup. The alert ends six hours after the deletion.
+  - alert: KvfleetBackupDrillFailed
+    expr: max by (namespace, name) (kvfleet_backup_drill_failed) == 1 unless on (namespace, name) kvfleet_backup_suspended == 1
+    for: 15m
+    labels: {severity: critical}
+    annotations:
+      summary: A restore drill of KvBackup {{ $labels.namespace }}/{{ $labels.name }} failed.
+      description: The backup may not be restorable. Its Verified condition names the Job and the failure.
+  # A drill is due after one interval, and may take another, or at least an hour. The first one has a day.
+  - alert: KvfleetBackupDrillOverdue
+    expr: >-
+      max by (namespace, name) (
+        time() - kvfleet_backup_last_drill_timestamp_seconds
+          > kvfleet_backup_drill_interval_seconds + clamp_min(kvfleet_backup_drill_interval_seconds, 3600)
+        or (kvfleet_backup_last_full_timestamp_seconds offset 1d unless on (namespace, name) kvfleet_backup_last_drill_timestamp_seconds)
+      )
+      and on (namespace, name) kvfleet_backup_drill_interval_seconds > 0
+      unless on (namespace, name) (kvfleet_backup_suspended == 1 or kvfleet_backup_drill_failed == 1)
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: A restore drill of KvBackup {{ $labels.namespace }}/{{ $labels.name }} is overdue.
+      description: The backup is not being tested. Check its Verified condition and the drill's Job.
+  - alert: KvfleetRestoreStalled
+    expr: max by (namespace, name) (kvfleet_restore_condition{type="Stalled", status="True"}) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: KvRestore {{ $labels.namespace }}/{{ $labels.name }} is stalled.
+      description: Its Ready condition gives the cause and the remedy. Delete it if you no longer want it.

@@ -52,9 +52,9 @@ run: ## run a single member with a demo tenant, and print a curl command to try
 	@dev/cargo run kvnode --dev
 member: ## run a single member that keeps its data (DATA=kvnode-dev; FLAGS='--listen=…': see docs/node-flags.md)
 	@dev/cargo run kvnode --name=dev --data-dir=$(or $(DATA),kvnode-dev) $(FLAGS)
-images: ## build localhost/kvfleet-operator:dev and localhost/kvfleet-node:dev, each under 25 MiB (BUILD=container: compile in a container)
+images: ## build localhost/kvfleet-{operator,node,backup}:dev, each under 25 MiB (BUILD=container: compile in a container)
 	@dev/images/build
-push: ## build both images, push them to REGISTRY=host/path (TAG=tag), and print the helm install command
+push: ## build the images, push them to REGISTRY=host/path (TAG=tag), and print the helm install command
 	@dev/images/push
 
 .PHONY: cluster-downloads cluster-programs cluster-up cluster-down load install uninstall
@@ -67,7 +67,7 @@ cluster-up: ## create the kind cluster, on Docker or else on podman (PREBUILT=no
 	@dev/cluster/up
 cluster-down: ## delete the kind cluster
 	@dev/cluster/down
-load: ## load both images into the kind cluster of $KUBECONFIG
+load: ## load the images into the kind cluster of $KUBECONFIG
 	@dev/cluster/load
 install: ## install the chart on the cluster of $KUBECONFIG, and wait until the operator is available
 	@dev/cluster/install
@@ -101,13 +101,15 @@ integration: ## test the operator against a temporary Kubernetes API server
 
 SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforced_and_editable failover::deleted_primary_loses_no_writes \
 	failover::killed_primary_loses_no_writes rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
-	access::pod_uses_tls_and_its_service_account_until_the_grant_is_removed uninstalling_the_operator_leaves_data_alone
-smoke: ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, access, uninstall
-	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
+	access::pod_uses_tls_and_its_service_account_until_the_grant_is_removed uninstalling_the_operator_leaves_data_alone \
+	guides::a_wrong_delete_is_undone_while_another_tenant_is_served guides::manifests_bucket_and_key_recover_a_deleted_namespace \
+	backups::drill_passes_and_a_stopped_backup_is_not_current
+smoke: ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, access, backup, restore, uninstall
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe s3
 	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e --test uninstall -- --test-threads=3 --exact $(SMOKE_TESTS)
 e2e: ## run all end-to-end tests on kind, with freshly built images
-	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
-	@dev/cluster/run $(TEST) $(call select,$(filter-out nodes cluster_upgrade,$(call programs_in,e2e))) -- --test-threads=4
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe s3
+	@dev/cluster/run $(TEST) $(call select,$(filter-out nodes cluster_upgrade lost_cluster,$(call programs_in,e2e))) -- --test-threads=4
 
 # The operator with simulated pods and members (docs/proof.md, "The operator"). KVFLEET_SEED repeats the random choices of a run.
 FLEET := $(HELM) KVFLEET_BARS=1 KVFLEET_OPERATOR_BIN=$${KVFLEET_OPERATOR_BIN:-$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvfleet-operator} \
@@ -185,6 +187,15 @@ SIMULATION := RUSTFLAGS='--cfg tokio_unstable' CARGO_TARGET_DIR="$${CARGO_TARGET
 test-simulation: ## run the deterministic cluster simulation (SEEDS=60; SEED=7: replay one seed)
 	$(SIMULATION) CARGO_PROFILE_DEV_OPT_LEVEL=1 dev/expect-tests 1 cargo test --locked -p kvfleet-node --lib raft::tests::simulation:: -- --nocapture
 
+.PHONY: test-lost-cluster
+test-lost-cluster: ## delete a temporary kind cluster, and recover its tenants in a new one from the bucket's files and the key
+	@dev/preflight rust backup cluster disk=10
+	dev/images/build
+	dev/images/build probe
+	dev/images/build s3
+	@export CLUSTER=$(CLUSTER)-lost KUBECONFIG="$(KIND_CACHE)/$(CLUSTER)-lost.kubeconfig"; trap dev/cluster/down EXIT; \
+	  dev/cluster/run $(TEST) --test lost_cluster -- --nocapture
+
 .PHONY: test-nodes bench-volume-loss
 test-nodes: export KUBECONFIG = $(KIND_CACHE)/$(CLUSTER)-nodes.kubeconfig
 test-nodes: ## test pod spreading, a drain and a lost node under load, on a temporary kind cluster of four nodes
@@ -196,13 +207,16 @@ bench-volume-loss: ## measure the time from the loss of a pod and its volume to 
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@KVFLEET_BARS=1 dev/cluster/run $(TEST) --test e2e storage::deleted_claims -- --nocapture
 
-.PHONY: image-binaries probe
+.PHONY: image-binaries probe s3
 # Compiles the binaries of `images` and `probe` without the container engine, whose mount namespaces would disturb the fault tests.
 image-binaries:
-	cargo build --release --locked -p kvfleet-operator -p kvfleet-node -p kvfleet-e2e --bin kvfleet-operator --bin kvnode --bin kvprobe
+	cargo build --release --locked -p kvfleet-operator -p kvfleet-node -p kvfleet-backup -p kvfleet-e2e --bin kvfleet-operator --bin kvnode --bin kvbackup --bin kvprobe
 probe:
 	@dev/images/build probe
 	@dev/cluster/load localhost/kvfleet-probe:dev
+s3:
+	@dev/images/build s3
+	@dev/cluster/load localhost/kvfleet-s3:dev
 
 .PHONY: test-mutations
 test-mutations: ## apply each mutant in proof/mutations and expect its test to fail (MUTANTS='name …': only those)
@@ -250,7 +264,7 @@ bench-limits: ## enforce the wall-clock limits of the unit, process, client, fau
 	@dev/cluster/build helm
 	@dev/cluster/api-server run $(TEST) --test cluster --test truth $(ONE_AT_A_TIME)
 bench-limits-cluster: ## enforce the wall-clock limits of the e2e tests on kind
-	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe s3
 	@dev/cluster/run $(TEST) --test e2e --test operator_handover $(ONE_AT_A_TIME)
 
 .PHONY: bench-tenants

@@ -9,7 +9,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-all, test-mutations, test-simulation SEEDS=2000, test-nodes, test-upgrade-cluster, bench-limits, bench-limits-cluster, lint-openapi]
+        target: [test-all, test-mutations, test-simulation SEEDS=2000, test-nodes, test-upgrade-cluster, test-lost-cluster,
+          bench-limits, bench-limits-cluster, lint-openapi]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:

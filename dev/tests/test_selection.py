@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-TARGETS = ["unit", "test-clients", "integration", "faults", "upgrade", "e2e", "test-upgrade-cluster"]
+TARGETS = ["unit", "test-clients", "integration", "faults", "upgrade", "e2e", "test-upgrade-cluster", "test-lost-cluster"]
 
 
 def output(*command):

@@ -6,6 +6,8 @@
 
 #![allow(missing_docs, reason = "not a public library")]
 
+pub mod age;
+pub mod bucket;
 pub mod chart;
 pub mod kubectl;
 pub mod load;

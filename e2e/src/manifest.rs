@@ -23,6 +23,11 @@ pub fn store(name: &str, replicas: u32, extra: &str) -> String {
     format!("{}---\n{}", cluster(name, replicas), tenant("acme", name, extra))
 }
 
+/// A KvBackup or KvRestore, as JSON.
+pub fn resource(kind: &str, name: &str, spec: &serde_json::Value) -> String {
+    serde_json::json!({ "apiVersion": "kvfleet.dev/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec }).to_string()
+}
+
 /// A Tenant of a cluster in another namespace.
 pub fn remote_tenant(name: &str, namespace: &str, cluster: &str, extra: &str) -> String {
     tenant(name, &format!("{cluster}, namespace: {namespace}"), extra)

@@ -43,14 +43,35 @@ impl Condition {
 impl Namespace {
     /// Creates a namespace with a unique name that contains `prefix`. It enforces the Pod Security level "restricted".
     pub fn new(prefix: &str) -> Result<Self> {
+        let namespace = Self::reserve(prefix)?;
+        namespace.create()?;
+        Ok(namespace)
+    }
+
+    /// Chooses a unique name for a namespace that the test creates itself.
+    pub fn reserve(prefix: &str) -> Result<Self> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
         let name = format!("e2e-{prefix}-{:x}-{}", now % 0xFFF_FFFF, COUNT.fetch_add(1, Ordering::Relaxed));
-        kubectl::run(&["create", "namespace", &name])?;
-        let namespace = Namespace { name };
+        Ok(Namespace { name })
+    }
+
+    /// Creates the namespace, if it is reserved or its Kubernetes cluster was replaced.
+    pub fn create(&self) -> Result<()> {
+        kubectl::run(&["create", "namespace", &self.name])?;
         let restricted = "pod-security.kubernetes.io/enforce=restricted";
-        kubectl::run(&["label", "namespace", &namespace.name, restricted])?;
-        Ok(namespace)
+        kubectl::run(&["label", "namespace", &self.name, restricted]).map(drop)
+    }
+
+    /// Runs `steps`, and returns their result.
+    ///
+    /// # Panics
+    /// Panics on an error, because a namespace prints its contents only during a panic.
+    pub fn check<T>(&self, steps: impl FnOnce() -> Result<T>) -> T {
+        match steps() {
+            Ok(value) => value,
+            Err(error) => panic!("in namespace {}: {error:#}", self.name),
+        }
     }
 
     /// Runs `kubectl` in this namespace.
@@ -91,7 +112,7 @@ impl Namespace {
     pub fn await_settled(&self, cluster: &str, tenants: u32) -> Result<Duration> {
         wait::until_true("the level and the tenants in status", TIMEOUT, || {
             let object = self.json(&["get", "kvcluster", cluster])?;
-            Ok(object.pointer("/status/shards/0/level") == Some(&5.into()) && object.pointer("/status/tenants") == Some(&tenants.into()))
+            Ok(object.pointer("/status/shards/0/level") == Some(&6.into()) && object.pointer("/status/tenants") == Some(&tenants.into()))
         })
     }
 
@@ -186,13 +207,17 @@ impl Namespace {
     /// Prints objects, events and logs for diagnosing a failed test.
     fn dump(&self) {
         eprintln!("\n===== namespace {} =====", self.name);
-        let kinds = "kvclusters,tenants,statefulsets,pods,services,persistentvolumeclaims,configmaps,poddisruptionbudgets";
+        let kinds = "kvclusters,tenants,statefulsets,deployments,jobs,pods,services,persistentvolumeclaims,configmaps,poddisruptionbudgets";
         let members = "--selector=app.kubernetes.io/name=kvnode";
+        let backups = "--selector=app.kubernetes.io/name in (kvbackup,versitygw)";
         for arguments in [
             &["get", kinds, "-o", "wide"][..],
             &["get", "kvclusters,tenants", "-o", "yaml"],
+            &["get", "kvbackups,kvrestores", "-o", "yaml"],
             &["get", "events", "--sort-by=.lastTimestamp"],
             &["logs", members, "--tail=60", "--prefix", "--all-containers"],
+            &["describe", "pods", backups],
+            &["logs", backups, "--tail=60", "--prefix", "--all-containers", "--ignore-errors"],
             // The last `--namespace` flag wins.
             &[
                 "--namespace",

@@ -1,10 +1,16 @@
-//! The `sh` blocks of the README and the tutorial work as pasted, and so does the ServiceAccount example. They use the local ports 8080
-//! and 18080.
+//! The `sh` blocks of the README, the tutorial and the backup guides work as pasted, and so does the ServiceAccount example. They use
+//! the local ports 8080 and 18080 to 18082.
 
 use std::{fs, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use kvfleet_e2e::{kubectl, namespace::Namespace, probe};
+use kvfleet_e2e::{
+    age,
+    bucket::{self, Bucket},
+    kubectl,
+    namespace::Namespace,
+    probe::{self, Credentials, Probe, UNTIL_ENDED},
+};
 
 /// Reads a file of the repository. curl's image is replaced with the probe's, because the test cluster may have no registry.
 fn read(path: &str) -> Result<String> {
@@ -20,31 +26,35 @@ fn status_codes(output: &str) -> Vec<u16> {
     codes.collect()
 }
 
-/// Runs all `sh` blocks of a page in one shell, with `namespace` as the default, and returns the output. A failing command is an error.
-fn run_sh_blocks(page: &str, namespace: &Namespace) -> Result<String> {
+fn sh_blocks(page: &str) -> Result<Vec<String>> {
     let text = read(page)?;
-    let blocks: Vec<&str> = text.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+    let blocks = text.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let blocks: Vec<String> = blocks.map(str::to_owned).collect();
     ensure!(!blocks.is_empty(), "{page} has no sh block");
+    Ok(blocks)
+}
+
+/// Runs commands in one shell in an empty directory, with `namespace` as the default, and returns the output. A failing command is an error.
+fn run(commands: &str, namespace: &Namespace) -> Result<String> {
     let folder = tempfile::tempdir()?;
     let kubeconfig = folder.path().join("kubeconfig");
     fs::copy(kubectl::kubeconfig()?, &kubeconfig)?;
     // A port-forward that outlived a failed block would keep the output open.
     let script = format!(
-        "trap 'kill $(jobs -p) 2> /dev/null || true' EXIT\nkubectl config set-context --current --namespace {} > /dev/null\n{}",
-        namespace.name,
-        blocks.concat()
+        "trap 'kill $(jobs -p) 2> /dev/null || true' EXIT\nkubectl config set-context --current --namespace {} > /dev/null\n{commands}",
+        namespace.name
     );
     let mut bash = Command::new("bash");
-    bash.args(["-e", "-c", &script]).env("KUBECONFIG", &kubeconfig);
+    bash.args(["-e", "-c", &script]).env("KUBECONFIG", &kubeconfig).current_dir(&folder);
     let output = bash.output().context("bash cannot be started")?;
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
-    ensure!(output.status.success(), "a command of {page} failed:\n{stdout}\n{stderr}");
+    ensure!(output.status.success(), "a command failed:\n{stdout}\n{stderr}");
     Ok(stdout)
 }
 
 #[test]
 fn the_readme_works_as_pasted() -> Result<()> {
-    let stdout = run_sh_blocks("README.md", &Namespace::new("readme")?)?;
+    let stdout = run(&sh_blocks("README.md")?.concat(), &Namespace::new("readme")?)?;
     assert!(stdout.ends_with("hello"), "{stdout}");
     Ok(())
 }
@@ -68,7 +78,7 @@ fn the_tutorial_works_as_pasted_and_deletes_only_its_own_claims() -> Result<()> 
          metadata: {name: of-helm, labels: {app.kubernetes.io/instance: prod, app.kubernetes.io/managed-by: Helm}}\n\
          spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}",
     )?;
-    let stdout = run_sh_blocks("docs/tutorial.md", &namespace)?;
+    let stdout = run(&sh_blocks("docs/tutorial.md")?.concat(), &namespace)?;
     let expected = [201, 200, 200, 201, 200, 204, 200, 201, 204, 412, 413, 201, 200, 201, 403];
     assert_eq!(status_codes(&stdout), expected, "{stdout}");
     assert!(
@@ -77,5 +87,68 @@ fn the_tutorial_works_as_pasted_and_deletes_only_its_own_claims() -> Result<()> 
     );
     let claims = namespace.kubectl(&["get", "pvc", "-o", "name"])?;
     assert_eq!(claims.trim(), "persistentvolumeclaim/of-helm");
+    Ok(())
+}
+
+/// Returns the lines that end with a status code.
+fn responses(output: &str) -> Vec<&str> {
+    output.lines().filter(|line| !status_codes(line).is_empty()).collect()
+}
+
+/// This test covers row 110 of `proof/features.md`.
+#[test]
+fn a_wrong_delete_is_undone_while_another_tenant_is_served() -> Result<()> {
+    let namespace = Namespace::new("undo")?;
+    namespace.check(|| {
+        let blocks = sh_blocks("docs/operations/undo-a-delete.md")?;
+        let [create, steps @ .., clean_up] = &blocks[..] else {
+            anyhow::bail!("the guide has too few sh blocks");
+        };
+        run(create, &namespace)?;
+        let probe = Probe::start(&namespace)?;
+        let mut load = probe.load(&Credentials::of(&namespace, "blog")?, "load", 1, UNTIL_ENDED)?;
+        let stdout = run(&steps.concat(), &namespace)?;
+        load.end();
+        let report = load.report()?;
+        report.assert_consistent();
+        assert_eq!(report.failed, 0, "{report:?}");
+
+        // The guide reads the tokens once, before the restore.
+        assert_eq!(
+            status_codes(&stdout),
+            [201, 201, 200, 404, 201, 201, 200, 200, 404, 200],
+            "{stdout}"
+        );
+        let after_restore = &responses(&stdout)[6..];
+        let records = [after_restore[0], after_restore[1], after_restore[3]];
+        assert_eq!(records, ["tea [200]", "coffee [200]", "hello [200]"]);
+        run(clean_up, &namespace)?;
+        assert_eq!(namespace.kubectl(&["get", "pvc", "-o", "name"])?, "");
+        Ok(())
+    });
+    Ok(())
+}
+
+/// This test covers row 61 of `proof/features.md`.
+#[test]
+fn manifests_bucket_and_key_recover_a_deleted_namespace() -> Result<()> {
+    let bucket = Bucket::start()?;
+    let namespace = Namespace::reserve("lost")?;
+    namespace.check(|| {
+        let variables = format!(
+            "PATH=$(dirname '{}'):$PATH S3_ENDPOINT={} S3_REGION={} BUCKET={} AWS_ACCESS_KEY_ID={} AWS_SECRET_ACCESS_KEY={}\n",
+            age::keygen()?,
+            bucket.endpoint(),
+            bucket::REGION,
+            bucket::NAME,
+            bucket::ACCESS_KEY,
+            bucket::SECRET_KEY
+        );
+        let guide = sh_blocks("docs/operations/lost-cluster.md")?.concat();
+        let stdout = run(&(variables + &guide.replace("recovery-demo", &namespace.name)), &namespace)?;
+        assert_eq!(status_codes(&stdout), [201, 201, 200, 200], "{stdout}");
+        assert_eq!(responses(&stdout)[2..], ["tea [200]", "hello [200]"]);
+        Ok(())
+    });
     Ok(())
 }

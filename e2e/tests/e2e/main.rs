@@ -3,6 +3,7 @@
 
 mod access;
 mod adoption;
+mod backups;
 mod batches;
 mod certificates;
 mod deletion;

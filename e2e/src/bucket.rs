@@ -1,0 +1,100 @@
+//! A bucket for backups, served by versitygw in a namespace of its own, so that it outlives the namespace of the test.
+
+use std::{
+    fs::File,
+    path::Path,
+    process::{Command, Stdio},
+};
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use crate::{kubectl, namespace::Namespace, process::PodProcess};
+
+pub const NAME: &str = "backups";
+pub const REGION: &str = "us-east-1";
+pub const ACCESS_KEY: &str = "e2e";
+pub const SECRET_KEY: &str = "e2e-secret-key";
+const IMAGE: &str = "localhost/kvfleet-s3:dev";
+const PORT: u16 = 7070;
+/// versitygw serves each directory in its root as a bucket, and keeps lock files in the root itself.
+const ROOT: &str = "/data";
+
+#[derive(Debug)]
+pub struct Bucket {
+    namespace: Namespace,
+}
+
+impl Bucket {
+    /// Starts the server with an empty bucket, and waits until it is ready.
+    pub fn start() -> Result<Self> {
+        let namespace = Namespace::new("bucket")?;
+        namespace.check(|| {
+            // Without metadata, the files are the whole bucket, and the file system needs no extended attributes.
+            let arguments = format!("--port=:{PORT} --health=/health --keep-alive posix --nometa {ROOT}");
+            let container = json!({
+                "name": "s3", "image": IMAGE, "imagePullPolicy": "Never", "args": Vec::from_iter(arguments.split(' ')),
+                "env": [{ "name": "ROOT_ACCESS_KEY_ID", "value": ACCESS_KEY }, { "name": "ROOT_SECRET_ACCESS_KEY", "value": SECRET_KEY }],
+                "startupProbe": { "httpGet": { "path": "/health", "port": PORT }, "periodSeconds": 1, "failureThreshold": 120 },
+                "volumeMounts": [{ "name": "root", "mountPath": ROOT }, { "name": "bucket", "mountPath": format!("{ROOT}/{NAME}") }],
+                "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
+            });
+            let pod = json!({
+                "automountServiceAccountToken": false, "enableServiceLinks": false, "terminationGracePeriodSeconds": 1,
+                "containers": [container], "volumes": [{ "name": "root", "emptyDir": {} }, { "name": "bucket", "emptyDir": {} }],
+                "securityContext": { "runAsNonRoot": true, "runAsUser": 65532, "seccompProfile": { "type": "RuntimeDefault" } },
+            });
+            let labels = json!({ "app.kubernetes.io/name": "versitygw" });
+            let service = json!({ "selector": labels, "ports": [{ "port": PORT }] });
+            let object =
+                |kind, spec| json!({ "apiVersion": "v1", "kind": kind, "metadata": { "name": "s3", "labels": labels }, "spec": spec });
+            namespace.apply(&object("Service", service).to_string())?;
+            // The pod is rejected until the namespace has its default ServiceAccount.
+            namespace.kubectl(&["wait", "--for=create", "serviceaccount/default", "--timeout=120s"])?;
+            namespace.apply(&object("Pod", pod).to_string())?;
+            namespace.kubectl(&["wait", "pod/s3", "--for=condition=Ready", "--timeout=120s"])
+        });
+        Ok(Bucket { namespace })
+    }
+
+    pub fn endpoint(&self) -> String {
+        format!("http://s3.{}.svc:{PORT}", self.namespace.name)
+    }
+
+    /// Creates the Secret `s3` in `namespace`, and returns the `repository` of a KvBackup that uses it.
+    pub fn repository(&self, namespace: &Namespace) -> Result<Value> {
+        let keys = json!({ "AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY });
+        namespace.apply(&json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "s3" }, "stringData": keys }).to_string())?;
+        Ok(json!({ "s3": { "endpoint": self.endpoint(), "bucket": NAME, "credentialsSecret": "s3" } }))
+    }
+
+    pub fn server(&self) -> Result<PodProcess> {
+        PodProcess::find(&self.namespace.name, "s3", "versitygw")
+    }
+
+    /// Copies the bucket's files into a tar archive. Nothing may write to the bucket meanwhile.
+    pub fn save(&self, archive: &Path) -> Result<()> {
+        let status = self.tar(&["-cf", "-", "."])?.stdout(File::create(archive)?).status()?;
+        ensure!(status.success(), "the bucket's files cannot be saved");
+        Ok(())
+    }
+
+    /// Copies the files of an archive of [`Bucket::save`] into the bucket.
+    pub fn load(&self, archive: &Path) -> Result<()> {
+        let status = self
+            .tar(&["-xf", "-", "--strip-components=1"])?
+            .stdin(File::open(archive)?)
+            .status()?;
+        ensure!(status.success(), "the bucket's files cannot be loaded");
+        Ok(())
+    }
+
+    fn tar(&self, arguments: &[&str]) -> Result<Command> {
+        let mut command = kubectl::command(&["--namespace", &self.namespace.name, "exec", "--stdin", "s3", "--", "/bin/tar"])?;
+        command
+            .arg(format!("--directory={ROOT}/{NAME}"))
+            .args(arguments)
+            .stdin(Stdio::null());
+        Ok(command)
+    }
+}

@@ -1,0 +1,31 @@
+# Restores an earlier state of the tenant `orders` from the KvBackup of backup.yaml into a new tenant, and leaves the original as it is.
+# Adjust the time.
+#
+#   kubectl apply -f examples/restore.yaml
+#   kubectl wait --for=condition=Ready kvrestore/orders-before --timeout=1h
+#
+# docs/operations/undo-a-delete.md restores a tenant in place.
+apiVersion: kvfleet.dev/v1alpha1
+kind: Tenant
+metadata:
+  name: orders-before
+spec:
+  clusterRef:
+    name: prod
+  quota:
+    storage: 5Gi
+    keys: 5000000
+---
+apiVersion: kvfleet.dev/v1alpha1
+kind: KvRestore
+metadata:
+  name: orders-before
+spec:
+  clusterRef:
+    name: prod
+  from:
+    backupRef: prod
+  time: "2026-12-01T09:30:00Z"
+  tenants:
+  - name: orders
+    into: orders-before

@@ -17,7 +17,7 @@ use super::{
     ticks::Tick,
 };
 use crate::{
-    catalog::{self, Coverage, Increment, TimelineIndex},
+    catalog::{self, Coverage, Increment, TenantIndex, TimelineIndex},
     error::{Error, Reason, Result},
     repository::{
         Repository,
@@ -35,6 +35,8 @@ struct Summary {
     last_point_ms: Option<u64>,
     /// The tenants that have not ended.
     tenants: BTreeMap<TenantKey, Vec<Coverage>>,
+    /// The start of each tenant's first full copy, which may be incomplete. Unix milliseconds.
+    first_copies: BTreeMap<u32, u64>,
 }
 
 fn last_view(index: &TimelineIndex) -> Position {
@@ -47,7 +49,9 @@ fn summarize(index: &TimelineIndex) -> Summary {
     let pages = fulls.filter_map(|full| Some(full.completed?.position));
     let points = index.increments.iter().filter(|increment| increment.is_point());
     let existing = index.histories().filter(|history| history.tenant().end.is_none());
+    let first_copy = |(key, tenant): (&TenantKey, &TenantIndex)| Some((key.id, tenant.fulls.keys().next()?.from.time_ms));
     Summary {
+        first_copies: index.tenants.iter().filter_map(first_copy).collect(),
         position: index.position(),
         last_view: last_view(index),
         newest_view: own.chain(pages).fold(last_view(index), Position::max),
@@ -95,7 +99,13 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
     tracing::info!("resuming the timeline {timeline} at revision {}", position.revision);
     let session = Session::new(context, repository, timeline, progress);
     for (key, coverages) in summary.tenants {
-        let tenant = resume_tenant(key, &coverages, position);
+        // An agent that keeps failing during a tenant's first copy must not reset that tenant's lag.
+        let first_seen_ms = summary
+            .first_copies
+            .get(&key.id)
+            .map(|time_ms| session.timeline.started_ms.max(*time_ms));
+        let tenant = TenantProgress::new(key, first_seen_ms.map_or_else(Tick::now, Tick::from_unix_ms));
+        let tenant = resume_tenant(tenant, &coverages, position);
         if tenant.chain.is_none() && !coverages.is_empty() {
             session.record_restart(&tenant.key.name, "its increments in the repository have a gap");
         }
@@ -114,8 +124,7 @@ fn last_point(coverages: &[Coverage]) -> Option<Tick> {
     times.max().map(Tick::from_unix_ms)
 }
 
-fn resume_tenant(key: TenantKey, coverages: &[Coverage], position: Position) -> TenantProgress {
-    let mut tenant = TenantProgress::new(key, Tick::now());
+fn resume_tenant(mut tenant: TenantProgress, coverages: &[Coverage], position: Position) -> TenantProgress {
     tenant.point = last_point(coverages);
     let intact = || coverages.iter().filter(|coverage| coverage.reach >= position);
     if let Some(newest) = intact().max_by_key(|coverage| coverage.completed) {
@@ -185,13 +194,11 @@ fn unended_tenants(index: &TimelineIndex) -> (Position, Vec<TenantKey>) {
 
 /// Restarts the chains from which something else, such as a lifecycle rule of the bucket, has deleted an increment or a manifest.
 pub(super) async fn audit(session: Arc<Session>) {
+    let interval = AUDIT_INTERVAL
+        .min(session.context.options.full_every / 2)
+        .max(session.context.interval());
     loop {
-        tokio::time::sleep(
-            AUDIT_INTERVAL
-                .min(session.context.options.full_every / 2)
-                .max(session.context.interval()),
-        )
-        .await;
+        tokio::time::sleep(interval).await;
         let expected: Vec<_> = {
             let progress = session.progress();
             let intact = progress.tenants.values().filter(|tenant| tenant.has_intact_point());

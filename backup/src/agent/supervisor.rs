@@ -18,6 +18,8 @@ use crate::{
 
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(5);
 const INCOMPLETE_DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
+/// Bounds the rate of new timelines if members keep contradicting each other.
+const NEW_TIMELINE_DELAY: Duration = Duration::from_secs(1);
 const FIRST_PRUNE_DELAY: Duration = Duration::from_secs(15);
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3_600);
 const PRUNE_RETRY_DELAY: Duration = Duration::from_secs(300);
@@ -129,7 +131,7 @@ async fn run_shard(context: Arc<Context>, repository: Repository, shard: u32) {
              recovery points remain in the timeline {}",
             session.timeline
         ));
-        sleep(INCOMPLETE_DISCOVERY_INTERVAL).await;
+        sleep(NEW_TIMELINE_DELAY).await;
     }
 }
 

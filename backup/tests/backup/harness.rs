@@ -3,6 +3,7 @@
 
 mod cluster;
 mod kvbackup;
+mod repository;
 mod stored;
 
 use std::time::Duration;
@@ -10,6 +11,7 @@ use std::time::Duration;
 pub use self::{
     cluster::{Cluster, Member, kvnode},
     kvbackup::{Kvbackup, Outcome, Running},
+    repository::Backup,
     stored::{StoredBackup, records},
 };
 

@@ -1,6 +1,8 @@
 //! Runs the real `kvbackup` against real `kvnode` processes. `KVNODE_BIN` names the `kvnode`; by default it is the one beside `kvbackup`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
+mod agent;
+mod commands;
 mod drill;
 mod harness;
 mod members;

@@ -2,6 +2,7 @@
 
 mod entries;
 #[cfg(any(test, fuzzing))]
+#[allow(clippy::type_complexity)]
 pub(crate) mod fuzzing;
 mod load;
 mod propose;

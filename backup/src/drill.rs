@@ -6,7 +6,10 @@ mod scratch;
 
 use std::path::PathBuf;
 
-use kvfleet_api::backup::{CommitTarget, TransferSummary};
+use kvfleet_api::{
+    backup::{CommitTarget, TransferSummary},
+    tenant::Eviction,
+};
 
 use self::{
     plan::{DrillPlan, DrilledTenant},
@@ -99,7 +102,10 @@ impl Drill<'_> {
             point: tenant.point,
         };
         let staged = transfer.load(&self.merger, self.progress).await?;
-        let target = CommitTarget::Missing(Box::new(staged.merged.settings.clone()));
+        let mut settings = staged.merged.settings.clone();
+        // A cache above its quota would evict records before they are compared.
+        settings.config.limits.eviction = Eviction::Reject;
+        let target = CommitTarget::Missing(Box::new(settings));
         let summary = transfer.commit(&staged, target, &self.backup.catalog).await?;
         transfer.verify(&staged).await?;
         let (point, records) = (clock::format(summary.point_ms), summary.records);

@@ -13,7 +13,7 @@ use kvfleet_backup::{
     clock,
     members::{MemberOptions, Members},
 };
-use kvfleet_client::data::{ChangesOptions, Client, Error, NewUser, Operation, PageOptions, Permissions, PutOptions};
+use kvfleet_client::data::{ChangesOptions, Client, Error, NewUser, Operation, Permissions, PutOptions};
 use kvfleet_identity::Role;
 use serde_json::{Value, json};
 
@@ -179,7 +179,7 @@ async fn new_cluster_gets_every_tenant_back_with_the_right_key() {
     fill(&acme).await;
     put(&globex, "key", "value").await;
     let user = NewUser::new("alice", "correct horse battery", Permissions::new(true, Vec::new()));
-    acme.register_user(&user).await.unwrap();
+    lost.admin_client(0, "acme").await.register_user(&user).await.unwrap();
     let (identity, backup) = (age::pq::Identity::generate(), StoredBackup::new(&cluster, "repository"));
     let run = backup
         .command("run")
@@ -206,14 +206,20 @@ async fn new_cluster_gets_every_tenant_back_with_the_right_key() {
         assert_eq!(cluster.tenant(shard, name).await.state, TenantState::Released);
         assert_eq!(records(&cluster.create_tenant(shard, name).await).await, expected);
     }
-    let acme = cluster.client(0, "acme").await;
-    assert_eq!(acme.list_users(&PageOptions::default()).await.unwrap().items.len(), 1);
-    acme.login("alice", "correct horse battery").await.unwrap();
+    let alice = cluster
+        .client(0, "acme")
+        .await
+        .login("alice", "correct horse battery")
+        .await
+        .unwrap();
+    assert!(alice.get("counter").await.unwrap().is_some());
 
     let manifests = backup.command("manifests").args(["--cluster=kv/prod", "--identity"]).arg(&key);
     let yaml = manifests.succeed().await;
     let objects = yaml.split("---\n").skip(1).map(|text| serde_yaml::from_str::<Value>(text).unwrap());
-    let metadata: Vec<_> = objects.map(|object| object["metadata"].clone()).collect();
+    let objects: Vec<_> = objects.collect();
+    assert_eq!(objects[0]["spec"]["grants"][0]["name"], "admin");
+    let metadata: Vec<_> = objects.iter().map(|object| object["metadata"].clone()).collect();
     assert_eq!(
         metadata,
         ["acme", "globex"].map(|name| json!({"namespace": "default", "name": name}))

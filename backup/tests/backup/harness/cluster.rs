@@ -8,6 +8,7 @@ use std::{
 
 use anyhow::{Context, ensure};
 use kvfleet_api::{
+    access::{Grant, Holder, Permissions, TenantAccess},
     backup::LEVEL_BACKUP,
     tenant::{DeleteMode, TenantConfig, TenantLimits, TenantStatus},
     token::Claims,
@@ -227,8 +228,26 @@ impl Cluster {
         self.client_of(shard, &self.tenant(shard, name).await)
     }
 
+    /// Gives a tenant the grant `admin`, and returns a client that holds it.
+    pub async fn admin_client(&self, shard: u32, name: &str) -> Client {
+        let (address, config) = (self.member_of(shard).admin(), self.tenant(shard, name).await.config);
+        let access = TenantAccess::new(vec![Grant::new("admin", Holder::Token, Permissions::new(true, Vec::new()))]);
+        let report = self.admin.put_tenant_with_access(address, name, &config, &access).await.unwrap();
+        let mut claims = serde_json::json!(self.claims(shard, &report.status));
+        (claims["scope"], claims["grant"], claims["rev"]) = ("".into(), "admin".into(), report.grant_revisions["admin"].into());
+        self.client_with(shard, name, &self.sign(&claims))
+    }
+
     pub fn token(&self, shard: u32, tenant: &TenantStatus) -> String {
-        Signer::from_pem(&self.text("jwt.pem")).unwrap().sign(&Claims {
+        self.sign(&self.claims(shard, tenant))
+    }
+
+    fn sign(&self, claims: &impl serde::Serialize) -> String {
+        Signer::from_pem(&self.text("jwt.pem")).unwrap().sign(claims)
+    }
+
+    fn claims(&self, shard: u32, tenant: &TenantStatus) -> Claims {
+        Claims {
             iss: self.id.clone(),
             sub: tenant.name.clone(),
             tid: tenant.id,
@@ -237,13 +256,16 @@ impl Cluster {
             iat: tenant.credential_issued_at,
             exp: None,
             shard,
-        })
+        }
     }
 
     fn client_of(&self, shard: u32, tenant: &TenantStatus) -> Client {
-        let token = self.token(shard, tenant);
-        let endpoint = format!("http://{}/api/v1/tenants/{}", self.member_of(shard).data(), tenant.name);
-        Client::new(&endpoint, &token).unwrap().with_retries(TIMEOUT)
+        self.client_with(shard, &tenant.name, &self.token(shard, tenant))
+    }
+
+    fn client_with(&self, shard: u32, tenant: &str, token: &str) -> Client {
+        let endpoint = format!("http://{}/api/v1/tenants/{tenant}", self.member_of(shard).data());
+        Client::new(&endpoint, token).unwrap().with_retries(TIMEOUT)
     }
 }
 

@@ -312,6 +312,18 @@ pub struct KvClusterSpec {
     pub deletion_protection: bool,
 }
 
+impl KvCluster {
+    /// Returns the name of the KvRestore that must complete before a Tenant is placed or a backup starts. A cluster that the operator has
+    /// not seen yet counts as new.
+    pub fn awaited_restore(&self) -> Option<&str> {
+        let is_waiting = self
+            .status
+            .as_ref()
+            .is_none_or(|status| status.shards.is_empty() || status.initial_restore.is_some());
+        self.spec.initial_restore.as_deref().filter(|_| is_waiting)
+    }
+}
+
 fn shards_rules() -> Rules {
     let bounded = rules::rule(
         "self >= 1 && self <= 16",

@@ -7,7 +7,7 @@
 
 mod status;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,7 @@ pub use status::{FailedAttempts, KvRestoreStatus, RestoreFailure};
 
 use crate::{
     backup::{LocalClusterRef, PodSettings, Repository},
+    conditions::{ConditionStatus, ConditionType, RESTORE_REFUSALS, Reason, find},
     rules::{self, Rules},
     tenant::DNS_LABEL,
 };
@@ -146,6 +147,26 @@ pub struct RestoredTenant {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63), extend("x-kubernetes-validations" = tenant_name_rules("into")))]
     pub into: Option<String>,
+}
+
+impl KvRestore {
+    /// Whether all tenants are restored. That is final.
+    pub fn is_completed(&self) -> bool {
+        self.ready().is_some_and(|ready| ready.status == ConditionStatus::True.as_str())
+    }
+
+    /// Whether the restore is running, or will run without a change by the user.
+    pub fn is_pending(&self) -> bool {
+        let mut refusals = RESTORE_REFUSALS.iter().chain([&Reason::INVALID_SPEC]);
+        let is_refused = self
+            .ready()
+            .is_some_and(|ready| refusals.any(|reason| reason.as_str() == ready.reason));
+        !self.is_completed() && !is_refused && self.metadata.deletion_timestamp.is_none()
+    }
+
+    fn ready(&self) -> Option<&Condition> {
+        find(&self.status.as_ref()?.conditions, ConditionType::READY)
+    }
 }
 
 impl KvRestoreSpec {

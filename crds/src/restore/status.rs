@@ -4,9 +4,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::KvRestore;
-use crate::conditions::{ConditionStatus, ConditionType, RESTORE_REFUSALS, Reason, find};
-
 /// The progress or result of the restore.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -80,24 +77,4 @@ pub struct FailedAttempts {
 
     /// A hash of the repository, the identity Secret's version and the target tenants that the last attempt used.
     pub inputs_hash: String,
-}
-
-impl KvRestore {
-    /// Whether all tenants are restored. That is final.
-    pub fn is_completed(&self) -> bool {
-        self.ready().is_some_and(|ready| ready.status == ConditionStatus::True.as_str())
-    }
-
-    /// Whether the restore is running, or will run without a change by the user.
-    pub fn is_pending(&self) -> bool {
-        let mut refusals = RESTORE_REFUSALS.iter().chain([&Reason::INVALID_SPEC]);
-        let is_refused = self
-            .ready()
-            .is_some_and(|ready| refusals.any(|reason| reason.as_str() == ready.reason));
-        !self.is_completed() && !is_refused && self.metadata.deletion_timestamp.is_none()
-    }
-
-    fn ready(&self) -> Option<&Condition> {
-        find(&self.status.as_ref()?.conditions, ConditionType::READY)
-    }
 }

@@ -22,8 +22,10 @@ fn key(rng: &mut Rng) -> String {
 }
 
 pub(super) fn put_tenant(rng: &mut Rng, name: &str, uid: &str) -> Command {
-    let mut limits = TenantLimits::default();
-    limits.max_feeds = rng.u64(1..100);
+    let mut limits = TenantLimits {
+        max_feeds: rng.u64(1..100),
+        ..TenantLimits::default()
+    };
     if name == "cache" {
         (limits.quota_keys, limits.eviction) = (rng.u64(2..5), Eviction::LeastRecentlyUsed);
     }

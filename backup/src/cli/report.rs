@@ -84,6 +84,6 @@ fn summary(verb: &str, report: &RestoreReport) -> String {
     };
     let (records, expired) = (report.records, report.expired);
     format!(
-        "{verb} {restored} of {total} tenants in {seconds} s: {records} records, without {expired} expired. Oldest recovery point: {oldest}."
+        "{verb} {restored} of {total} tenants in {seconds} s: {records} records ({expired} more had expired). Oldest recovery point: {oldest}."
     )
 }

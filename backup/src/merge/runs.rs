@@ -60,7 +60,7 @@ impl TempSpace {
             false => (Reason::Internal, "check its disk"),
         };
         let directory = self.directory.display();
-        Error::new(reason, format!("cannot use the temporary directory {directory}: {error}; {remedy}"))
+        Error::new(reason, format!("cannot access a temporary file in {directory}: {error}; {remedy}"))
     }
 }
 

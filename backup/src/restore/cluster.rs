@@ -30,7 +30,7 @@ impl TargetCluster {
         // The transfers are read last, so that a tenant that a concurrent commit has filled is known to be committed.
         let read = async |shard: &Shard| Ok::<_, Error>((shard.number(), shard.tenants().await?, shard.transfers(&selector).await?));
         let (shards, mut cluster) = (members.all_shards(DISCOVERY_TIMEOUT).await?, TargetCluster::default());
-        for (shard, listing, transfers) in try_join_all(shards.iter().map(|shard| read(shard))).await? {
+        for (shard, listing, transfers) in try_join_all(shards.iter().map(read)).await? {
             cluster.add(shard, listing.tenants, transfers);
         }
         Ok(cluster)

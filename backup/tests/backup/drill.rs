@@ -1,8 +1,8 @@
 //! `kvbackup drill`.
 
-use std::fs;
+use std::{fs, process::Command};
 
-use kvfleet_api::backup::{ENTRY_PREFIX, FailureReason, IncrementRequest};
+use kvfleet_api::backup::{ENTRY_PREFIX, FailureReason, IncrementRequest, RestoreReport};
 use kvfleet_backup::{
     members::{MemberOptions, Members},
     repository::{IncrementWriter, keys::Recipients, names::Ending},
@@ -78,6 +78,14 @@ async fn drill_with_its_own_member_verifies_each_tenant_and_leaves_no_files() {
         assert_eq!(verified_ms(&backup, name).await, Some(point_ms));
     }
     assert_eq!(fs::read_dir(&temp).unwrap().count(), 0);
+
+    // The download of a named pipe never ends.
+    let part = backup.directory.join(&backup.newest_chain("globex").await[1]);
+    fs::remove_file(&part).unwrap();
+    assert!(Command::new("mkfifo").arg(&part).status().unwrap().success());
+    let mut running = drill(kvnode()).spawn();
+    running.wait_for(|report: &RestoreReport| report.restored == 1).await;
+    assert_eq!((running.terminate(), fs::read_dir(&temp).unwrap().count()), (Some(1), 0));
 }
 
 #[tokio::test]

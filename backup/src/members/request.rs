@@ -119,7 +119,9 @@ impl AdminPort {
 
     fn unreachable(&self, error: reqwest::Error) -> RequestError {
         let cause = describe(&error.without_url());
-        let is_tls = ["certificate", "alert", "corrupt message"].iter().any(|word| cause.contains(word));
+        let is_tls = ["certificate", "handshake", "alert", "corrupt message"]
+            .iter()
+            .any(|word| cause.contains(word));
         let remedy = match is_tls {
             true => self.certificates.remedy(),
             false => "check --member, the member and the network".to_owned(),

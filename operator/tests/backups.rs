@@ -372,7 +372,7 @@ async fn drills_run_one_at_a_time_and_their_results_are_reported() -> Result<()>
         "beside the agent"
     );
     let failure = json!({ "tenant": "acme", "reason": "Damaged", "message": "an object is missing" });
-    env.end_drill(first, 3, json!({ "finished": true, "failures": [failure] })).await?;
+    Box::pin(env.end_drill(first, 3, json!({ "finished": true, "failures": [failure] }))).await?;
     env.wait_for_backup(READY, "DrillFailed", &["Damaged", "tenant acme: an object is missing"])
         .await?;
     env.wait_for_event("DrillFailed").await?;
@@ -383,7 +383,7 @@ async fn drills_run_one_at_a_time_and_their_results_are_reported() -> Result<()>
     let second = env.wait_for_drill(2).await?;
     env.edit::<KvBackup>("daily", request("b")).await?;
     let report = json!({ "finished": true, "records": 42, "seconds": 3, "oldestPointMs": 1_700_000_000_500_u64 });
-    env.end_drill(second, 0, report).await?;
+    Box::pin(env.end_drill(second, 0, report)).await?;
     let passed = env
         .wait_for_backup(VERIFIED, "DrillPassed", &[])
         .await?

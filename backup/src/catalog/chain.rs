@@ -104,6 +104,11 @@ fn completes(increment: &Increment, completed: Moment) -> bool {
     increment.is_point() && increment.id.to >= completed.position && increment.id.read_at_ms >= completed.time_ms
 }
 
+/// Compares revision and time separately. An increment that was cut among tombstones may end at a late time with an early revision.
+fn is_within(position: Position, reach: Position) -> bool {
+    position.revision <= reach.revision && position.time_ms <= reach.time_ms
+}
+
 impl<'a> TenantHistory<'a> {
     pub fn key(&self) -> &'a TenantKey {
         self.key
@@ -163,19 +168,17 @@ impl<'a> TenantHistory<'a> {
         };
         let usable = |increment: &&&Increment| increment.view() <= point.id.to && increment.id.to > full.from;
         let mut candidates = self.increments.iter().filter(usable).peekable();
-        let (mut increments, mut reach) = (Vec::new(), full.from);
-        while reach < point.id.from {
-            let starting = std::iter::from_fn(|| candidates.next_if(|increment| increment.id.from <= reach));
-            match starting
-                .max_by_key(|increment| increment.id.to)
-                .filter(|furthest| furthest.id.to > reach)
-            {
-                Some(furthest) => {
-                    increments.push(*furthest);
-                    reach = furthest.id.to;
-                }
-                None => return self.explain_gap(reach).map(|()| None),
-            }
+        let (mut increments, mut reach, mut started) = (Vec::new(), full.from, Vec::new());
+        while !is_within(point.id.from, reach) {
+            started.extend(std::iter::from_fn(|| candidates.next_if(|increment| increment.id.from.revision <= reach.revision)).copied());
+            started.retain(|increment| !is_within(increment.id.to, reach));
+            let adjacent = started.iter().filter(|increment| is_within(increment.id.from, reach));
+            let Some(furthest) = adjacent.max_by_key(|increment| increment.id.to) else {
+                return self.explain_gap(reach).map(|()| None);
+            };
+            increments.push(*furthest);
+            reach.revision = reach.revision.max(furthest.id.to.revision);
+            reach.time_ms = reach.time_ms.max(furthest.id.to.time_ms);
         }
         increments.push(point);
         Ok(Some(Chain {

@@ -1,17 +1,21 @@
 //! The processes of a test. Each is killed when it is dropped, and prints the end of its log if the test has failed.
 #![allow(dead_code, unused_imports, reason = "not every test needs every part")]
 
+pub mod bucket;
 mod cluster;
 mod kvbackup;
 mod repository;
+mod rest;
 mod stored;
 
 use std::time::Duration;
 
 pub use self::{
+    bucket::Bucket,
     cluster::{Cluster, Member, kvnode},
     kvbackup::{Kvbackup, Outcome, Running},
     repository::Backup,
+    rest::{Records, Rest, parse_records},
     stored::{StoredBackup, records},
 };
 

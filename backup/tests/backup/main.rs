@@ -5,5 +5,7 @@ mod agent;
 mod commands;
 mod drill;
 mod harness;
+mod histories;
 mod members;
 mod restore;
+mod s3;

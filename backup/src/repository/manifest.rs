@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    PartRef, Repository,
-    part::{FORMAT, check_format},
+    part::{FORMAT, PartRef, check_format},
+    store::Repository,
 };
 use crate::error::{Error, Result};
 

@@ -5,9 +5,9 @@ use futures::{StreamExt, stream};
 use tokio::sync::mpsc;
 
 use super::{
-    Repository,
     keys::Identities,
     part::{PartDecoder, PartRef},
+    store::Repository,
 };
 use crate::error::{Error, Reason, Result};
 

@@ -12,7 +12,10 @@ use super::{
     names::*,
     *,
 };
-use crate::catalog::TimelineIndex;
+use crate::{
+    catalog::TimelineIndex,
+    error::{Error, Reason, Result},
+};
 
 pub(crate) const CLUSTER: &str = "7b0c3f0e-52a5-4d6e-9b1c-0d9a4c2e8f11";
 

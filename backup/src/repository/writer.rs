@@ -6,11 +6,11 @@ use kvfleet_api::backup::Begin;
 use ring::rand::{SecureRandom, SystemRandom};
 
 use super::{
-    MAX_OBJECT_BYTES, Repository,
     keys::Recipients,
     manifest::{Manifest, ManifestPart},
     names::{Ending, FullFile, FullId, IncrementFile, IncrementId, Moment, Object, TenantKey, Timeline},
     part::{PartEncoder, sha256},
+    store::{MAX_OBJECT_BYTES, Repository},
 };
 use crate::error::{Error, Reason, Result};
 

@@ -62,9 +62,14 @@ impl Rest {
                 request = request.header("content-type", content_type).body(body.to_vec());
             }
             let response = request.bearer_auth(&self.token).header("kv-timeout", "30s").send().await?;
+            let header = response
+                .headers()
+                .get("kv-revision")
+                .and_then(|value| value.to_str().ok()?.parse().ok());
             let (status, body) = (response.status().as_u16(), response.text().await?);
             anyhow::ensure!(status < 500 && status != 429, "{status}: {body}");
             let revision = serde_json::from_str::<Value>(&body).ok().and_then(|json| json["revision"].as_u64());
+            let revision = revision.or(header);
             Ok(Reply { status, revision, body })
         })
         .await

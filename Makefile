@@ -225,7 +225,7 @@ test-mutations: ## apply each mutant in proof/mutations and expect its test to f
 
 # Any other load on the machine affects the results. The cargo benches run first, because they need an idle disk.
 BUILT = $(or $(CARGO_TARGET_DIR),target)
-.PHONY: bench bench-beside bench-migration bench-failover bench-rollouts
+.PHONY: bench bench-backup bench-beside bench-migration bench-failover bench-rollouts
 bench: ## compare kvfleet with etcd, and measure the log, point reads and access control; prints tables and writes target/bench.json
 	@dev/cluster/build etcd
 	cargo build --locked --release -p kvfleet-node --bin kvnode
@@ -235,6 +235,9 @@ bench: ## compare kvfleet with etcd, and measure the log, point reads and access
 	cargo bench --locked -p kvfleet-node --bench reads -- $(abspath $(BUILT)) --json $(abspath target/bench-reads.json)
 	$(BUILT)/release/kvbench all --log target/bench-log.json --point-reads target/bench-reads.json --output target/bench.json
 	$(BUILT)/release/kvbench access
+bench-backup: ## measure a full copy and a restore of RECORDS=1000000, their effect on writes, and the writes lost with a cluster
+	cargo build --locked --release -p kvfleet-node -p kvfleet-backup -p kvfleet-bench --bin kvnode --bin kvbackup --bin kvbench
+	$(BUILT)/release/kvbench backup --records $(or $(RECORDS),1000000)
 bench-beside: ## compare the puts and gets of this checkout with those of BEFORE=commit
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	cargo build --locked --release -p kvfleet-bench --bin kvbench

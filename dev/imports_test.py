@@ -15,7 +15,7 @@ loader.exec_module(imports)
 
 CRATE = {
     "lib.rs": "mod http; mod raft; mod state; pub struct Shared;",
-    "http.rs": "use crate::{Shared, raft::{Group, log::{self, Entry as E}}};",
+    "http.rs": 'use crate::{Shared, raft::{Group, log::{self, Entry as E}}}; const HELP: &str = "use {name} instead; or {x};";',
     "raft.rs": "mod log; mod read; pub struct Group;",
     "raft/log.rs": "use std::fmt; use crate::state; // use super::read;",
     "raft/read.rs": "use super::{Group, log}; fn f() { crate::state::now() }",

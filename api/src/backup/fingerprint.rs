@@ -56,7 +56,6 @@ pub struct FingerprintRequest {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

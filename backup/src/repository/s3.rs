@@ -222,7 +222,6 @@ pub(super) fn summarize(cause: &str) -> String {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

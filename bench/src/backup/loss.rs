@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
-use super::{BackupOptions, program::Kvbackup};
+use super::{options::BackupOptions, program::Kvbackup};
 use crate::{
     cluster::send_request,
     launcher::Launcher,

@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use kvfleet_local_cluster::{group::GroupConfig, process::Process};
 
-use super::BackupOptions;
+use super::options::BackupOptions;
 use crate::{cluster::Cluster, kvfleet};
 
 pub(super) struct Kvbackup {

@@ -17,7 +17,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Fingerprint;
+use super::fingerprint::Fingerprint;
 use crate::{
     access::{Permissions, TenantAccess},
     tenant::{TenantConfig, TenantState},

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::TenantSettings;
+use super::copy::TenantSettings;
 
 /// Maximum length of a transfer id, which consists of ASCII letters, digits and `-`.
 pub const TRANSFER_ID_BYTES: usize = 64;

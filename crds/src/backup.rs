@@ -162,11 +162,8 @@ pub struct LocalClusterRef {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Encryption {
-    /// From 1 to 16 public keys, as `age-keygen` prints them. The identity of any one of them decrypts the backup.
-    #[schemars(length(min = 1, max = 16), inner(length(max = 128)), extend("x-kubernetes-validations" = rules::rule(
-        "self.all(key, key.matches('^ *age1[02-9ac-hj-np-z]{58}[[:space:]]*$'))",
-        "encryption.recipients must be X25519 public keys, `age1` and 58 more characters: copy the output of `age-keygen -y FILE`",
-    )))]
+    /// From 1 to 16 public keys, as `age-keygen` prints them, either all X25519 or all post-quantum. Any one identity decrypts the backup.
+    #[schemars(length(min = 1, max = 16), inner(length(max = 2048)), extend("x-kubernetes-validations" = recipients_rules()))]
     pub recipients: Vec<String>,
 
     /// A Secret whose key `identity` holds the age identities. Only drills use it, and none runs without it. Default: none.
@@ -189,6 +186,17 @@ impl Default for Drill {
     fn default() -> Self {
         Drill { every: one_day() }
     }
+}
+
+fn recipients_rules() -> Rules {
+    const BECH32: &str = "[02-9ac-hj-np-z]";
+    let all = |key: String| format!("self.all(key, key.matches('^ *{key}[[:space:]]*$'))");
+    // A post-quantum key has 1,952 characters after its prefix, and RE2 allows at most 1,000 repetitions.
+    let kinds = [format!("age1{BECH32}{{58}}"), format!("age1pq1{BECH32}{{976}}{BECH32}{{976}}")];
+    rules::rule(
+        &kinds.map(all).join(" || "),
+        "encryption.recipients must be X25519 public keys or post-quantum ones, not a mix: copy the output of `age-keygen -y FILE`",
+    )
 }
 
 fn default_interval() -> Duration {

@@ -100,7 +100,7 @@ pub struct KvRestoreSpec {
     #[schemars(length(max = 64), extend("x-kubernetes-validations" = id_rules("acknowledgeDataLoss", "the KvCluster to restore into")))]
     pub acknowledge_data_loss: Option<String>,
 
-    /// Settings of the pod that runs the restore.
+    /// Settings of the pod that runs the restore. With `from.backupRef`, each unset field except `resources` is that of the KvBackup.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub pod: PodSettings,
 }

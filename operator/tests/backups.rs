@@ -352,8 +352,14 @@ async fn drills_run_one_at_a_time_and_their_results_are_reported() -> Result<()>
     let config = with_metrics(&env, 3);
     let (metrics, operator) = (config.metrics_listen, env.start_operator_with(config));
     env.create_forming_cluster(json!({})).await?;
-    let recipients = ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"];
-    env.create_backup(json!({ "encryption": { "recipients": recipients } })).await?;
+    let recipients = [format!("age1pq1{}", "q".repeat(1_952)), format!("age1{}", "q".repeat(58))];
+    env.create_backup(json!({ "encryption": { "recipients": recipients[..1] } }))
+        .await?;
+    let mixed = json!({ "spec": { "encryption": { "recipients": recipients } } });
+    assert!(
+        env.edit::<KvBackup>("daily", mixed).await.is_err(),
+        "age refuses a mix of key types"
+    );
     let agent = AgentServer::start(3, healthy()).await?;
     env.create_agent_pod(running(&agent)).await?;
     env.wait_for_backup(READY, "Ready", &[]).await?;

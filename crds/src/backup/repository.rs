@@ -62,7 +62,7 @@ pub struct S3Repository {
     )))]
     pub region: Option<String>,
 
-    /// Whether the bucket's name is sent in the path or in the host name. Default: Path.
+    /// The position of the bucket's name in a request. Default: Path with `endpoint` or a dot in the name, else VirtualHosted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Addressing")]
     pub addressing: Option<Addressing>,

@@ -80,11 +80,12 @@ async fn step(
         return Ok(None);
     };
     let workload = job::workload(validated, cluster, &context.config);
-    let node = kvbackup::job::agent_node(context, &workload);
+    let node = kvbackup::job::agent_node(&caches.pods.in_namespace(&cluster_key.0), workload.repository);
+    let is_misplaced = running.is_some_and(|job| kvbackup::job::is_misplaced(job, last_pod(job, &pods), node.as_deref()));
     let desired = job::build(&workload, next, request, schedule.timeout(), node)?;
     network_policy::apply(context, &workload).await?;
     match running {
-        Some(job) if is_outdated(job, &desired) => kvbackup::job::delete(context, job).await.map(|()| None),
+        Some(job) if is_misplaced || is_outdated(job, &desired) => kvbackup::job::delete(context, job).await.map(|()| None),
         Some(job) => Ok(diagnose::job(context, job, last_pod(job, &pods)).await),
         None => kvbackup::job::create(context, &desired).await.map(|()| None),
     }

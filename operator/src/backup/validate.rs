@@ -1,6 +1,6 @@
 //! Parses the spec of a KvBackup, and decides whether its cluster can be backed up. Does no I/O.
 
-use std::time::Duration;
+use std::{borrow::Cow, time::Duration};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kvfleet_crds::{KvBackup, KvCluster};
@@ -66,7 +66,7 @@ impl<'a> Validated<'a> {
             owner: self.owner.clone(),
             cluster,
             repository: &self.backup.spec.repository,
-            settings: &self.backup.spec.pod,
+            settings: Cow::Borrowed(&self.backup.spec.pod),
             certificate_secret: None,
             identity_secret: None,
             config,

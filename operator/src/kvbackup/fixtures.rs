@@ -1,5 +1,7 @@
 //! Test fixtures for the code that runs kvbackup.
 
+use std::borrow::Cow;
+
 use kvfleet_crds::{KvBackup, KvCluster};
 
 use super::workload::{Component, Workload};
@@ -30,7 +32,7 @@ pub fn workload<'a>(component: Component, backup: &'a KvBackup, cluster: &'a KvC
         owner: controller_of(backup).unwrap(),
         cluster,
         repository: &backup.spec.repository,
-        settings: &backup.spec.pod,
+        settings: Cow::Borrowed(&backup.spec.pod),
         certificate_secret: Some("prod-transfer-tls".to_owned()),
         identity_secret: backup.spec.encryption.as_ref().and_then(|keys| keys.identity_secret.as_deref()),
         config,

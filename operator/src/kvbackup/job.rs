@@ -1,28 +1,35 @@
 //! Builds, creates and deletes the Job of a restore or a drill.
 
+use std::sync::Arc;
+
 use k8s_openapi::api::{
     batch::v1::{
         Job, JobSpec, PodFailurePolicy, PodFailurePolicyOnExitCodesRequirement, PodFailurePolicyOnPodConditionsPattern,
         PodFailurePolicyRule,
     },
-    core::v1::{NodeSelectorRequirement, NodeSelectorTerm, PodSpec, PodTemplateSpec},
+    core::v1::{NodeSelectorRequirement, NodeSelectorTerm, Pod, PodSpec, PodTemplateSpec},
 };
 use kube::{
     Api, ResourceExt,
     api::{DeleteParams, PostParams, Preconditions},
 };
 use kvfleet_api::backup::EXIT_REFUSED;
-use kvfleet_crds::names::{BACKUP_APPLICATION, LABEL_COMPONENT, MANAGER};
+use kvfleet_crds::{
+    backup::Repository,
+    names::{BACKUP_APPLICATION, LABEL_COMPONENT, MANAGER},
+};
 
 use super::workload::{Component, Workload};
 use crate::{error::Error, runtime::context::Context};
 
 /// The exit code of an invalid command line.
 pub const EXIT_USAGE: i32 = 2;
+/// The annotation of a Job with the node that it must run on. The cache omits the spec of a Job.
+const ANNOTATION_NODE: &str = "kvfleet.dev/node";
 
 #[derive(Clone, Debug, Default)]
 pub struct JobOptions {
-    /// The number of retries after a transient failure. An eviction does not count.
+    /// The number of retries after a transient failure. An eviction counts only if there is no deadline.
     pub backoff_limit: i32,
     pub deadline_seconds: Option<i64>,
     /// The node to run on: see [`agent_node`].
@@ -33,7 +40,12 @@ pub struct JobOptions {
 pub fn build(workload: &Workload, name: String, mut template: PodTemplateSpec, options: JobOptions) -> Job {
     let pod = template.spec.get_or_insert_default();
     pod.restart_policy = Some("Never".to_owned());
+    let mut metadata = workload.metadata(name);
     if let Some(node) = options.node {
+        metadata
+            .annotations
+            .get_or_insert_default()
+            .insert(ANNOTATION_NODE.to_owned(), node.clone());
         require_node(pod, node);
     }
     let disruption = PodFailurePolicyRule {
@@ -53,13 +65,15 @@ pub fn build(workload: &Workload, name: String, mut template: PodTemplateSpec, o
         }),
         on_pod_conditions: None,
     };
+    // Only a deadline bounds the evictions of a pod that fills its node's disk.
+    let disruption = options.deadline_seconds.map(|_| disruption);
     Job {
-        metadata: workload.metadata(name),
+        metadata,
         spec: Some(JobSpec {
             backoff_limit: Some(options.backoff_limit),
             active_deadline_seconds: options.deadline_seconds,
             pod_failure_policy: Some(PodFailurePolicy {
-                rules: vec![disruption, permanent],
+                rules: disruption.into_iter().chain([permanent]).collect(),
             }),
             template,
             ..JobSpec::default()
@@ -68,13 +82,15 @@ pub fn build(workload: &Workload, name: String, mut template: PodTemplateSpec, o
     }
 }
 
-/// Returns the node of an agent that mounts the workload's volume, which may be attachable to only one node.
-pub fn agent_node(context: &Context, workload: &Workload) -> Option<String> {
-    let claim = &workload.repository.volume.as_ref()?.claim_name;
-    let namespace = workload.namespace();
-    let pods = context.caches.workloads(&namespace)?.pods.in_namespace(&namespace);
+/// Returns the node of an agent that mounts the repository's volume, which may be attachable to only one node. `pods` are the kvbackup
+/// pods of the namespace.
+pub fn agent_node(pods: &[Arc<Pod>], repository: &Repository) -> Option<String> {
+    let claim = &repository.volume.as_ref()?.claim_name;
+    let is_live = |pod: &Pod| pod.metadata.deletion_timestamp.is_none() && !matches!(phase(pod), Some("Failed" | "Succeeded"));
     let is_agent = |component: &String| component == Component::Backup.as_str();
-    let agents = pods.iter().filter(|pod| pod.labels().get(LABEL_COMPONENT).is_some_and(is_agent));
+    let agents = pods
+        .iter()
+        .filter(|pod| is_live(pod) && pod.labels().get(LABEL_COMPONENT).is_some_and(is_agent));
     let mut specs = agents.filter_map(|pod| pod.spec.as_ref()).filter(|spec| {
         let mut claims = spec
             .volumes
@@ -84,6 +100,19 @@ pub fn agent_node(context: &Context, workload: &Workload) -> Option<String> {
         claims.any(|mounted| mounted.claim_name == *claim)
     });
     specs.find_map(|spec| spec.node_name.clone())
+}
+
+/// Whether the Job must be replaced, because its newest pod has not started and the agent's `node` has changed.
+pub fn is_misplaced(job: &Job, last_pod: Option<&Pod>, node: Option<&str>) -> bool {
+    last_pod.is_some_and(is_starting) && job.annotations().get(ANNOTATION_NODE).map(String::as_str) != node
+}
+
+pub fn is_starting(pod: &Pod) -> bool {
+    phase(pod).is_none_or(|phase| phase == "Pending")
+}
+
+fn phase(pod: &Pod) -> Option<&str> {
+    pod.status.as_ref()?.phase.as_deref()
 }
 
 fn require_node(pod: &mut PodSpec, node: String) {

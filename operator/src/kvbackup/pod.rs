@@ -50,7 +50,7 @@ struct Inputs {
 /// # Errors
 /// See [`Workload::image`].
 pub fn template(workload: &Workload, flags: Vec<String>) -> Result<PodTemplateSpec, Error> {
-    let (settings, cluster, image) = (workload.settings, &workload.cluster.spec, workload.image()?);
+    let (settings, cluster, image) = (&workload.settings, &workload.cluster.spec, workload.image()?);
     let mut inputs = Inputs::of(workload);
     inputs.args.extend(flags);
     let container = Container {

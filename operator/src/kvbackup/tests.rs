@@ -123,3 +123,32 @@ fn outcome_is_read_from_the_termination_message() {
         assert_eq!(ended("Failed", exit(code, message)).unwrap().failure.unwrap().reason, reason);
     }
 }
+
+#[test]
+fn job_follows_the_live_agent_until_its_pod_starts() {
+    let (backup, cluster, config) = (backup("repository: {volume: {claimName: c}}"), cluster(""), config());
+    let agent = |node: &str, phase: &str, deleted: Option<&str>| -> Arc<Pod> {
+        let metadata = json!({ "labels": Component::Backup.selector("prod", "daily"), "deletionTimestamp": deleted });
+        let volume = json!({ "name": "repository", "persistentVolumeClaim": { "claimName": "c" } });
+        let spec = json!({ "nodeName": node, "containers": [], "volumes": [volume] });
+        Arc::new(serde_json::from_value(json!({ "metadata": metadata, "spec": spec, "status": { "phase": phase } })).unwrap())
+    };
+    let (pending, running) = (agent("c", "Pending", None), agent("c", "Running", None));
+    let pods = [
+        agent("a", "Failed", None),
+        agent("b", "Running", Some("2026-01-01T00:00:00Z")),
+        running.clone(),
+    ];
+    let node = job::agent_node(&pods, &backup.spec.repository);
+    assert_eq!(node.as_deref(), Some("c"));
+    let workload = workload(Component::Restore, &backup, &cluster, &config);
+    let options = JobOptions {
+        node,
+        ..JobOptions::default()
+    };
+    let mut job = job::build(&workload, "job".to_owned(), pod::template(&workload, Vec::new()).unwrap(), options);
+    // As in the cache.
+    job.spec = None;
+    let is_misplaced = |pod: &Pod| [Some("c"), Some("d"), None].map(|node| job::is_misplaced(&job, Some(pod), node));
+    assert_eq!((is_misplaced(&pending), is_misplaced(&running)), ([false, true, true], [false; 3]));
+}

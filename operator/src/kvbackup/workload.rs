@@ -1,5 +1,7 @@
 //! The description of the pods of one agent, restore or drill, and the metadata of their objects.
 
+use std::borrow::Cow;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::ResourceExt;
 use kvfleet_crds::{
@@ -54,7 +56,7 @@ pub struct Workload<'a> {
     pub owner: OwnerReference,
     pub cluster: &'a KvCluster,
     pub repository: &'a Repository,
-    pub settings: &'a PodSettings,
+    pub settings: Cow<'a, PodSettings>,
     /// The Secret with the client certificate for the cluster's members. With `None`, the pod gets no member flags and no access to them.
     pub certificate_secret: Option<String>,
     /// The Secret with the age identities.

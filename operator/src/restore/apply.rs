@@ -11,14 +11,18 @@ use tokio::sync::Mutex;
 use super::{
     job::build,
     observe::{ANNOTATION_INPUTS, Observed, attempt, failed_attempts, is_own, job_name},
-    plan::{Step, is_starting},
+    plan::Step,
     progress::ProgressPoller,
     status::Outcome,
     validate::{Blocker, Validated},
 };
 use crate::{
     error::Error,
-    kvbackup::{diagnose, job, network_policy},
+    kvbackup::{
+        diagnose,
+        job::{self, is_starting},
+        network_policy,
+    },
     runtime::{context::Context, key::key},
 };
 
@@ -34,7 +38,7 @@ pub async fn apply(
         Step::Hold(_) => Outcome::Unchanged,
         Step::Start(validated) => {
             let _guard = starting.lock().await;
-            Box::pin(start(context, &observed.restore, &validated)).await?
+            Box::pin(start(context, observed, &validated)).await?
         }
         Step::Replace(outdated) => {
             job::delete(context, outdated).await?;
@@ -53,7 +57,8 @@ pub async fn apply(
 }
 
 /// Creates the Job in place of a failed one, unless a Job of another restore of the cluster is unfinished.
-async fn start(context: &Context, restore: &KvRestore, validated: &Validated<'_>) -> Result<Outcome, Error> {
+async fn start(context: &Context, observed: &Observed, validated: &Validated<'_>) -> Result<Outcome, Error> {
+    let restore = &*observed.restore;
     let ((namespace, name), workload) = (key(restore), &validated.workload);
     // A stale KvRestore may since have completed or been refused.
     let live = Api::<KvRestore>::namespaced(context.client.clone(), &namespace)
@@ -89,7 +94,7 @@ async fn start(context: &Context, restore: &KvRestore, validated: &Validated<'_>
         }
     }
     Box::pin(network_policy::apply(context, workload)).await?;
-    let job = build(restore, validated, job::agent_node(context, workload))?;
+    let job = build(restore, validated, observed.agent_node.clone())?;
     Box::pin(job::create(context, &job)).await?;
     Ok(started)
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::jiff::Timestamp;
+use kvfleet_crds::cluster::InitialRestoreStatus;
 
 use super::observe::Observed;
 use crate::{
@@ -41,6 +42,17 @@ pub fn observed(spec: &str) -> Observed {
         restores: Vec::new(),
         job: None,
         pods: Vec::new(),
+        agent_node: None,
         now: Timestamp::from_second(1_800_000_000).unwrap(),
     }
+}
+
+/// Makes the cluster wait for the initial restore `name`.
+pub fn await_restore(observed: &mut Observed, name: &str) {
+    let cluster = Arc::make_mut(observed.cluster.as_mut().unwrap());
+    cluster.spec.initial_restore = Some(name.to_owned());
+    cluster.status.as_mut().unwrap().initial_restore = Some(InitialRestoreStatus {
+        name: name.to_owned(),
+        message: String::new(),
+    });
 }

@@ -10,10 +10,11 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use kube::{Api, ResourceExt};
-use kvfleet_crds::{KvBackup, KvCluster, KvRestore, restore::KvRestoreStatus};
+use kvfleet_crds::{KvBackup, KvCluster, KvRestore, backup::PodSettings, restore::KvRestoreStatus};
 
 use crate::{
     error::Error,
+    kvbackup::job::agent_node,
     runtime::{adoption::controller, context::Context, key::key},
 };
 
@@ -39,6 +40,8 @@ pub struct Observed {
     pub job: Option<Arc<Job>>,
     /// The kvbackup pods of the cluster.
     pub pods: Vec<Arc<Pod>>,
+    /// The node of the agent that mounts the repository's volume.
+    pub agent_node: Option<String>,
     pub now: Timestamp,
 }
 
@@ -50,6 +53,35 @@ impl Observed {
     pub fn identity_secret(&self) -> Option<&str> {
         let of_backup = || self.backup.as_ref()?.spec.encryption.as_ref()?.identity_secret.as_deref();
         self.restore.spec.from.identity_secret.as_deref().or_else(of_backup)
+    }
+
+    /// Returns `spec.pod`, with the KvBackup's values in its unset fields. Resources are not inherited: they are sized for the agent.
+    pub fn pod_settings(&self) -> PodSettings {
+        fn or<T: Default + PartialEq>(own: T, inherited: T) -> T {
+            if own == T::default() { inherited } else { own }
+        }
+        let own = self.restore.spec.pod.clone();
+        let inherited = self.backup.as_ref().map(|backup| backup.spec.pod.clone()).unwrap_or_default();
+        PodSettings {
+            image: own.image.or(inherited.image),
+            service_account_name: own.service_account_name.or(inherited.service_account_name),
+            resources: own.resources,
+            node_selector: or(own.node_selector, inherited.node_selector),
+            tolerations: or(own.tolerations, inherited.tolerations),
+            labels: or(own.labels, inherited.labels),
+            annotations: or(own.annotations, inherited.annotations),
+            egress: own.egress.or(inherited.egress),
+        }
+    }
+
+    /// Returns the name of the initial restore, while the cluster waits for it.
+    pub fn awaited_restore(&self) -> Option<&str> {
+        self.cluster.as_ref()?.awaited_restore()
+    }
+
+    /// Whether the cluster waits for this restore.
+    pub fn is_awaited(&self) -> bool {
+        self.awaited_restore() == Some(&self.restore.name_any())
     }
 }
 
@@ -92,6 +124,11 @@ pub async fn observe(context: &Context, restore: &Arc<KvRestore>) -> Result<Opti
     };
     let targets = spec.tenants.iter().flatten().filter_map(|tenant| tenant.into.clone());
     let job = workloads.jobs.get(&named(&job_name(restore)));
+    let repository = backup
+        .as_ref()
+        .map(|backup| &backup.spec.repository)
+        .or(spec.from.repository.as_ref());
+    let agent_node = repository.and_then(|repository| agent_node(&workloads.pods.in_namespace(&namespace), repository));
     let mut observed = Observed {
         restore: restore.clone(),
         cluster: caches.cluster(&cluster),
@@ -104,6 +141,7 @@ pub async fn observe(context: &Context, restore: &Arc<KvRestore>) -> Result<Opti
         restores,
         job: job.filter(|job| is_own(restore, job) && attempt(job) >= failed_attempts(restore)),
         pods: workloads.pods.of_cluster(&cluster),
+        agent_node,
         now: Timestamp::now(),
     };
     // The operator may read Secrets only in the namespace of a KvCluster.

@@ -15,7 +15,10 @@ use super::{
     progress::POLL_INTERVAL,
     validate::{Blocker, Validated},
 };
-use crate::kvbackup::outcome::{self, JobOutcome};
+use crate::kvbackup::{
+    job::{is_misplaced, is_starting},
+    outcome::{self, JobOutcome},
+};
 
 /// The delay after the first failed attempt, and its limit. It doubles with each attempt.
 const RETRY_DELAY: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(300));
@@ -30,7 +33,7 @@ pub enum Step<'a> {
     Start(Box<Validated<'a>>),
     /// Report the progress of the Job. Holds its newest pod.
     Follow(&'a Job, Option<&'a Pod>),
-    /// Delete a Job whose pod has not started and has outdated inputs.
+    /// Delete a Job whose pod has not started, and has outdated inputs or an outdated node.
     Replace(&'a Job),
     /// Record the result of the Job.
     Record(&'a Job, Box<JobOutcome>),
@@ -56,6 +59,7 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
         return match outcome::outcome(job, &observed.pods) {
             Some(outcome) => Step::Record(job, Box::new(outcome)),
             None if pod.is_some_and(is_starting) && has_changed(job.annotations().get(ANNOTATION_INPUTS)) => Step::Replace(job),
+            None if is_misplaced(job, pod, observed.agent_node.as_deref()) => Step::Replace(job),
             None => Step::Follow(job, pod),
         };
     }
@@ -77,6 +81,11 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
             // An unrelated change must not replace records long after the user has given up.
             _ => return Step::Hold(None),
         }
+    }
+    if let Some(initial) = observed.awaited_restore().filter(|_| !observed.is_awaited()) {
+        return Step::Wait(Blocker::waiting(format!(
+            "the KvRestore {initial} comes first, because initialRestore of the KvCluster names it"
+        )));
     }
     match (validated, predecessor(observed)) {
         (Err(blocker), _) => Step::Wait(blocker),
@@ -101,11 +110,6 @@ pub fn reason_of(failure: &RestoreFailure) -> FailureReason {
     serde_json::from_value(failure.reason.as_str().into()).unwrap_or(FailureReason::Internal)
 }
 
-pub fn is_starting(pod: &Pod) -> bool {
-    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-    phase.is_none_or(|phase| phase == "Pending")
-}
-
 fn retry_delay(failed_attempts: u32) -> Duration {
     let (first, limit) = RETRY_DELAY;
     first
@@ -113,12 +117,12 @@ fn retry_delay(failed_attempts: u32) -> Duration {
         .min(limit)
 }
 
-/// Returns the name of the oldest pending restore, unless that is this one.
+/// Returns the name of the oldest pending restore, unless that is this one, or this one is the initial restore.
 fn predecessor(observed: &Observed) -> Option<String> {
     let order = |restore: &KvRestore| (restore.creation_timestamp(), restore.name_any());
     let pending = observed.restores.iter().filter(|restore| restore.is_pending());
     let first = pending.map(|restore| order(restore)).min()?;
-    (first < order(&observed.restore)).then_some(first.1)
+    (first < order(&observed.restore) && !observed.is_awaited()).then_some(first.1)
 }
 
 #[cfg(test)]
@@ -129,7 +133,7 @@ mod tests {
 
     use super::*;
     use crate::restore::{
-        fixtures::{FROM_BACKUP, config, observed},
+        fixtures::{FROM_BACKUP, await_restore, config, observed},
         validate::validate,
     };
 
@@ -197,10 +201,29 @@ mod tests {
     }
 
     #[test]
-    fn changed_inputs_replace_a_job_only_before_its_pod_runs() {
-        for (phase, expected) in [("Pending", "replace"), ("Running", "follow")] {
+    fn initial_restore_runs_before_an_earlier_one() {
+        let mut observed = observed(FROM_BACKUP);
+        let mut earlier = observed.restore.clone();
+        Arc::make_mut(&mut earlier).metadata.name = Some("old".to_owned());
+        observed.restores = vec![observed.restore.clone(), earlier.clone()];
+        await_restore(&mut observed, "undo");
+        assert_eq!(next(&observed), "start");
+        observed.restore = earlier;
+        assert!(next(&observed).starts_with("the KvRestore undo comes first"));
+    }
+
+    #[test]
+    fn changed_inputs_or_node_replace_a_job_only_before_its_pod_runs() {
+        for (phase, earlier_hash, node, expected) in [
+            ("Pending", None, None, "follow"),
+            ("Pending", Some("earlier"), None, "replace"),
+            ("Pending", None, Some("worker-2"), "replace"),
+            ("Running", Some("earlier"), Some("worker-2"), "follow"),
+        ] {
             let mut observed = observed(FROM_BACKUP);
-            let job = json!({"metadata": {"uid": "j", "annotations": {ANNOTATION_INPUTS: "earlier"}}});
+            observed.agent_node = node.map(str::to_owned);
+            let hash = validate(&observed, &config()).unwrap().inputs_hash;
+            let job = json!({"metadata": {"uid": "j", "annotations": {ANNOTATION_INPUTS: earlier_hash.unwrap_or(&hash)}}});
             let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": "undo-restore", "uid": "j", "controller": true});
             let pod = json!({"metadata": {"ownerReferences": [owner]}, "status": {"phase": phase}});
             observed.job = Some(Arc::new(serde_json::from_value(job).unwrap()));

@@ -127,7 +127,7 @@ fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
                     inputs_hash,
                 });
             }
-            describe_result(&status)
+            describe_result(&status, observed.is_awaited())
         }
         Outcome::ApplyFailed(error) => (Reason::APPLY_FAILED, format!("the restore cannot start; retrying: {error}")),
     };
@@ -169,7 +169,7 @@ fn set_result(status: &mut KvRestoreStatus, JobOutcome { report, failure, .. }: 
     status.failures = failures.into_iter().take(MAX_LISTED).map(entry).collect();
 }
 
-fn describe_result(status: &KvRestoreStatus) -> (Reason, String) {
+fn describe_result(status: &KvRestoreStatus, is_awaited: bool) -> (Reason, String) {
     let Some(failure) = decisive(&status.failures) else {
         let counts = status.restored.zip(status.records);
         let counts = counts.map(|(tenants, records)| format!(" (tenants: {tenants}, records: {records})"));
@@ -184,7 +184,17 @@ fn describe_result(status: &KvRestoreStatus) -> (Reason, String) {
         .as_ref()
         .map(|tenant| format!("tenant {tenant}: "))
         .unwrap_or_default();
-    (reason, format!("{tenant}{}. {remedy}", failure.message.trim_end_matches('.')))
+    let others = match status.restored.zip(status.total) {
+        Some((restored @ 1.., total)) if is_awaited && !reason_of(failure).is_transient() => format!(
+            ". Other tenants are restored ({restored} of {total}): to release the Tenants without the rest, remove initialRestore from \
+             the KvCluster"
+        ),
+        _ => String::new(),
+    };
+    (
+        reason,
+        format!("{tenant}{}. {remedy}{others}", failure.message.trim_end_matches('.')),
+    )
 }
 
 /// Returns the condition's reason, and the remedy in terms of the resource. The failure's own message names the flags of `kvbackup`.
@@ -232,7 +242,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::restore::fixtures::{FROM_BACKUP, observed};
+    use crate::restore::fixtures::{FROM_BACKUP, await_restore, observed};
 
     fn ended(report: Option<RestoreReport>) -> Outcome {
         let failure = report.as_ref().and_then(|report| report.failures.first().cloned());
@@ -279,5 +289,26 @@ mod tests {
         let status = compose(&observed, ended(None));
         assert_eq!((status.restored, status.records), (Some(3), None));
         assert_eq!((status.conditions.len(), status.conditions[0].status.as_str()), (1, "True"));
+    }
+
+    #[test]
+    fn partly_refused_initial_restore_explains_how_to_release_the_tenants() {
+        for (awaited, reason, restored, expected) in [
+            ("undo", "Damaged", 2, true),
+            ("undo", "Damaged", 0, false),
+            ("undo", "AccessDenied", 2, false),
+            ("other", "Damaged", 2, false),
+        ] {
+            let mut observed = observed(FROM_BACKUP);
+            await_restore(&mut observed, awaited);
+            let report = json!({"total": 3, "restored": restored, "failures": [{"reason": reason, "message": "m"}]});
+            let status = compose(&observed, ended(serde_json::from_value(report).unwrap()));
+            let message = &status.conditions[0].message;
+            assert_eq!(
+                ["(2 of 3)", "remove initialRestore"].map(|part| message.contains(part)),
+                [expected; 2],
+                "{message}"
+            );
+        }
     }
 }

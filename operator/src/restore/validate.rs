@@ -1,5 +1,7 @@
 //! Resolves the source of a restore, and checks that the cluster can take it.
 
+use std::borrow::Cow;
+
 use kube::ResourceExt;
 use kvfleet_api::backup::LEVEL_BACKUP;
 use kvfleet_crds::{
@@ -68,6 +70,15 @@ pub fn validate<'a>(observed: &'a Observed, config: &'a Config) -> Result<Valida
             ),
         ));
     }
+    if observed.is_awaited() && spec.tenants.iter().flatten().any(|tenant| tenant.into.is_some()) {
+        return Err(Blocker::new(
+            Reason::INVALID_SPEC,
+            format!(
+                "tenants[].into needs a placed Tenant, and none is placed before this initial restore completes: create the KvRestore \
+                 again without into, or remove initialRestore from the KvCluster {name}"
+            ),
+        ));
+    }
     check_serving(cluster)?;
     let (repository, source_id) = source(observed, cluster)?;
     let invalid = |error| Blocker::new(Reason::INVALID_SPEC, chain(&error));
@@ -76,14 +87,14 @@ pub fn validate<'a>(observed: &'a Observed, config: &'a Config) -> Result<Valida
         owner: controller_of(&*observed.restore).map_err(invalid)?,
         cluster,
         repository,
-        settings: &spec.pod,
+        settings: Cow::Owned(observed.pod_settings()),
         certificate_secret: Some(ClusterNames::new(name).transfer_tls_secret()),
         identity_secret: observed.identity_secret(),
         config,
     };
     workload.image().map_err(invalid)?;
     let identity = (workload.identity_secret, &observed.identity_version);
-    let inputs = json!([repository, identity, observed.placed_targets]);
+    let inputs = json!([repository, identity, observed.placed_targets, workload.settings]);
     Ok(Validated {
         workload,
         cluster_id,
@@ -142,8 +153,8 @@ fn source<'a>(observed: &'a Observed, target: &KvCluster) -> Result<(&'a Reposit
             "there is no KvBackup {name} in this namespace: create it, or create a KvRestore with from.repository"
         )));
     };
-    // The KvBackup of an initial restore names the new cluster, which has no backups yet.
-    if chosen.is_some() || target.awaited_restore() == observed.restore.metadata.name.as_deref() {
+    // The KvBackup of an initial restore names the new cluster, whose own backups lack the data, even if the field was set too late.
+    if chosen.is_some() || target.spec.initial_restore == observed.restore.metadata.name {
         return Ok((&backup.spec.repository, chosen));
     }
     let recorded = backup.status.as_ref().and_then(|status| status.cluster_id.as_deref());
@@ -159,10 +170,11 @@ fn source<'a>(observed: &'a Observed, target: &KvCluster) -> Result<(&'a Reposit
 mod tests {
     use std::sync::Arc;
 
-    use kvfleet_crds::cluster::InitialRestoreStatus;
-
     use super::*;
-    use crate::restore::fixtures::{FROM_BACKUP, ID, OTHER_ID, config, observed};
+    use crate::{
+        kvbackup::fixtures::{BUCKET, backup},
+        restore::fixtures::{FROM_BACKUP, ID, OTHER_ID, await_restore, config, observed},
+    };
 
     fn blocker(observed: &Observed) -> Option<Reason> {
         validate(observed, &config()).err().map(|blocker| blocker.reason)
@@ -198,19 +210,41 @@ mod tests {
         let chosen = observed(&format!("from: {{backupRef: daily, clusterId: {OTHER_ID}}}"));
         assert_eq!(source_id(&chosen).as_deref(), Some(OTHER_ID));
         let mut observed = observed(FROM_BACKUP);
+        assert_eq!(source_id(&observed).as_deref(), Some(ID));
         Arc::make_mut(observed.cluster.as_mut().unwrap()).spec.initial_restore = Some("undo".to_owned());
-        assert_eq!(
-            source_id(&observed).as_deref(),
-            Some(ID),
-            "the field was added to a running cluster"
-        );
-        let status = Arc::make_mut(observed.cluster.as_mut().unwrap()).status.as_mut().unwrap();
-        status.initial_restore = Some(InitialRestoreStatus {
-            name: "undo".to_owned(),
-            message: String::new(),
-        });
+        assert_eq!(source_id(&observed), None, "the field was added to a running cluster");
+        await_restore(&mut observed, "undo");
         assert_eq!(source_id(&observed), None);
         observed.backup = None;
         assert_eq!(blocker(&observed), Some(Reason::NO_BACKUP));
+    }
+
+    #[test]
+    fn awaited_restore_may_not_use_into() {
+        let mut observed = observed(&format!("{FROM_BACKUP}, tenants: [{{name: a}}, {{name: b, into: c}}]"));
+        assert_eq!(blocker(&observed), None);
+        await_restore(&mut observed, "undo");
+        assert_eq!(blocker(&observed), Some(Reason::INVALID_SPEC));
+    }
+
+    #[test]
+    fn unset_pod_fields_come_from_the_backup() {
+        let config = config();
+        let pod = "image: 'example.org/kvbackup:2', serviceAccountName: s3, nodeSelector: {pool: a}, tolerations: [{operator: Exists}], \
+                   labels: {team: a}, annotations: {note: a}, egress: [{}]";
+        let own = "serviceAccountName: own, labels: {other: b}, egress: []";
+        let merged = "image: 'example.org/kvbackup:2', nodeSelector: {pool: a}, tolerations: [{operator: Exists}], annotations: {note: a}";
+        for (own, expected) in [("", pod.to_owned()), (own, format!("{merged}, {own}"))] {
+            let mut observed = observed(&format!("{FROM_BACKUP}, pod: {{{own}}}"));
+            let hash = validate(&observed, &config).unwrap().inputs_hash;
+            let spec = format!("{BUCKET}, pod: {{{pod}, resources: {{limits: {{memory: 64Mi}}}}}}");
+            observed.backup = Some(Arc::new(backup(&spec)));
+            let validated = validate(&observed, &config).unwrap();
+            assert_eq!(
+                *validated.workload.settings,
+                backup(&format!("{BUCKET}, pod: {{{expected}}}")).spec.pod
+            );
+            assert_ne!(validated.inputs_hash, hash);
+        }
     }
 }

@@ -109,16 +109,16 @@ spec:
                     - message: 'encryption.identitySecret must be the name of a Secret: lower-case letters, digits, `-` and `.`'
                       rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                   recipients:
-                    description: From 1 to 16 public keys, as `age-keygen` prints them. The identity of any one of them decrypts the backup.
+                    description: From 1 to 16 public keys, as `age-keygen` prints them, either all X25519 or all post-quantum. Any one identity decrypts the backup.
                     items:
-                      maxLength: 128
+                      maxLength: 2048
                       type: string
                     maxItems: 16
                     minItems: 1
                     type: array
                     x-kubernetes-validations:
-                    - message: 'encryption.recipients must be X25519 public keys, `age1` and 58 more characters: copy the output of `age-keygen -y FILE`'
-                      rule: self.all(key, key.matches('^ *age1[02-9ac-hj-np-z]{58}[[:space:]]*$'))
+                    - message: 'encryption.recipients must be X25519 public keys or post-quantum ones, not a mix: copy the output of `age-keygen -y FILE`'
+                      rule: self.all(key, key.matches('^ *age1[02-9ac-hj-np-z]{58}[[:space:]]*$')) || self.all(key, key.matches('^ *age1pq1[02-9ac-hj-np-z]{976}[02-9ac-hj-np-z]{976}[[:space:]]*$'))
                 required:
                 - recipients
                 type: object
@@ -390,7 +390,7 @@ spec:
                     description: A bucket of an S3-compatible service.
                     properties:
                       addressing:
-                        description: 'Whether the bucket''s name is sent in the path or in the host name. Default: Path.'
+                        description: 'The position of the bucket''s name in a request. Default: Path with `endpoint` or a dot in the name, else VirtualHosted.'
                         enum:
                         - Path
                         - VirtualHosted

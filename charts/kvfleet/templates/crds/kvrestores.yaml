@@ -112,7 +112,7 @@ spec:
                         description: A bucket of an S3-compatible service.
                         properties:
                           addressing:
-                            description: 'Whether the bucket''s name is sent in the path or in the host name. Default: Path.'
+                            description: 'The position of the bucket''s name in a request. Default: Path with `endpoint` or a dot in the name, else VirtualHosted.'
                             enum:
                             - Path
                             - VirtualHosted
@@ -213,7 +213,7 @@ spec:
                 - message: 'from needs exactly one of backupRef and repository: set one, and remove the other'
                   rule: has(self.backupRef) != has(self.repository)
               pod:
-                description: Settings of the pod that runs the restore.
+                description: Settings of the pod that runs the restore. With `from.backupRef`, each unset field except `resources` is that of the KvBackup.
                 properties:
                   annotations:
                     additionalProperties:

@@ -66,8 +66,11 @@ impl Schedule {
     pub fn condition(self, status: &KvBackupStatus, blocker: Option<&str>, now: Timestamp) -> Observation {
         use ConditionStatus::{False, True, Unknown};
         let is_overdue = self.regular_due(status).is_some_and(|due| after(&Time(due), self.timeout()) < now);
+        let has_request_failed = status.drills.failure.is_some() && status.drills.requested_at.is_some();
         let (value, reason, message) = match &status.drills.failure {
-            _ if self.every.is_zero() => (Unknown, Reason::DISABLED, "drill.every is 0s, so the backup is not tested"),
+            _ if self.every.is_zero() && !has_request_failed => {
+                (Unknown, Reason::DISABLED, "drill.every is 0s, so the backup is not tested")
+            }
             _ if !self.can_decrypt => (
                 Unknown,
                 Reason::NO_IDENTITY,
@@ -229,5 +232,8 @@ mod tests {
         assert!(disabled.is_due(&status, request, at(0)));
         finish(&mut status, 0, Some(FailureReason::Damaged), request);
         assert!(!disabled.is_due(&status, request, at(DAY)));
+        assert_eq!(reason(disabled, &status, 0), "DrillFailed");
+        finish(&mut status, 0, None, request);
+        assert_eq!(reason(disabled, &status, 0), "Disabled");
     }
 }

@@ -28,6 +28,8 @@ use crate::{
 pub const ENTRY_PREFIX: &str = "{\"key\":";
 /// Maximum length of a line. JSON escapes can make a list of 8 MiB six times as long.
 pub const MAX_LINE_BYTES: usize = 66 << 20;
+/// Maximum of [`IncrementRequest::max_bytes`].
+pub const MAX_INCREMENT_BYTES: u64 = 256 << 20;
 
 /// A position in a shard's history. Both fields only grow. The time is needed because a tombstone can be created without a revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -92,12 +94,20 @@ pub struct FullRequest {
 pub struct IncrementRequest {
     /// The position that the caller has.
     pub from: Position,
+    /// Whether `from` was the position of a view. A later revision with an earlier time is then a conflict too. The end of an increment
+    /// that is no recovery point cannot be checked in this way, because its revision may be lower than the shard's was at its time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_is_view: bool,
     /// Restricts the increment to this storage id. That tenant is then never omitted for its size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<u32>,
     /// Storage ids to fingerprint. Ignored for omitted and unknown tenants, and unless the increment is a recovery point.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fingerprints: Vec<u32>,
+    /// The approximate size of the entries at which the increment ends, up to [`MAX_INCREMENT_BYTES`], which is the default. An increment
+    /// exceeds it if it could not advance from `from` otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_bytes: Option<u64>,
 }
 
 /// The `pointer` of the conflict that reports a diverged history.

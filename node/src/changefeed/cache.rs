@@ -229,6 +229,15 @@ impl ChangeCache {
         self.timeline.contradicts(position) || self.queues.values().any(is_later)
     }
 
+    /// Whether a revision after that of `view` is known to be earlier than its time.
+    pub(super) fn overtakes(&self, view: Position) -> bool {
+        let mut next_changes = self
+            .queues
+            .keys()
+            .filter_map(|tenant| self.changes_after(*tenant, view.revision).next());
+        self.timeline.overtakes(view) || next_changes.any(|change| change.time_ms < view.time_ms)
+    }
+
     /// Returns the revision of the last cached change before `time_ms`, or 0.
     pub(super) fn revision_before(&self, time_ms: u64) -> u64 {
         let last = self.queues.values().filter_map(|queue| {

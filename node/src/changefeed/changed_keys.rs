@@ -43,7 +43,8 @@ pub struct KeyHistory {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyHistoryError {
-    /// A revision up to that of the start position is later than its time, so the position belongs to another history.
+    /// A revision up to that of the start position is later than its time, or a revision after that of a view is earlier. The position
+    /// therefore belongs to another history.
     Diverged,
     /// The history has not reached the end revision in time.
     Behind,
@@ -58,6 +59,7 @@ impl Feeds {
         &self,
         tenants: &[TenantId],
         (from, through): (backup::Position, u64),
+        from_is_view: bool,
         scan_bytes: u64,
         visit: &mut dyn FnMut(ChangedKey) -> ControlFlow<()>,
     ) -> Result<KeyHistory, KeyHistoryError> {
@@ -70,6 +72,9 @@ impl Feeds {
         let is_from_checked = {
             let cache = self.0.cache();
             if cache.contradicts(from) {
+                return Err(KeyHistoryError::Diverged);
+            }
+            if from_is_view && cache.overtakes(from) {
                 return Err(KeyHistoryError::Diverged);
             }
             for tenant in tenants.iter().copied().filter(|_| from.revision < through) {
@@ -94,7 +99,7 @@ impl Feeds {
         if is_from_checked && uncached.is_empty() {
             return Ok(KeyHistory::default());
         }
-        self.scan_files(uncached, (from, through), scan_bytes, visit)
+        self.scan_files(uncached, (from, through), from_is_view, scan_bytes, visit)
     }
 
     /// Returns the last revision that this member knows to precede `time_ms`, or 0. Blocks.
@@ -137,6 +142,7 @@ impl Feeds {
         &self,
         tenants: Vec<TenantId>,
         (from, through): (Position, u64),
+        from_is_view: bool,
         scan_bytes: u64,
         visit: &mut dyn FnMut(ChangedKey) -> ControlFlow<()>,
     ) -> Result<KeyHistory, KeyHistoryError> {
@@ -147,9 +153,10 @@ impl Feeds {
             (index.segments_around(from.revision), tenants.into_iter().partition(is_covered))
         };
         let mut scan = FileScan {
-            through: if tenants.is_empty() { from.revision } else { through },
+            through,
             tenants,
             from,
+            from_is_view,
             remaining_bytes: scan_bytes,
             reached: None,
             visit,
@@ -179,6 +186,7 @@ enum ScanEnd {
 struct FileScan<'v> {
     tenants: HashSet<TenantId>,
     from: Position,
+    from_is_view: bool,
     through: u64,
     remaining_bytes: u64,
     /// The last revision of the previous segment.
@@ -217,6 +225,12 @@ impl FileScan<'_> {
                     time_ms: header.time_ms,
                 };
                 let is_new = header.revision > self.from.revision;
+                if is_new && self.from_is_view && header.time_ms < self.from.time_ms {
+                    return Ok(Some(ScanEnd::Diverged));
+                }
+                if is_new && self.tenants.is_empty() {
+                    return Ok(Some(ScanEnd::Complete { unread: None }));
+                }
                 // The first revision is always read, so that the caller makes progress.
                 if self.remaining_bytes == 0 && header.revision > self.from.revision + 1 {
                     return Ok(Some(ScanEnd::Complete { unread: Some(position) }));

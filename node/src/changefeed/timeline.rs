@@ -11,7 +11,8 @@ const SAMPLE_INTERVAL_MS: u64 = 1_000;
 /// 1 MiB, which covers at least 18 hours.
 const MAX_SAMPLES: usize = 1 << 16;
 
-/// Samples in ascending order. Each states that its revision was not allocated before its time.
+/// Samples in ascending order. Each states that its revision was not allocated before its time, and the previous revision
+/// not after it.
 pub(super) struct Timeline(VecDeque<Position>);
 
 impl Timeline {
@@ -53,6 +54,12 @@ impl Timeline {
             .range(..next)
             .next_back()
             .is_some_and(|sample| sample.time_ms > position.time_ms)
+    }
+
+    /// Whether a revision after that of `view` is known to be earlier than its time.
+    pub(super) fn overtakes(&self, view: Position) -> bool {
+        let next = self.0.partition_point(|sample| sample.revision.saturating_sub(1) <= view.revision);
+        self.0.get(next).is_some_and(|sample| sample.time_ms < view.time_ms)
     }
 }
 

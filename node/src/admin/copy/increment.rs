@@ -7,7 +7,9 @@ use std::{
     sync::Arc,
 };
 
-use kvfleet_api::backup::{Begin, ControlLine, IncrementRequest, OmissionReason, Omitted, Position, TenantFingerprint};
+use kvfleet_api::backup::{
+    Begin, ControlLine, IncrementRequest, MAX_INCREMENT_BYTES, OmissionReason, Omitted, Position, TenantFingerprint,
+};
 
 use super::{
     error::CopyError,
@@ -41,7 +43,7 @@ impl IncrementLimits {
         keys: 16 << 20,
         history: 1 << 30,
         tenant: 64 << 20,
-        stream: 256 << 20,
+        stream: MAX_INCREMENT_BYTES,
     };
 }
 
@@ -81,10 +83,11 @@ impl<'p> Increment<'p> {
             keys: KeySet::new(from, limits.keys),
             to: position,
         };
-        increment.add_changes(feeds, views, limits.history)?;
+        increment.add_changes(feeds, views, request.from_is_view, limits.history)?;
         increment.add_tombstones()?;
         let tenant_limit = request.tenant.map_or(limits.tenant, |_| u64::MAX);
-        increment.limit_size(tenant_limit, limits.stream)?;
+        let stream_limit = request.max_bytes.unwrap_or(u64::MAX).min(limits.stream);
+        increment.limit_size(tenant_limit, stream_limit)?;
         increment.to = increment.keys.end(|time_ms| feeds.revision_before(time_ms)).unwrap_or(position);
         Ok(increment)
     }
@@ -102,7 +105,7 @@ impl<'p> Increment<'p> {
         self.keys.take(tenant);
     }
 
-    fn add_changes(&mut self, feeds: &Feeds, views: &Views, scan_bytes: u64) -> Result<(), CopyError> {
+    fn add_changes(&mut self, feeds: &Feeds, views: &Views, from_is_view: bool, scan_bytes: u64) -> Result<(), CopyError> {
         // Loaded records have no history.
         for tenant in self.tenants.values() {
             if tenant.restored.is_some_and(|restored| restored.revision > self.from.revision) {
@@ -110,7 +113,7 @@ impl<'p> Increment<'p> {
             }
         }
         let (tenants, range) = (self.covered(), (self.from, self.view().revision()));
-        let history = feeds.changed_keys(&tenants, range, scan_bytes, &mut |change| match self.keys.add(
+        let history = feeds.changed_keys(&tenants, range, from_is_view, scan_bytes, &mut |change| match self.keys.add(
             change.tenant,
             change.key,
             Event::change(change.position),

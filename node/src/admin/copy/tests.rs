@@ -47,7 +47,12 @@ impl Shard {
     }
 
     fn is_diverged(&self, from: Position) -> bool {
-        matches!(self.increment(&since(from), IncrementLimits::DEFAULT), Err(CopyError::Diverged))
+        let (mut request, mut probe) = (since(from), since(from));
+        (request.from_is_view, probe.from_is_view, probe.tenant) = (true, true, Some(u32::MAX));
+        let [shard, probe] =
+            [request, probe].map(|request| matches!(self.increment(&request, IncrementLimits::DEFAULT), Err(CopyError::Diverged)));
+        assert_eq!(shard, probe, "a request for no tenant has the same result");
+        shard
     }
 
     /// Applies each command in its own batch, `step_ms` after the previous one.
@@ -148,6 +153,71 @@ fn position_of_another_history_is_a_conflict() {
         }
         assert!(shard.is_diverged(lost), "{history:?}, {cache_bytes}");
         assert!(!shard.is_diverged(fork));
+    }
+}
+
+#[test]
+fn view_of_a_shorter_and_later_history_is_a_conflict() {
+    // The evidence is in the cached changes, the files, and the timeline.
+    for (history, cache_bytes, restarts, ahead) in [(NO_FILES, 1 << 20, false, 1), (KEPT, 0, true, 1), (NO_FILES, 0, false, 3)] {
+        let mut shard = Shard::new(history);
+        shard.feeds.set_cache_bytes(cache_bytes);
+        let acme = shard.create("acme");
+        shard.run_apart(2_000, [put(acme, "k", 1)]);
+        let fork = shard.position();
+        // A group that was rebuilt at the fork made one change a minute later. These members had made more changes before that.
+        let rebuilt = Position {
+            revision: fork.revision + 1,
+            time_ms: fork.time_ms + 60_000,
+        };
+        shard.run_apart(2_000, (0..=ahead).map(|_| put(acme, "k", 1)));
+        shard.run_apart(120_000, [put(acme, "k", 1)]);
+        if restarts {
+            shard.reopen_history(history);
+        }
+        assert!(shard.is_diverged(rebuilt), "{history:?}, {cache_bytes}");
+        assert!(shard.passed.iter().all(|view| !shard.is_diverged(*view)));
+    }
+}
+
+#[test]
+fn cut_among_tombstones_with_a_low_revision_is_not_a_conflict() {
+    let mut shard = Shard::new(NO_FILES);
+    let [acme, other] = ["acme", "other"].map(|name| shard.create(name));
+    shard.feeds.set_cache_bytes(0);
+    let mut request = since(shard.position());
+    (request.tenant, request.max_bytes) = (Some(acme.0), Some(0));
+    shard.run_apart(2_000, (0..3).map(|_| put(other, "k", 1)));
+    shard.run_apart(2_000, [timed_delete(acme, "absent", 1), put(other, "k", 1)]);
+    let cut = shard.increment(&request, IncrementLimits::DEFAULT).unwrap().begin.to;
+    assert!(
+        cut.revision == request.from.revision && shard.is_diverged(cut),
+        "no view had the position {cut:?}"
+    );
+    assert_eq!(shard.since(cut).keys(acme), ["absent"]);
+}
+
+#[test]
+fn requested_size_is_clamped_and_permits_progress() {
+    let mut shard = Shard::new(KEPT);
+    let acme = shard.create("acme");
+    let start = shard.position();
+    shard.run_apart(1, ["a", "b", "c", "d"].map(|key| put(acme, key, 4_000)));
+    let limits = IncrementLimits {
+        stream: 14_000,
+        ..IncrementLimits::DEFAULT
+    };
+    for (max_bytes, most_entries) in [(0, 1), (10_000, 2), (u64::MAX, 3)] {
+        let (mut request, mut parts) = (since(start), Vec::new());
+        request.max_bytes = Some(max_bytes);
+        while request.from != shard.position() {
+            let increment = shard.increment(&request, limits).unwrap();
+            assert!(increment.begin.to > request.from);
+            request.from = increment.begin.to;
+            parts.push(increment.keys(acme));
+        }
+        assert_eq!(parts.iter().map(Vec::len).max(), Some(most_entries));
+        assert_eq!(parts.concat(), ["a", "b", "c", "d"]);
     }
 }
 

@@ -225,7 +225,8 @@ impl<'c> Run<'c> {
         let request = IncrementRequest {
             from: view.position(),
             tenant: Some(storage_id.0),
-            fingerprints: Vec::new(),
+            from_is_view: true,
+            ..IncrementRequest::default()
         };
         let omitted = self.shard.increment(&request, self.limits).unwrap().begin.omitted;
         assert_eq!(omitted.first().map(|omitted| omitted.reason), Some(OmissionReason::History));
@@ -268,8 +269,10 @@ impl<'c> Run<'c> {
         };
         let request = IncrementRequest {
             from,
+            from_is_view: self.shard.passed.contains(&from),
             tenant,
             fingerprints: self.chains.keys().copied().collect(),
+            max_bytes: None,
         };
         let increment = self.shard.increment(&request, self.limits);
         let increment = increment.unwrap_or_else(|error| panic!("seed {}: {error}", self.seed));

@@ -1,6 +1,10 @@
 //! A state machine with its history, and a strict parser of the streams that are copied from it.
 
-use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+    time::Duration,
+};
 
 use kvfleet_api::{
     backup::{Begin, ControlLine, ENTRY_PREFIX, End, Fingerprint, IncrementRequest, Position, Section},
@@ -33,6 +37,8 @@ pub(super) struct Shard {
     pub(super) views: Views,
     pub(super) feeds: Feeds,
     pub(super) now_ms: u64,
+    /// The positions of all views so far.
+    pub(super) passed: BTreeSet<Position>,
     // Dropped last.
     directory: TempDir,
 }
@@ -52,6 +58,7 @@ impl Shard {
             views,
             feeds,
             now_ms,
+            passed: BTreeSet::new(),
             directory,
         }
     }
@@ -59,7 +66,9 @@ impl Shard {
     /// Closes and opens both the state machine and the history.
     pub(super) fn restart(self, history: HistoryLimits) -> Self {
         drop((self.machine, self.views, self.feeds));
-        Shard::open(self.directory, history, self.now_ms)
+        let mut shard = Shard::open(self.directory, history, self.now_ms);
+        shard.passed = self.passed;
+        shard
     }
 
     pub(super) fn history_directory(&self) -> PathBuf {
@@ -97,6 +106,7 @@ impl Shard {
         });
         let entries = entries.collect();
         self.machine.apply(entries).unwrap();
+        self.passed.insert(self.position());
     }
 
     pub(super) fn run(&mut self, command: Command) {

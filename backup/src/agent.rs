@@ -12,6 +12,7 @@
 mod context;
 mod fingerprints;
 mod full;
+mod increment_size;
 mod increments;
 mod jobs;
 mod limits;

@@ -83,8 +83,8 @@ async fn fingerprint_together(session: &Session, batch: Vec<u32>) -> Result<Vec<
         let (fingerprints, omitted): (Vec<_>, Vec<_>) = batch.into_iter().partition(is_covered);
         let request = IncrementRequest {
             from: progress.position,
-            tenant: None,
             fingerprints,
+            ..IncrementRequest::default()
         };
         (request, omitted)
     };
@@ -107,7 +107,7 @@ async fn fingerprint_together(session: &Session, batch: Vec<u32>) -> Result<Vec<
     if covered.is_empty() {
         return Ok(omitted);
     }
-    session.store(&mut stream, None, None).await?;
+    session.store(&mut stream, None).await?;
     for id in stream.fingerprinted() {
         session.with_tenant(*id, |tenant| tenant.record_fingerprint(&begin, requested));
     }
@@ -127,12 +127,13 @@ async fn fingerprint_alone(session: &Session, id: u32) -> Result<()> {
         from,
         tenant: Some(id),
         fingerprints: vec![id],
+        ..IncrementRequest::default()
     };
     let requested = Tick::now();
     let mut stream = session.request(&session.shard, &request).await?;
     let begin = stream.begin().clone();
     if begin.is_point() && begin.tenants == [id] && begin.omitted.is_empty() {
-        session.store(&mut stream, Some(&key), None).await?;
+        session.store(&mut stream, Some(&key)).await?;
         if stream.fingerprinted() == [id] {
             session.with_tenant(id, |tenant| tenant.record_fingerprint(&begin, requested));
         }

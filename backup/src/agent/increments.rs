@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::backup::{Begin, IncrementRequest, OmissionReason, Position};
 
-use super::{session::Session, tenants, ticks::Tick};
+use super::{increment_size::IncrementSize, limits::Slots, session::Session, tenants, ticks::Tick};
 use crate::{error::Result, members::CopyStream};
 
 /// An idle shard gets a recovery point at about this interval.
@@ -22,10 +22,10 @@ struct StoredPoint {
 
 /// Returns after the last increment, when the agent stops.
 pub(super) async fn run(session: Arc<Session>) {
-    let (context, mut last) = (&session.context, None);
+    let (context, mut last, mut size) = (&session.context, None, IncrementSize::default());
     loop {
         let (requested, is_last) = (Tick::now(), context.is_stopping());
-        let result = copy(&session, &mut last, requested).await;
+        let result = copy(&session, &mut last, &mut size).await;
         {
             let mut progress = session.progress();
             let task = format_args!("the backup of shard {}", session.timeline.shard);
@@ -44,8 +44,26 @@ pub(super) async fn run(session: Arc<Session>) {
     }
 }
 
-async fn copy(session: &Session, last: &mut Option<StoredPoint>, requested: Tick) -> Result<Begin> {
-    let mut stream = request(session).await?;
+/// If the increment is large and no slot is free, waits for one and requests the increment again.
+async fn copy(session: &Session, last: &mut Option<StoredPoint>, size: &mut IncrementSize) -> Result<Begin> {
+    let (slots, mut slot) = (&session.context.limits.large_increments, None);
+    loop {
+        if let Some(begin) = try_copy(session, last, size, slot.is_none().then_some(slots)).await? {
+            return Ok(begin);
+        }
+        slot = slots.acquire().await;
+    }
+}
+
+/// Returns `None` if the increment needs one of `slots`, and none is free.
+async fn try_copy(
+    session: &Session,
+    last: &mut Option<StoredPoint>,
+    size: &mut IncrementSize,
+    slots: Option<&Slots>,
+) -> Result<Option<Begin>> {
+    let requested = Tick::now();
+    let mut stream = request(session, size.max_bytes()).await?;
     let begin = stream.begin().clone();
     tenants::reconcile(session, &begin).await?;
     let is_recent = |last: StoredPoint| last.requested.elapsed() + session.context.interval() / 2 < IDLE_POINT_INTERVAL;
@@ -63,23 +81,30 @@ async fn copy(session: &Session, last: &mut Option<StoredPoint>, requested: Tick
         if is_confirmed {
             // Reading to the end keeps the connection open.
             while stream.next().await?.is_some() {}
-            return Ok(begin);
+            return Ok(Some(begin));
         }
     }
     // After a failure nothing is confirmed until the repository works again.
     *last = None;
-    let slots = &session.context.limits.large_increments;
-    session.store(&mut stream, None, Some(slots)).await?;
+    let stored = session.try_store(&mut stream, None, slots).await;
+    if stream.is_broken() {
+        size.record_broken();
+    }
+    if !stored? {
+        return Ok(None);
+    }
+    size.record_stored(begin.is_point(), requested.elapsed());
     session.progress().record_increment(&begin, requested);
     session.record_point(&begin);
     let (view, index) = (begin.view, begin.index);
     *last = begin.is_point().then_some(StoredPoint { view, index, requested });
-    Ok(begin)
+    Ok(Some(begin))
 }
 
-async fn request(session: &Session) -> Result<CopyStream> {
+async fn request(session: &Session, max_bytes: Option<u64>) -> Result<CopyStream> {
     let request = IncrementRequest {
         from: session.progress().position,
+        max_bytes,
         ..IncrementRequest::default()
     };
     let mut best = session.request(&session.shard, &request).await?;

@@ -48,6 +48,10 @@ impl Slots {
     pub(super) async fn acquire(&self) -> Option<SemaphorePermit<'_>> {
         self.0.acquire().await.ok()
     }
+
+    pub(super) fn try_acquire(&self) -> Option<SemaphorePermit<'_>> {
+        self.0.try_acquire().ok()
+    }
 }
 
 pub(super) struct Limits {

@@ -24,16 +24,25 @@ pub(super) async fn copy(session: &Session, id: u32) -> Result<Duration> {
     let _slot = session.context.limits.own_increments.acquire().await;
     let (requested, interval) = (Tick::now(), session.context.interval());
     let start = session.with_tenant(id, |tenant| {
-        tenant.needs_own_increments().then(|| (tenant.key.clone(), tenant.reach))
+        tenant
+            .needs_own_increments()
+            .then(|| (tenant.key.clone(), tenant.reach, tenant.increment_size.max_bytes()))
     });
-    let Some((key, from)) = start.flatten() else {
+    let Some((key, from, max_bytes)) = start.flatten() else {
         return Ok(Duration::ZERO);
     };
-    match find_source(session, id, from).await? {
+    match find_source(session, id, from, max_bytes).await? {
         Source::Stream(mut stream) => {
-            session.store(&mut stream, Some(&key), None).await?;
+            let stored = session.store(&mut stream, Some(&key)).await;
+            if stream.is_broken() {
+                session.with_tenant(id, |tenant| tenant.increment_size.record_broken());
+            }
+            stored?;
             let begin = stream.begin();
-            session.with_tenant(id, |tenant| tenant.record_own_increment(begin, requested));
+            session.with_tenant(id, |tenant| {
+                tenant.increment_size.record_stored(begin.is_point(), requested.elapsed());
+                tenant.record_own_increment(begin, requested);
+            });
             session.record_point(begin);
             if !begin.is_point() && begin.to > from {
                 return Ok(Duration::ZERO);
@@ -59,11 +68,12 @@ pub(super) async fn copy(session: &Session, id: u32) -> Result<Duration> {
     Ok(interval.saturating_sub(requested.elapsed()))
 }
 
-async fn find_source(session: &Session, id: u32, from: Position) -> Result<Source> {
+async fn find_source(session: &Session, id: u32, from: Position, max_bytes: Option<u64>) -> Result<Source> {
     let request = IncrementRequest {
         from,
         tenant: Some(id),
-        fingerprints: Vec::new(),
+        max_bytes,
+        ..IncrementRequest::default()
     };
     let members = session.shard.members();
     let (mut without_history, mut error) = (0, None);

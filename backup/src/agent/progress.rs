@@ -11,7 +11,7 @@ use std::{
 
 use kvfleet_api::backup::{Begin, Position};
 
-use super::{problem::Problem, ticks::Tick};
+use super::{increment_size::IncrementSize, problem::Problem, ticks::Tick};
 use crate::repository::names::{Moment, TenantKey};
 
 #[derive(Clone)]
@@ -66,6 +66,8 @@ pub(super) struct TenantProgress {
     pub(super) omitted_until: Option<Position>,
     /// The time since which no reachable member has had the history after `reach`.
     pub(super) history_missing_since: Option<Tick>,
+    /// The size of its own increments.
+    pub(super) increment_size: IncrementSize,
     pub(super) fingerprint_attempted: Option<Tick>,
     pub(super) full_problem: Problem,
     pub(super) increment_problem: Problem,
@@ -146,6 +148,7 @@ impl TenantProgress {
             reach: Position::default(),
             omitted_until: None,
             history_missing_since: None,
+            increment_size: IncrementSize::default(),
             fingerprint_attempted: None,
             full_problem: Problem::default(),
             increment_problem: Problem::default(),

@@ -35,6 +35,8 @@ struct Summary {
     last_point_ms: Option<u64>,
     /// The tenants that have not ended.
     tenants: BTreeMap<TenantKey, Vec<Coverage>>,
+    /// The reaches of the coverages that end at an increment of the shard which omitted their tenant.
+    omissions: BTreeSet<Position>,
     /// The start of each tenant's first full copy, which may be incomplete. Unix milliseconds.
     first_copies: BTreeMap<u32, u64>,
 }
@@ -50,13 +52,22 @@ fn summarize(index: &TimelineIndex) -> Summary {
     let points = index.increments.iter().filter(|increment| increment.is_point());
     let existing = index.histories().filter(|history| history.tenant().end.is_none());
     let first_copy = |(key, tenant): (&TenantKey, &TenantIndex)| Some((key.id, tenant.fulls.keys().next()?.from.time_ms));
+    let tenants: BTreeMap<_, _> = existing.map(|history| (history.key().clone(), history.coverages())).collect();
+    let mut omissions: BTreeSet<_> = tenants.values().flatten().map(|coverage| coverage.reach).collect();
+    omissions.retain(|reach| {
+        index
+            .increments
+            .iter()
+            .any(|increment| (increment.id.from..increment.id.to).contains(reach))
+    });
     Summary {
         first_copies: index.tenants.iter().filter_map(first_copy).collect(),
         position: index.position(),
         last_view: last_view(index),
         newest_view: own.chain(pages).fold(last_view(index), Position::max),
         last_point_ms: points.map(|point| point.id.read_at_ms).max(),
-        tenants: existing.map(|history| (history.key().clone(), history.coverages())).collect(),
+        tenants,
+        omissions,
     }
 }
 
@@ -105,7 +116,7 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
             .get(&key.id)
             .map(|time_ms| session.timeline.started_ms.max(*time_ms));
         let tenant = TenantProgress::new(key, first_seen_ms.map_or_else(Tick::now, Tick::from_unix_ms));
-        let tenant = resume_tenant(tenant, &coverages, position);
+        let tenant = resume_tenant(tenant, &coverages, position, &summary.omissions);
         if tenant.chain.is_none() && !coverages.is_empty() {
             session.record_restart(&tenant.key.name, "its increments in the repository have a gap");
         }
@@ -124,11 +135,17 @@ fn last_point(coverages: &[Coverage]) -> Option<Tick> {
     times.max().map(Tick::from_unix_ms)
 }
 
-fn resume_tenant(mut tenant: TenantProgress, coverages: &[Coverage], position: Position) -> TenantProgress {
+fn resume_tenant(mut tenant: TenantProgress, coverages: &[Coverage], position: Position, omissions: &BTreeSet<Position>) -> TenantProgress {
     tenant.point = last_point(coverages);
-    let intact = || coverages.iter().filter(|coverage| coverage.reach >= position);
+    let intact = || {
+        coverages
+            .iter()
+            .filter(|coverage| coverage.reach >= position || omissions.contains(&coverage.reach))
+    };
     if let Some(newest) = intact().max_by_key(|coverage| coverage.completed) {
         tenant.reach = newest.reach;
+        // Its own increments close the gap, or abandon the chain if no member has the history.
+        tenant.omitted_until = (newest.reach < position).then_some(position);
         tenant.chain = Some(Chain {
             full: Some((newest.completed, Tick::from_unix_ms(newest.completed.time_ms))),
             // An older copy counts only if its chain continues wherever the newest one's does.

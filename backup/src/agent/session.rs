@@ -65,7 +65,11 @@ impl Session {
 
     /// Requests an increment from `shard`, which is this session's or one of its members.
     pub(super) async fn request(&self, shard: &Shard, request: &IncrementRequest) -> Result<CopyStream> {
-        match shard.increment(request).await {
+        let request = IncrementRequest {
+            from_is_view: request.from == self.progress().newest_view,
+            ..request.clone()
+        };
+        match shard.increment(&request).await {
             Ok(stream) if stream.begin().from == request.from => Ok(stream),
             Ok(stream) => {
                 let message = format!("the member at {} sent another increment than requested", stream.member());
@@ -86,7 +90,7 @@ impl Session {
             let probe = IncrementRequest {
                 from,
                 tenant: Some(NO_TENANT),
-                fingerprints: Vec::new(),
+                ..IncrementRequest::default()
             };
             let mut stream = self.request(&self.shard, &probe).await?;
             while stream.next().await?.is_some() {}
@@ -96,8 +100,14 @@ impl Session {
         Ok(())
     }
 
-    /// Stores an increment of the shard or of one tenant. A large one waits for one of `slots`, if the caller does not hold a slot.
-    pub(super) async fn store(&self, stream: &mut CopyStream, tenant: Option<&TenantKey>, mut slots: Option<&Slots>) -> Result<()> {
+    /// Stores an increment of the shard or of one tenant. The caller holds a slot.
+    pub(super) async fn store(&self, stream: &mut CopyStream, tenant: Option<&TenantKey>) -> Result<()> {
+        self.try_store(stream, tenant, None).await.map(drop)
+    }
+
+    /// Like [`Self::store`], but a large increment takes one of `slots`. If none is free, it stores nothing and returns `false`, because
+    /// waiting would use up the stream's deadline.
+    pub(super) async fn try_store(&self, stream: &mut CopyStream, tenant: Option<&TenantKey>, mut slots: Option<&Slots>) -> Result<bool> {
         self.verify_history(stream.begin()).await?;
         let recipients = &self.context.options.recipients;
         let mut writer = IncrementWriter::new(&self.repository, &self.timeline, recipients, tenant, stream.begin())?;
@@ -105,11 +115,12 @@ impl Session {
         while let Some(chunk) = stream.next().await? {
             bytes += chunk.len();
             if let Some(slots) = slots.take_if(|_| bytes > SMALL_STREAM_BYTES) {
-                _slot = slots.acquire().await;
+                let Some(slot) = slots.try_acquire() else { return Ok(false) };
+                _slot = Some(slot);
             }
             writer.write(&chunk).await?;
         }
-        writer.finish(!stream.fingerprinted().is_empty()).await
+        writer.finish(!stream.fingerprinted().is_empty()).await.map(|()| true)
     }
 
     /// Updates the earliest recovery point, after the progress has recorded a stored increment.

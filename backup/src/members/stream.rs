@@ -21,6 +21,7 @@ pub struct CopyStream {
     /// The bytes that were read to find the `begin` line.
     head: Option<Bytes>,
     scanner: Scanner,
+    is_broken: bool,
 }
 
 impl CopyStream {
@@ -44,6 +45,7 @@ impl CopyStream {
             begin,
             head: Some(head.into()),
             scanner,
+            is_broken: false,
         })
     }
 
@@ -67,7 +69,13 @@ impl CopyStream {
             };
             checked.map(|()| chunk).map_err(|problem| self.port.malformed(problem))
         });
+        self.is_broken |= result.is_err();
         result.inspect_err(|_| self.members.record_failure(self.port.address))
+    }
+
+    /// Whether a read has failed or timed out.
+    pub fn is_broken(&self) -> bool {
+        self.is_broken
     }
 
     /// Returns the `end` line, once it has been read.

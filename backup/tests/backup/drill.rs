@@ -41,8 +41,8 @@ async fn store_increment(backup: &StoredBackup, cluster: &Cluster, ending: Endin
     let ids = index.tenants.keys().map(|key| key.id);
     let request = IncrementRequest {
         from: index.position().unwrap(),
-        tenant: None,
         fingerprints: ids.filter(|_| ending == Ending::Checked).collect(),
+        ..IncrementRequest::default()
     };
     let (mut stream, mut text) = (members.shard(0).increment(&request).await.unwrap(), Vec::new());
     while let Some(chunk) = stream.next().await.unwrap() {

@@ -65,6 +65,28 @@ async fn history_is_read_from_the_member_that_still_has_it() {
 }
 
 #[tokio::test]
+async fn restarted_agent_resumes_a_tenant_whose_own_increments_are_behind() {
+    let mut cluster = Cluster::start_with(1, 3, &[NO_HISTORY_FILES]).await;
+    let acme = cluster.create_tenant(0, "acme").await;
+    run_once(&cluster).await;
+    put(&acme, "a", "1").await;
+    for follower in followers(&cluster).await {
+        restart(&mut cluster, follower).await;
+    }
+    // Leaves the repository as if the agent had stopped just after the increment that omitted the tenant.
+    let index = run_once(&cluster).await.catalog.timelines.remove(0);
+    let (key, tenant) = index.tenants.first_key_value().unwrap();
+    assert!(!tenant.increments.is_empty());
+    for part in tenant.increments.iter().flat_map(|own| own.parts(&index.timeline, key)) {
+        fs::remove_file(repository(&cluster).join(part.name)).unwrap();
+    }
+
+    let backup = run_once(&cluster).await;
+    assert_eq!(backup.records("acme", None).await.unwrap()["a"], "1");
+    assert_eq!(backup.count_fulls("acme"), 1);
+}
+
+#[tokio::test]
 async fn agent_leaves_a_member_that_hangs() {
     let cluster = Cluster::start(1, 3).await;
     cluster.create_tenant(0, "acme").await;
@@ -155,6 +177,37 @@ async fn reused_revisions_start_a_new_timeline() {
     assert!(backup.catalog.names_at(None).into_iter().eq(["acme"]));
     let restarts = wait_until_current(&agent, 1).await.restarts;
     assert!(restarts.len() == 1 && restarts[0].message.contains("shard 0"), "{restarts:?}");
+}
+
+#[tokio::test]
+async fn return_to_a_history_that_is_ahead_starts_a_new_timeline() {
+    let mut cluster = Cluster::start(1, 1).await;
+    let acme = cluster.create_tenant(0, "acme").await;
+    save_volume(&mut cluster).await;
+    for key in ["a", "b", "c", "d"] {
+        put(&acme, key, "1").await;
+    }
+    fs::rename(cluster.path("saved"), cluster.path("lagging")).unwrap();
+    save_volume(&mut cluster).await;
+    fs::rename(cluster.path("saved"), cluster.path("ahead")).unwrap();
+    fs::rename(cluster.path("lagging"), cluster.path("saved")).unwrap();
+    restore_volume(&mut cluster).await;
+    put(&acme, "rebuilt", "2").await;
+    run_once(&cluster).await;
+    fs::rename(cluster.path("ahead"), cluster.path("saved")).unwrap();
+    restore_volume(&mut cluster).await;
+    put(&acme, "e", "3").await;
+
+    let backup = run_once(&cluster).await;
+    assert_eq!(backup.catalog.timelines.len(), 2);
+    assert!(
+        backup
+            .records("acme", None)
+            .await
+            .unwrap()
+            .into_keys()
+            .eq(["a", "b", "c", "d", "e"])
+    );
 }
 
 #[tokio::test]

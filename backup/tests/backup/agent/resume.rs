@@ -25,6 +25,26 @@ async fn single_run_gives_every_tenant_of_every_shard_a_fingerprinted_point() {
 }
 
 #[tokio::test]
+async fn more_shards_than_slots_catch_up_with_large_increments() {
+    let (cluster, value) = (Cluster::start(4, 1).await, "x".repeat(1_000_000));
+    let mut clients = Vec::new();
+    for shard in 0..4 {
+        clients.push(cluster.create_tenant(shard, &format!("t{shard}")).await);
+    }
+    run_once(&cluster).await;
+    for client in &clients {
+        for key in ["a", "b", "c"] {
+            put(client, key, &value).await;
+        }
+    }
+    let backup = run_once(&cluster).await;
+    for tenant in ["t0", "t1", "t2", "t3"] {
+        assert!(backup.records(tenant, None).await.unwrap().values().eq([&value; 3]));
+        assert_eq!(backup.count_fulls(tenant), 1);
+    }
+}
+
+#[tokio::test]
 async fn killed_agent_resumes_its_chain_and_a_terminated_one_stores_the_last_changes() {
     let cluster = Cluster::start(1, 1).await;
     let acme = cluster.create_tenant(0, "acme").await;

@@ -100,6 +100,16 @@ impl Merger {
         .await
     }
 
+    /// Whether the chain's full copy has no entries.
+    pub async fn is_full_empty(&self, id: ChainId) -> Result<bool> {
+        let mut full = self.open_full(id, usize::MAX).await?;
+        blocking(move |_| {
+            full.read_settings()?;
+            Ok(full.next_entry()?.is_none())
+        })
+        .await
+    }
+
     /// Starts to merge a chain that was added with [`Keep::Entries`]. Dropping the stream stops the merge.
     pub async fn stream(&self, id: ChainId, options: MergeOptions) -> Result<StateStream> {
         let mut full = self.open_full(id, usize::MAX).await?;

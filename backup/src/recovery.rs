@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    catalog::{self, Catalog, Chain, Increment, MAX_POINT_AGE_MS, TimelineIndex},
+    catalog::{self, Catalog, Chain, Increment, MAX_POINT_AGE_MS, TenantHistory, TenantIndex, TimelineIndex},
     clock,
     error::{Error, Reason, Result},
     merge::{Outline, Source},
-    repository::names::{EndCause, TenantKey},
+    repository::names::{TenantKey, Timeline},
 };
 
 /// A requested time may come from a clock that is this far ahead.
@@ -50,7 +50,7 @@ impl ListedTenant<'_> {
 
 pub enum Availability<'a> {
     Recoverable(Chain<'a>),
-    /// The tenant existed, but had no recovery point yet.
+    /// The tenant existed, but its current storage id had no recovery point yet.
     TooNew(Error),
 }
 
@@ -110,7 +110,7 @@ impl Backup {
             let known: BTreeMap<_, _> = known.collect();
             for id in ids {
                 let found = known.get(&id);
-                if found.is_none_or(|(index, key)| !is_deleted(index, key, time_ms)) {
+                if found.is_none_or(|(index, key)| !has_ended(index.tenants.get(*key), time_ms)) {
                     let name = found.map(|(_, key)| key.name.as_str());
                     inventory.names.extend(name);
                     inventory.listed.push(ListedTenant { index, id, name });
@@ -120,25 +120,63 @@ impl Backup {
         Ok(inventory)
     }
 
-    /// Selects the chain of a tenant of the inventory. It is never that of a deleted tenant with the same name.
+    /// Selects the chain of a tenant of the inventory. It is never that of a deleted or replaced storage id.
     pub fn availability(&self, name: &str, time_ms: Option<u64>) -> Result<Availability<'_>> {
         let had_point = || {
             let coverages = self.catalog.histories(name).flat_map(|history| history.coverages());
             let mut firsts = coverages.filter_map(|coverage| Some(coverage.points?.0.time_ms));
             firsts.any(|first_ms| time_ms.is_none_or(|time_ms| first_ms <= time_ms))
         };
+        let replaced = |point_ms| {
+            let point = clock::format(point_ms);
+            let message = format!(
+                "the tenant {name:?} was restored, deleted or created again, and has had no recovery point since; for its earlier \
+                 records, restore it with --time {point} (time in a KvRestore)"
+            );
+            Ok(Availability::TooNew(Error::new(Reason::NoBackup, message)))
+        };
         match self.catalog.select(name, time_ms) {
-            Ok(chain) if is_deleted(chain.index, chain.tenant, time_ms) => {
-                let message = format!(
-                    "the tenant {name:?} was deleted and created again, and the new one has no recovery point; to restore the deleted one, \
-                     name it (--tenant, or tenants)"
-                );
-                Ok(Availability::TooNew(Error::new(Reason::NoBackup, message)))
-            }
+            Ok(chain) if has_ended(chain.index.tenants.get(chain.tenant), time_ms) => replaced(chain.point_ms()),
             Ok(chain) => Ok(Availability::Recoverable(chain)),
             Err(error) if error.reason != Reason::Damaged && !had_point() => Ok(Availability::TooNew(error)),
+            Err(error) if error.reason == Reason::PointNotCovered => match last_point(self.catalog.histories(name), time_ms) {
+                Some((point_ms, tenant)) if has_ended(Some(tenant), time_ms) => replaced(point_ms),
+                _ => Err(error),
+            },
             Err(error) => Err(error),
         }
+    }
+
+    /// Describes the lag of an existing tenant's newest chain, if that ends more than 2 minutes before its shard's newest point.
+    pub fn describe_lag(&self, chain: &Chain<'_>) -> Option<String> {
+        let newest_ms = self.last_point_ms(|timeline| timeline.shard == chain.timeline().shard)?;
+        let is_behind = newest_ms > chain.point_ms() + MAX_POINT_AGE_MS && !has_ended(chain.index.tenants.get(chain.tenant), None);
+        is_behind.then(|| {
+            let (name, point, newest) = (&chain.tenant.name, clock::format(chain.point_ms()), clock::format(newest_ms));
+            format!("the newest recovery point of the tenant {name:?} is {point}, but that of its shard is {newest}")
+        })
+    }
+
+    /// Returns the time of the shard's last recovery point in the timelines that `timeline` follows.
+    pub fn previous_point_ms(&self, timeline: &Timeline) -> Option<u64> {
+        self.last_point_ms(|other| (other.shard, &other.writer) == (timeline.shard, &timeline.writer) && other < timeline)
+    }
+
+    fn last_point_ms(&self, filter: impl Fn(&Timeline) -> bool) -> Option<u64> {
+        let indexes = self.catalog.timelines.iter().filter(|index| filter(&index.timeline));
+        let points = indexes.flat_map(|index| &index.increments).filter(|increment| increment.is_point());
+        points.map(|point| point.id.read_at_ms).max()
+    }
+
+    /// Returns the error for a time at which the backup has no tenant.
+    pub fn no_tenant(&self, time_ms: Option<u64>) -> Error {
+        let histories = self.catalog.timelines.iter().flat_map(TimelineIndex::histories);
+        let remedy = last_point(histories, time_ms).map_or("`kvbackup list` shows its tenants".to_owned(), |(point_ms, _)| {
+            let point = clock::format(point_ms);
+            format!("for the last recovery point that has one, use --time {point} (time in a KvRestore)")
+        });
+        let time = time_ms.map_or("its newest recovery point".to_owned(), clock::format);
+        Error::new(Reason::NoBackup, format!("the backup has no tenant at {time}; {remedy}"))
     }
 
     /// Reads an increment of the whole shard, or of `owner`.
@@ -189,7 +227,17 @@ impl Backup {
     }
 }
 
-fn is_deleted(index: &TimelineIndex, key: &TenantKey, time_ms: Option<u64>) -> bool {
-    let end = index.tenants.get(key).and_then(|tenant| tenant.end);
-    end.is_some_and(|(cause, end)| cause == EndCause::Deleted && time_ms.is_none_or(|time_ms| end.time_ms <= time_ms))
+/// Whether a storage id had been deleted or replaced at a time, or at the end of the backup.
+fn has_ended(tenant: Option<&TenantIndex>, time_ms: Option<u64>) -> bool {
+    let end = tenant.and_then(|tenant| tenant.end);
+    end.is_some_and(|(_, end)| time_ms.is_none_or(|time_ms| end.time_ms <= time_ms))
+}
+
+/// Returns the time of the last recovery point at or before a time, however old, and the directory that has it.
+fn last_point<'a>(histories: impl Iterator<Item = TenantHistory<'a>>, time_ms: Option<u64>) -> Option<(u64, &'a TenantIndex)> {
+    let points = histories.filter_map(|history| {
+        let chain = history.newest_chain(|point| time_ms.is_none_or(|time_ms| point.id.read_at_ms <= time_ms));
+        Some((chain.ok()??.point_ms(), history.tenant()))
+    });
+    points.max_by_key(|(point_ms, _)| *point_ms)
 }

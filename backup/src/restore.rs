@@ -2,6 +2,7 @@
 //! left untouched, independently of the others.
 
 mod cluster;
+mod loss;
 mod plan;
 
 use std::{cell::RefCell, collections::BTreeSet, time::Duration};

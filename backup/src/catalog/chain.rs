@@ -174,7 +174,7 @@ impl<'a> TenantHistory<'a> {
             started.retain(|increment| !is_within(increment.id.to, reach));
             let adjacent = started.iter().filter(|increment| is_within(increment.id.from, reach));
             let Some(furthest) = adjacent.max_by_key(|increment| increment.id.to) else {
-                return self.explain_gap(reach).map(|()| None);
+                return self.explain_gap(reach, point).map(|()| None);
             };
             increments.push(*furthest);
             reach.revision = reach.revision.max(furthest.id.to.revision);
@@ -193,15 +193,25 @@ impl<'a> TenantHistory<'a> {
     }
 
     /// The shard's increments have no gap, so one of them must span `position`, even if it does not serve this tenant.
-    fn explain_gap(&self, position: Position) -> Result<()> {
+    /// The tenant's own increments continue its chain, so only a new full copy lets one of them start beyond a gap.
+    fn explain_gap(&self, position: Position, point: &Increment) -> Result<()> {
         let spans = |increment: &Increment| increment.id.from <= position && position < increment.id.to;
-        if self.index.increments.iter().any(spans) {
+        let follows_gap = |own: &Increment| {
+            let is_restarted = |full: &FullId| position < full.from && full.from <= own.id.from;
+            position < own.id.from && own.view() <= point.id.to && !self.tenant.fulls.keys().any(is_restarted)
+        };
+        let own = &self.tenant.increments;
+        let directory = if !self.index.increments.iter().any(spans) {
+            "changes".to_owned()
+        } else if !own.iter().any(spans) && own.iter().any(follows_gap) {
+            format!("tenants/{}.{}/changes", self.key.name, self.key.id)
+        } else {
             return Ok(());
-        }
+        };
         let (revision, time) = (position.revision, clock::format(position.time_ms));
         let message = format!(
-            "the increment that follows revision {revision} ({time}) is missing from {}/changes, or was pruned; recover it from a copy of \
-             the repository, or choose another time",
+            "the increment that follows revision {revision} ({time}) is missing from {}/{directory}, or was pruned; recover it from a \
+             copy of the repository, or choose another time",
             self.index.timeline
         );
         Err(Error::new(Reason::Damaged, message))

@@ -170,6 +170,26 @@ async fn missing_increment_is_damage_and_an_omission_is_not() {
 }
 
 #[tokio::test]
+async fn missing_own_increment_is_damage_unless_a_new_full_copy_explains_the_gap() {
+    let (names, large) = (Names::new(&in_memory(), 0, 1_000), tenant("large", 1));
+    names.full(&large, 0, 0).await;
+    names.point(0, 10).await;
+    names.point_without(10, 20, &large).await;
+    names.point_without(20, 30, &large).await;
+    names.increment(Some(&large), 20, 30, 30).await;
+    let error = select(&names.repository, "large", None).await.unwrap_err();
+    assert!(
+        error.reason == Reason::Damaged && error.message.contains("tenants/large.1/changes"),
+        "{error}"
+    );
+    assert_eq!(select(&names.repository, "large", Some(29_000)).await.unwrap(), [0, 10]);
+
+    let (number, encrypted) = (0, false);
+    names.full_file(&large, 20, FullFile::Part { number, encrypted }).await;
+    assert_eq!(select(&names.repository, "large", None).await.unwrap(), [0, 10]);
+}
+
+#[tokio::test]
 async fn tenant_is_followed_across_restores_timelines_and_its_deletion() {
     let repository = in_memory();
     let (old, new) = (Names::new(&repository, 0, 1_000), Names::new(&repository, 100_000, 1_000));

@@ -12,7 +12,7 @@ use crate::{
     merge::{ChainId, Keep, MergePlan},
     progress::Progress,
     recovery::{Availability, Backup, ListedTenant},
-    repository::names::{Ending, FullId, IncrementId, TenantKey},
+    repository::names::{EndCause, Ending, FullId, IncrementId, TenantKey},
     transfer::RecoveryPoint,
 };
 
@@ -72,12 +72,12 @@ pub(super) async fn build(backup: &Backup, names: &[String], progress: &Progress
         (tenants, listed) = (inventory.names, inventory.listed);
     }
     for name in tenants {
-        match backup.availability(name, None) {
+        match availability(backup, name) {
             Ok(Availability::Recoverable(chain)) => {
                 let newest = Wanted::Recoverable(chain.tenant, chain.point, chain.full);
                 wanted.insert((&chain.index.timeline, chain.tenant.id), newest);
             }
-            Ok(Availability::TooNew(error)) if names.is_empty() && is_being_copied(backup, name) => {
+            Ok(Availability::TooNew(error)) if names.is_empty() && last_copy_ms(backup, name).is_none_or(is_recent) => {
                 tracing::info!(tenant = name, "skipped, because it has no recovery point yet");
                 skipped = Some(error);
             }
@@ -116,10 +116,47 @@ pub(super) async fn build(backup: &Backup, names: &[String], progress: &Progress
     }
 }
 
-fn is_being_copied(backup: &Backup, name: &str) -> bool {
-    let fulls = backup.catalog.histories(name).flat_map(|history| history.tenant().fulls.values());
-    let modified_ms = fulls.map(|full| full.modified_ms).max();
-    modified_ms.is_none_or(|modified_ms| clock::now_ms() < modified_ms + STALLED_COPY_MS)
+/// Accepts a chain that is replaced or behind its shard only while the tenant gets a new full copy.
+fn availability<'a>(backup: &'a Backup, name: &str) -> Result<Availability<'a>> {
+    let is_being_copied = |chain: &Chain<'_>| {
+        let timelines = backup.catalog.timelines.iter().map(|index| &index.timeline);
+        // A new timeline queues a full copy of each tenant.
+        let starts = timelines.filter(|timeline| timeline.shard == chain.timeline().shard);
+        let mut times = starts.map(|timeline| timeline.started_ms).chain(last_copy_ms(backup, name));
+        times.any(|time_ms| time_ms > chain.point_ms() && is_recent(time_ms))
+    };
+    let is_replaced = |chain: &Chain<'_>| {
+        let end = chain.index.tenants.get(chain.tenant).and_then(|tenant| tenant.end);
+        matches!(end, Some((EndCause::Replaced, _)))
+    };
+    match backup.availability(name, None)? {
+        Availability::Recoverable(chain) => match backup.describe_lag(&chain) {
+            Some(lag) if !is_being_copied(&chain) => {
+                let message = format!("{lag}; its backup is stalled or damaged, so check the agent's status and log");
+                Err(Error::new(Reason::Damaged, message))
+            }
+            _ => Ok(Availability::Recoverable(chain)),
+        },
+        too_new @ Availability::TooNew(_) => match backup.catalog.select(name, None) {
+            Ok(chain) if is_replaced(&chain) && is_being_copied(&chain) => Ok(Availability::Recoverable(chain)),
+            _ => Ok(too_new),
+        },
+    }
+}
+
+/// Returns the last time at which a full copy of the tenant advanced, or became necessary because its storage id ended.
+fn last_copy_ms(backup: &Backup, name: &str) -> Option<u64> {
+    let times = backup.catalog.histories(name).flat_map(|history| {
+        let fulls = history.tenant().fulls.values().filter(|full| full.retired_ms.is_none());
+        // A drill's marker changes the modification time of a complete copy.
+        let copies = fulls.map(|full| full.completed.map_or(full.modified_ms, |last| last.time_ms));
+        copies.chain(history.tenant().end.map(|(_, end)| end.time_ms))
+    });
+    times.max()
+}
+
+fn is_recent(time_ms: u64) -> bool {
+    clock::now_ms() < time_ms + STALLED_COPY_MS
 }
 
 impl<'a> Planner<'a> {
@@ -216,5 +253,67 @@ impl<'a> Wanted<'a> {
         let fulls = index.tenants.get(key).into_iter().flat_map(|tenant| tenant.fulls.values());
         let mut completions = fulls.filter_map(|full| full.completed);
         point.to <= newest.id.to && completions.any(|completed| completed.position <= point.to)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        catalog::tests::Names,
+        merge::Source,
+        repository::{
+            keys::Identities,
+            names::FullFile,
+            tests::{in_memory, tenant},
+        },
+    };
+
+    /// Starts a timeline two hours ago, with one revision per minute and a recovery point of `acme` at the first.
+    async fn start() -> (Names, TenantKey) {
+        let (names, acme) = (Names::new(&in_memory(), clock::now_ms() - 7_200_000, 60_000), tenant("acme", 1));
+        names.full(&acme, 0, 0).await;
+        names.point(0, 1).await;
+        (names, acme)
+    }
+
+    async fn open(names: &Names) -> Backup {
+        let (repository, identities) = (names.repository.clone(), Identities::default());
+        Backup::open(Source { repository, identities }, None).await.unwrap()
+    }
+
+    async fn plan(names: &Names) -> Result<usize> {
+        let progress = Progress::default();
+        let plan = build(&open(names).await, &["acme".to_owned()], &progress).await?;
+        progress.finish().map(|()| plan.tenants.len())
+    }
+
+    #[tokio::test]
+    async fn tenant_behind_its_shard_fails_unless_it_is_being_copied() {
+        let (names, acme) = start().await;
+        names.point_without(1, 3, &acme).await;
+        assert_eq!(plan(&names).await, Ok(1));
+        names.point_without(3, 4, &acme).await;
+        let error = plan(&names).await.unwrap_err();
+        let has_time = |revision| error.message.contains(&clock::format(names.moment(revision).time_ms));
+        assert!(error.reason == Reason::Damaged && has_time(1) && has_time(4), "{error}");
+        let (number, encrypted) = (0, false);
+        names.full_file(&acme, 4, FullFile::Part { number, encrypted }).await;
+        assert_eq!(plan(&names).await, Ok(1));
+    }
+
+    #[tokio::test]
+    async fn replaced_tenant_fails_only_after_an_hour_without_a_new_copy() {
+        let (names, acme) = start().await;
+        names.end(&acme, EndCause::Replaced, 1).await;
+        assert_eq!(plan(&names).await.unwrap_err().reason, Reason::NoBackup);
+        let (backup, point_ms) = (open(&names).await, names.moment(1).time_ms);
+        let at = |time_ms| backup.availability("acme", Some(time_ms)).unwrap();
+        assert!(matches!(at(point_ms), Availability::Recoverable(_)));
+        for time_ms in [point_ms + 1, point_ms + 600_000] {
+            assert!(matches!(at(time_ms), Availability::TooNew(error) if error.message.contains(&clock::format(point_ms))));
+        }
+        names.end(&acme, EndCause::Replaced, 119).await;
+        assert_eq!(plan(&names).await, Ok(1));
     }
 }

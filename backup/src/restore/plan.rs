@@ -1,17 +1,21 @@
 //! Chooses the recovery point, the target and the shard of each tenant, and finds every reason to refuse the restore. Changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
 use kvfleet_api::backup::TenantSummary;
 
-use super::cluster::TargetCluster;
+use super::{
+    cluster::TargetCluster,
+    loss::{self, LossCheck},
+};
 use crate::{
+    catalog::Chain,
     error::{Error, Reason, Result},
     members::Members,
     merge::{MergePlan, Merger, TempSpace},
     progress::Progress,
-    recovery::{Availability, Backup, ListedTenant},
+    recovery::{Availability, Backup, Inventory, ListedTenant},
     transfer::RecoveryPoint,
 };
 
@@ -94,6 +98,7 @@ struct Planner<'a> {
     cluster: TargetCluster,
     /// The failures that do not prevent the restore of the other tenants. They are reported after any refusal.
     skipped: Vec<(Option<String>, Error)>,
+    loss_checks: Vec<LossCheck>,
     is_refused: bool,
 }
 
@@ -106,6 +111,7 @@ pub(super) async fn build(backup: &Backup, members: &Members, options: &RestoreO
         cluster_id: members.cluster(),
         cluster: TargetCluster::read(members, &options.transfer).await?,
         skipped: Vec::new(),
+        loss_checks: Vec::new(),
         is_refused: false,
     };
     let (mappings, mut merge_plan) = (planner.mappings().await?, MergePlan::default());
@@ -117,6 +123,7 @@ pub(super) async fn build(backup: &Backup, members: &Members, options: &RestoreO
         return Err(Error::invalid(planner.acknowledgement()));
     }
     let merger = Merger::read(&backup.source, merge_plan, &options.temp).await?;
+    loss::check(&planner.loss_checks, selected.len() + planner.committed().count(), &merger).await?;
     let intact = planner.check_owners(selected, &merger).await;
     if planner.is_refused {
         return Ok(None);
@@ -140,19 +147,60 @@ impl Planner<'_> {
             return Ok(self.options.tenants.clone());
         }
         let backup = self.backup;
-        let inventory = backup.inventory(self.options.time_ms).await?;
+        let mut inventory = backup.inventory(self.options.time_ms).await?;
+        if self.options.time_ms.is_none() {
+            self.omit_later_tenants(&mut inventory);
+        }
+        let committed = self.committed().map(|(name, _)| name);
+        let names: BTreeSet<String> = inventory.names.iter().copied().chain(committed).map(str::to_owned).collect();
         let unnamed = inventory
             .listed
             .iter()
             .filter(|listed| listed.name.is_none() && !self.has_loaded(listed));
         self.skipped = unnamed.map(|listed| (None, listed.no_backup())).collect();
-        self.progress.set_total(inventory.names.len() + self.skipped.len());
+        self.progress.set_total(names.len() + self.skipped.len());
         self.skipped.extend(inventory.unreadable.into_iter().map(|error| (None, error)));
-        let mapping = |name: &str| TenantMapping {
-            source: name.to_owned(),
-            into: None,
+        if names.is_empty() && self.skipped.is_empty() {
+            return Err(backup.no_tenant(self.options.time_ms));
+        }
+        Ok(names.into_iter().map(|source| TenantMapping { source, into: None }).collect())
+    }
+
+    /// Iterates over the tenants that earlier runs of this transfer have restored, with the times of their recovery points.
+    fn committed(&self) -> impl Iterator<Item = (&str, u64)> {
+        let transfers = self.cluster.transfers.iter();
+        transfers.filter_map(|(name, (_, transfer))| Some((name.as_str(), transfer.committed?.point_ms)))
+    }
+
+    /// Removes the tenants that entered the backup after an earlier run of this transfer had read it.
+    ///
+    /// That run read it after the newest point that it restored, and before the next point or end of any tenant that it restored.
+    /// A tenant from between these times is kept only if the restore replaces no records.
+    fn omit_later_tenants(&self, inventory: &mut Inventory<'_>) {
+        let Some(restored_ms) = self.committed().map(|(_, point_ms)| point_ms).max() else {
+            return;
         };
-        Ok(inventory.names.into_iter().map(mapping).collect())
+        let catalog = &self.backup.catalog;
+        let histories = self.committed().flat_map(|(name, _)| catalog.histories(name));
+        let times = histories.flat_map(|history| {
+            let points = history.points().into_iter().map(|point| point.id.read_at_ms);
+            points.chain(history.tenant().end.map(|(_, end)| end.time_ms))
+        });
+        let next_ms = times.filter(|at_ms| *at_ms > restored_ms).min();
+        let (certain, possible) = (
+            catalog.names_at(Some(restored_ms)),
+            next_ms.map(|next_ms| catalog.names_at(Some(next_ms))),
+        );
+        inventory.names.retain(|name| {
+            let is_possible = possible.as_ref().is_none_or(|possible| possible.contains(name));
+            let is_empty = self.existing(name).is_none_or(|tenant| tenant.keys == 0);
+            let is_kept = certain.contains(name) || self.cluster.transfers.contains_key(*name) || (is_possible && is_empty);
+            if !is_kept {
+                tracing::warn!(tenant = name, "skipped, because it is newer than the first run of this transfer");
+            }
+            is_kept
+        });
+        inventory.listed.retain(|listed| listed.name.is_some() || next_ms.is_none());
     }
 
     /// Whether an earlier attempt of this restore has created the storage id.
@@ -191,10 +239,21 @@ impl Planner<'_> {
             match (availability, self.check_target(&mapping)) {
                 (Ok(Availability::TooNew(error)), _) => self.skipped.push((Some(target.to_owned()), error)),
                 (Err(error), _) | (_, Err(error)) => self.refuse(target, error),
-                (Ok(Availability::Recoverable(chain)), Ok(())) => selected.push((mapping, RecoveryPoint::plan(merge_plan, &chain))),
+                (Ok(Availability::Recoverable(chain)), Ok(())) => selected.push((mapping, self.add_chain(&chain, merge_plan))),
             }
         }
         selected
+    }
+
+    fn add_chain(&mut self, chain: &Chain<'_>, merge_plan: &mut MergePlan) -> RecoveryPoint {
+        let point = RecoveryPoint::plan(merge_plan, chain);
+        if self.options.time_ms.is_none() {
+            if let Some(lag) = self.backup.describe_lag(chain) {
+                tracing::warn!("{lag}; the tenant's later writes are not restored");
+            }
+            self.loss_checks.extend(LossCheck::plan(self.backup, merge_plan, chain, point));
+        }
+        point
     }
 
     fn check_target(&self, mapping: &TenantMapping) -> Result<()> {

@@ -315,6 +315,83 @@ async fn interrupted_restore_leaves_nothing_staged_and_resumes() {
 }
 
 #[tokio::test]
+async fn repeated_restore_leaves_later_tenants_alone() {
+    let cluster = Cluster::start(1, 1).await;
+    put(&cluster.create_tenant(0, "acme").await, "key", "value").await;
+    let backup = StoredBackup::new(&cluster, "repository");
+    backup.take(&cluster).await;
+    let overwrite = format!("--overwrite={}", cluster.id);
+    let restore = || backup.restore_into(&cluster).args([&overwrite, "--transfer=repeated"]);
+    backup.report(restore(), 0).await;
+
+    let (later, emptied) = (cluster.create_tenant(0, "later").await, cluster.create_tenant(0, "emptied").await);
+    put(&emptied, "key", "value").await;
+    backup.take(&cluster).await;
+    put(&later, "key", "kept").await;
+    emptied.delete("key").await.unwrap();
+    let report = backup.report(restore(), 0).await;
+    assert_eq!((report.total, report.restored), (1, 1));
+    assert_eq!((records(&later).await.len(), records(&emptied).await.len()), (1, 0));
+}
+
+#[tokio::test]
+async fn replaced_records_are_not_restored_as_the_newest() {
+    let (lost, cluster) = tokio::join!(Cluster::start(1, 1), Cluster::start(1, 1));
+    for name in ["intact", "replaced"] {
+        put(&lost.create_tenant(0, name).await, "key", "value").await;
+    }
+    let backup = StoredBackup::new(&lost, "repository");
+    backup.take(&lost).await;
+    let point = clock::format(backup.open().await.catalog.select("replaced", None).unwrap().point_ms());
+    lost.delete_tenant(0, "replaced").await;
+    lost.create_tenant(0, "replaced").await;
+    backup.take(&lost).await;
+    fs::remove_file(backup.directory.join(&backup.newest_chain("replaced").await[0])).unwrap();
+
+    let report = backup.refused(backup.restore_into(&cluster), FailureReason::NoBackup, &point).await;
+    assert_eq!((report.total, report.restored), (2, 1));
+    assert_eq!(cluster.admin.tenant(cluster.member_of(0).admin(), "replaced").await.unwrap(), None);
+    let earlier = backup.restore_into(&cluster).args(["--tenant=replaced", "--time", &point]);
+    assert_eq!(backup.report(earlier, 0).await.records, 1);
+}
+
+#[tokio::test]
+async fn restore_after_a_loss_of_data_names_the_last_point_before_it() {
+    let cluster = Cluster::start(1, 1).await;
+    put(&cluster.create_tenant(0, "acme").await, "key", "value").await;
+    let backup = StoredBackup::new(&cluster, "repository");
+    let time = backup.take(&cluster).await;
+    let point = time.strip_prefix("--time=").unwrap();
+    // The agent starts a new timeline if its newest one has no increment.
+    cluster.delete_tenant(0, "acme").await;
+    let mut timeline = backup.open().await.catalog.timelines[0].timeline.clone();
+    timeline.started_ms += 1;
+    backup
+        .open()
+        .await
+        .source
+        .repository
+        .mark(&format!("{timeline}/unknown"))
+        .await
+        .unwrap();
+    backup.take(&cluster).await;
+    let restore = || backup.restore_into(&cluster);
+    backup.refused(restore(), FailureReason::NoBackup, point).await;
+
+    let acme = cluster.create_tenant(0, "acme").await;
+    let refilled = cluster.create_tenant(0, "refilled").await;
+    backup.take(&cluster).await;
+    backup.refused(restore(), FailureReason::PointNotCovered, point).await;
+    put(&refilled, "key", "value").await;
+    backup.take(&cluster).await;
+    let log = restore().arg(format!("--overwrite={}", cluster.id)).fail(0).await;
+    assert_eq!(log.matches(&format!("before that is {point}")).count(), 1, "{log}");
+    assert_eq!(records(&refilled).await.len(), 1);
+    backup.report(restore().arg(&time), 0).await;
+    assert_eq!(records(&acme).await.len(), 1);
+}
+
+#[tokio::test]
 async fn export_can_be_imported_and_has_no_end_line_if_the_chain_is_damaged() {
     let cluster = Cluster::start(1, 1).await;
     let (acme, copy) = (cluster.create_tenant(0, "acme").await, cluster.create_tenant(0, "copy").await);

@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
-"""read-backup.py TENANT_DIRECTORY [AGE_IDENTITY]: prints a tenant's newest records, using only the age and zstd commands."""
+"""Prints a tenant's newest records, using only the age and zstd commands."""
 import json
 import subprocess
 import sys
-import time
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -17,9 +16,10 @@ def read(parts: list[Path]) -> list[tuple[dict[str, Any], bytes]]:
     return [(json.loads(line), line) for line in lines]
 
 
-tenant = Path(sys.argv[1]).resolve()
-storage_id = int(tenant.suffix[1:])
-manifest = max(tenant.glob("full/*/manifest_*.json"))
+manifest = max(Path(sys.argv[1]).resolve().glob("full/*/manifest_*.json"), default=None) if sys.argv[1:] else None
+if manifest is None or (any(manifest.parent.glob("*.age")) and len(sys.argv) < 3):
+    sys.exit("usage: read-backup.py REPOSITORY/CLUSTER/SHARD/TIMELINE/tenants/NAME.ID [AGE_IDENTITY, if the backup is encrypted]")
+tenant, storage_id, now = manifest.parents[2], int(manifest.parents[2].suffix[1:]), datetime.now().timestamp()
 reach, last_page = manifest.parent.name.split("_")[0], manifest.name.split("_")[1]
 full = read([manifest.parent / part["file"] for part in json.loads(manifest.read_text())["parts"]])
 pending, records, ranges = [item for item in full if "key" in item[0]], {}, None
@@ -45,6 +45,6 @@ if ranges is None:
     sys.exit("the newest full copy has no recovery point")
 print(f"recovery point: {datetime.fromtimestamp(point / 1000).astimezone()}", file=sys.stderr)
 for key, (fields, line) in sorted(records.items()):
-    expired = fields.get("expires_at") and datetime.fromisoformat(fields["expires_at"].replace("Z", "+00:00")).timestamp() <= time.time()
+    expired = fields.get("expires_at") and datetime.fromisoformat(fields["expires_at"].replace("Z", "+00:00")).timestamp() <= now
     if "kind" in fields and not expired and not any(key.startswith(r["prefix"]) and fields["revision"] < r["revision"] for r in ranges):
         sys.stdout.buffer.write(line + b"\n")

@@ -32,7 +32,10 @@ pub async fn source_cluster(repository: &Repository, requested: Option<&str>) ->
     let listed = found.iter().take(10).map(String::as_str).collect::<Vec<_>>().join(", ");
     let requested = requested.map(|id| id.trim().to_ascii_lowercase());
     let (reason, message) = match (found.as_slice(), requested) {
-        ([], _) => (Reason::NoBackup, "has no backup; check its bucket and path".to_owned()),
+        ([], _) => (
+            Reason::NoBackup,
+            "has no backup; name the directory or path that contains the cluster ids".to_owned(),
+        ),
         ([only], None) => return Ok(only.clone()),
         (_, Some(id)) if found.contains(&id) => return Ok(id),
         (_, Some(id)) => (Reason::NoBackup, format!("has no backup of the cluster {id:?}; it has {listed}")),

@@ -9,15 +9,74 @@ pub fn now_ms() -> u64 {
     u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Formats a time in UTC. A time beyond the year 9999 is shown as its number.
+/// Formats a time in UTC, with three decimals or none. A time beyond the year 9999 is shown as its number.
 pub fn format(time_ms: u64) -> String {
-    let time = OffsetDateTime::from_unix_timestamp_nanos(i128::from(time_ms) * 1_000_000).ok();
-    time.and_then(|time| time.format(&Rfc3339).ok())
-        .unwrap_or_else(|| time_ms.to_string())
+    let time = OffsetDateTime::from_unix_timestamp_nanos(i128::from(time_ms / 1_000) * 1_000_000_000).ok();
+    match (time.and_then(|time| time.format(&Rfc3339).ok()), time_ms % 1_000) {
+        (None, _) => time_ms.to_string(),
+        (Some(text), 0) => text,
+        (Some(text), millis) => text.replace('Z', &format!(".{millis:03}Z")),
+    }
 }
 
 /// Parses a time with any offset. Returns `None` if it is malformed or before 1970.
 pub fn parse(text: &str) -> Option<u64> {
     let time = OffsetDateTime::parse(text, &Rfc3339).ok()?;
     u64::try_from(time.unix_timestamp_nanos().div_euclid(1_000_000)).ok()
+}
+
+/// Like [`parse`], and also accepts the other usual forms that name their zone, and Unix seconds or milliseconds.
+pub fn parse_typed(text: &str) -> Option<u64> {
+    if let Ok(number) = text.strip_prefix('@').unwrap_or(text).parse::<u64>() {
+        return match number.checked_ilog10()? + 1 {
+            10 => Some(number * 1_000),
+            13 => Some(number),
+            _ => None,
+        };
+    }
+    let text = text.to_ascii_uppercase().replace("UTC", "Z");
+    let (date, rest) = text.split_once(['T', ' '])?;
+    let (time, zone) = rest.split_at(rest.find(['Z', '+', '-'])?);
+    let (time, zone) = (time.trim(), zone.replace(':', ""));
+    let seconds = if time.len() == "09:30".len() { ":00" } else { "" };
+    let zone = match zone.split_at_checked(3) {
+        Some((hours, "")) => format!("{hours}:00"),
+        Some((hours, minutes)) => format!("{hours}:{minutes}"),
+        None => zone,
+    };
+    parse(&format!("{date}T{time}{seconds}{zone}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn typed_time_needs_a_zone() {
+        let expected = parse("2026-12-01T09:30:00Z").unwrap();
+        let seconds = (expected / 1_000).to_string();
+        let forms = [
+            "2026-12-01t09:30z",
+            "2026-12-01 09:30:00 UTC",
+            "2026-12-01T10:30:00+0100",
+            "2026-12-01 04:30:00.000 -05",
+        ];
+        for text in forms
+            .into_iter()
+            .chain([seconds.as_str(), &expected.to_string(), &format(expected)])
+        {
+            assert_eq!(parse_typed(text), Some(expected), "{text}");
+        }
+        for text in [
+            "2026-12-01 09:30:00",
+            "2026-12-01",
+            "20261201",
+            "0",
+            "2026-12-01 09:30 CET",
+            "2026-12-01 09:30 UTC+1",
+        ] {
+            assert_eq!(parse_typed(text), None, "{text}");
+        }
+        assert_eq!(format(expected + 90), "2026-12-01T09:30:00.090Z");
+    }
 }

@@ -62,7 +62,7 @@ pub fn parse_time(text: Option<&str>) -> Result<Option<u64>> {
             "--time {text:?} is not a time in RFC 3339; give the date, the time and the zone, such as 2026-12-01T09:30:00Z"
         ))
     };
-    let (time_ms, now_ms) = (clock::parse(text).ok_or_else(malformed)?, clock::now_ms());
+    let (time_ms, now_ms) = (clock::parse_typed(text).ok_or_else(malformed)?, clock::now_ms());
     if time_ms > now_ms + CLOCK_TOLERANCE_MS {
         let now = clock::format(now_ms);
         let message = format!("the time {text} is in the future (it is {now}); check its zone, or omit it for the newest recovery point");

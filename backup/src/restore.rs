@@ -160,6 +160,15 @@ impl Restorer<'_> {
         };
         let staged = transfer.load(&self.merger, self.progress).await?;
         transfer.verify(&staged).await?;
+        let users = staged.merged.settings.users.len();
+        if users > 0 && tenant.uid.is_some() && self.backup.cluster != self.members.cluster() {
+            let remedy = "to get them, delete the tenant and restore it again before it is created";
+            tracing::warn!(
+                tenant = tenant.name,
+                users,
+                "the tenant already exists, so the backup's users are not restored; {remedy}"
+            );
+        }
         let target = match &tenant.uid {
             Some(uid) => CommitTarget::Existing {
                 uid: uid.clone(),

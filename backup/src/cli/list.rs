@@ -91,7 +91,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
             let json = serde_json::to_string_pretty(&Listing { clusters });
             terminal::print(json.map_err(|error| Error::new(Reason::Internal, error.to_string()))?)
         }
-        Output::Table if clusters.is_empty() => terminal::print(format_args!("The repository {} has no backup.", repository.location())),
+        Output::Table if clusters.is_empty() => terminal::print(format_args!(
+            "The repository {} has no backup. A backup is in a folder directly below it, named by its cluster id.",
+            repository.location()
+        )),
         Output::Table => terminal::print(clusters.iter().map(table).collect::<Vec<_>>().join("\n\n")),
     }
 }

@@ -60,12 +60,13 @@ impl Members {
 
     /// Waits up to `timeout` until all shards are known, and returns them in order.
     pub async fn all_shards(&self, timeout: Duration) -> Result<Vec<Shard>> {
-        let mut backoff = Backoff::new(timeout);
+        let (mut backoff, mut has_warned) = (Backoff::new(timeout), false);
         loop {
             let topology = self.discover().await;
             match &topology.incomplete {
                 None => return Ok(topology.shards.iter().map(|number| self.shard(*number)).collect()),
                 Some(error) if !backoff.wait().await => return Err(error.clone()),
+                Some(error) if !std::mem::replace(&mut has_warned, true) => tracing::warn!("retrying for up to {timeout:?}: {error}"),
                 Some(_) => {}
             }
         }

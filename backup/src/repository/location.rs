@@ -57,7 +57,10 @@ pub(super) fn open(
 
 fn open_directory(directory: &Path, access: Access) -> Result<Arc<dyn ObjectStore>> {
     let failed = |reason, error: &dyn std::fmt::Display| {
-        let message = format!("cannot open the repository {}: {error}; check --repository", directory.display());
+        let message = format!(
+            "cannot open the repository {}: {error}; check its path, owner and mode",
+            directory.display()
+        );
         Error::new(reason, message)
     };
     let listing = match access {

@@ -214,8 +214,9 @@ fn retries() -> RetryConfig {
 pub(super) fn summarize(cause: &str) -> String {
     let element = |name: &str| Some(cause.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
     let summary = match element("Code") {
-        Some(code) => format!("{code} ({})", element("Message").unwrap_or("no message")),
-        None => cause.to_owned(),
+        Some(code) => format!("{code} ({})", element("Message").unwrap_or("no message").replace("&#34;", "\"")),
+        // The client puts its URL and retry settings before the cause.
+        None => cause.split_once(" - HTTP error: ").map_or(cause, |(_, cause)| cause).to_owned(),
     };
     let letters = summary.chars().map(|letter| if letter.is_control() { ' ' } else { letter });
     letters.take(600).collect()

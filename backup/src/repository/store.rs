@@ -166,7 +166,10 @@ impl Repository {
                 Reason::RepositoryUnreachable,
                 "the bucket does not exist: create it, or correct its name",
             ),
-            _ if mentions(&["certificate"]) => (Reason::RepositoryUnreachable, "check the endpoint and its CA bundle"),
+            _ if mentions(&["certificate"]) => (
+                Reason::RepositoryUnreachable,
+                "check the endpoint and its CA bundle (--s3-ca-file, or caBundle)",
+            ),
             _ => (Reason::RepositoryUnreachable, "check the endpoint, the region and the network"),
         };
         let cause = s3::summarize(&cause);

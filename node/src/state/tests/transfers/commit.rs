@@ -192,11 +192,11 @@ fn missing_tenant_keeps_its_users_only_for_its_first_owner() {
         returned(shard.run(commit(name("u", "acme"), storage_id, 100, existing("lost-uid", true))));
 
         let owner = "other/acme".to_owned();
-        let stranger = TenantConfig {
+        let other_owner = TenantConfig {
             owner,
-            ..config("stranger", TenantLimits::default())
+            ..config("other-owner", TenantLimits::default())
         };
-        let response = shard.run(put_config("acme", stranger));
+        let response = shard.run(put_config("acme", other_owner));
         assert!(
             matches!(response, Response::Refused(Refusal::TenantNameTaken { .. })),
             "{response:?}"

@@ -58,7 +58,7 @@ pub(super) fn open(
 fn open_directory(directory: &Path, access: Access) -> Result<Arc<dyn ObjectStore>> {
     let failed = |reason, error: &dyn std::fmt::Display| {
         let message = format!(
-            "cannot open the repository {}: {error}; check its path, owner and mode",
+            "cannot open the repository {}: {error}; check --repository, and its owner and mode",
             directory.display()
         );
         Error::new(reason, message)

@@ -55,7 +55,7 @@ def operator(tree):
     for options, field in re.findall(r"#\[arg\((.*?)\)\]\s*(?:pub )?(\w+):", source, re.DOTALL):
         variable = re.search(r'env = "(\w+)"', options)
         yield f"flag kvfleet-operator --{field.replace('_', '-')} {variable[1] if variable else ''}".rstrip()
-    source = rust(tree / "operator/src/runtime/metrics", *(tree / "operator/src/tenant").rglob("metrics.rs"))
+    source = rust(tree / "operator/src/lib", tree / "operator/src/runtime/metrics", *(tree / "operator/src/tenant").rglob("metrics.rs"))
     prefixes = dict(re.findall(r'let (\w+) = \w+\.sub_registry_with_prefix\("(\w+)"\)', source))
     for registry, name in re.findall(r'(\w+)\.register\(\s*"(\w+)"', source):
         yield f"metric operator {prefixes[registry]}_{name}" if registry in prefixes else f"metric operator {name}"

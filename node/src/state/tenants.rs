@@ -83,6 +83,11 @@ impl Tenant {
         self.restored.map_or(self.id, |restored| restored.permanent_id)
     }
 
+    /// Returns the tenant's share of contended capacity, relative to other tenants. At least 1.
+    pub fn weight(&self) -> u32 {
+        1
+    }
+
     /// Whether a restore created the tenant and no Tenant object has adopted it yet.
     pub(super) fn awaits_owner(&self) -> bool {
         self.restored.is_some_and(|restored| restored.awaits_owner)

@@ -14,6 +14,7 @@ mod request;
 mod resource;
 mod response;
 mod route;
+mod scheduled;
 mod server;
 #[cfg(test)]
 mod tests;

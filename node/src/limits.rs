@@ -1,5 +1,7 @@
-//! Per-tenant limits on one member: request and byte rates, account requests, and fair shares of memory and threads.
+//! Per-tenant limits on one member: request and byte rates, account requests, and fair shares of CPU time, memory and threads.
 
 pub mod accounts;
+pub mod fair_queue;
 pub mod fair_share;
 pub mod rate;
+pub mod scheduler;

@@ -1,5 +1,5 @@
 proves: a write whose deadline passed while it waited is not applied, and never proposed
 file: node/src/raft/write/queue.rs
-find: "        if next.deadline <= now || next.responder.is_abandoned() {"
-replace: "        if next.responder.is_abandoned() {"
+find: "self.deadline <= now || self.responder.is_abandoned()"
+replace: "self.deadline <= now && self.responder.is_abandoned()"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::write"]

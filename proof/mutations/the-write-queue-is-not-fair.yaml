@@ -1,5 +1,5 @@
-proves: a small write does not wait for all the large ones before it
+proves: a write does not wait for another tenant's backlog
 file: node/src/raft/write/queue.rs
-find: "self.next_class = (queue + 1) % CLASSES;"
-replace: "self.next_class = queue.max(1);"
+find: "(prepared.payer(), prepared.bytes().len() > LARGE_BYTES)"
+replace: "(None, prepared.bytes().len() > LARGE_BYTES)"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::write"]

@@ -13,7 +13,10 @@ use kvfleet_api::Code;
 use tokio::time::Instant;
 
 use crate::{
-    limits::fair_share::{Share, SharePool},
+    limits::{
+        fair_share::{Share, SharePool},
+        scheduler,
+    },
     protocol::problem::Failure,
     state::TenantId,
     storage::StoreError,
@@ -59,7 +62,9 @@ pub(super) struct Waiter {
 }
 
 impl Waiter {
+    /// Call this before each row. It also ends the read's time slice, and may then block.
     pub(super) fn is_waiting(&self) -> bool {
+        scheduler::checkpoint();
         self.alive.strong_count() > 0 && std::time::Instant::now() < self.deadline
     }
 }
@@ -95,10 +100,10 @@ pub(super) async fn read_in_slot<T: Send + 'static>(
         alive: Arc::downgrade(&alive),
         deadline: deadline.into_std(),
     };
-    let task = tokio::task::spawn_blocking(move || {
+    let task = tokio::task::spawn_blocking(scheduler::charged(move || {
         let _slot = slot;
         if waiter.is_waiting() { read(&waiter) } else { Ok(None) }
-    });
+    }));
     match tokio::time::timeout_at(deadline, task).await {
         Ok(Ok(Ok(Some(value)))) => Ok(value),
         Ok(Ok(Err(error))) => Err(Failure::from(&error)),

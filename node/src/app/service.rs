@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use kvfleet_api::Code;
 use tokio::time::Instant;
 
-use super::{blocking::ReadPools, memory, sweep::Sweeper};
+use super::{blocking::ReadPools, memory, principal::Principal, sweep::Sweeper};
 use crate::{
     auth::PasswordHasher,
     changefeed::Feeds,
@@ -13,6 +13,7 @@ use crate::{
         accounts::AccountLimits,
         fair_share::SharePool,
         rate::{RateExceeded, RateScope, RateStatus},
+        scheduler::Work,
     },
     protocol::problem::Failure,
     raft::Group,
@@ -76,6 +77,13 @@ impl App {
     /// Returns this member's estimate of the shard's time, in Unix milliseconds.
     pub fn now_ms(&self) -> u64 {
         self.group.now_ms()
+    }
+
+    /// Starts scheduling a request as work of the tenant that its signed token names.
+    pub fn begin_work(&self, principal: &Principal) -> Work {
+        let view = self.views.peek();
+        let tenant = view.storage_id(principal.claimed_id());
+        self.group.scheduler().begin(tenant, || view.weight(tenant))
     }
 
     /// Returns the tenant's remaining rate on this member, or `None` if no rate limit applies.

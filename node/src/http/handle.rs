@@ -3,7 +3,7 @@
 //! A failed request is logged with its tenant, code and trace id, never with a key, a value or a token. A missing key and a failed
 //! precondition are normal outcomes, and are logged at `debug` only. Other failures are logged at most once per second for each code.
 
-use std::{sync::Arc, time::Instant};
+use std::{pin::pin, sync::Arc, time::Instant};
 
 use axum::{
     body::Body,
@@ -24,6 +24,7 @@ use super::{
     },
     response,
     route::{Resource, Route},
+    scheduled::Scheduled,
     server::{check_size, check_tls},
 };
 use crate::{
@@ -45,8 +46,17 @@ impl DataPort {
             .map_or(("unmatched", String::new()), |route| (route.label(), route.tenant.clone()));
 
         let mut ctx = RequestContext::new(self, request);
+        let mut scheduled = Scheduled::default();
         let outcome = match check_head(&ctx).and(route) {
-            Ok(route) => dispatch(&mut ctx, route).await,
+            Ok(route) => {
+                if !route.is_public()
+                    && let Some(credential) = ctx.authenticate()
+                {
+                    Box::pin(ctx.bind_external(credential, &route.tenant)).await;
+                }
+                scheduled = Scheduled::begin(&ctx);
+                scheduled.run(pin!(dispatch(&mut ctx, route))).await
+            }
             Err(failure) => Err(failure),
         };
         let outcome = match outcome {
@@ -69,7 +79,9 @@ impl DataPort {
         let mut sent_bytes = outcome.as_ref().map_or(0, |response| response.body().size_hint().lower());
         let mut extended = None;
         let (mut response, code) = match outcome {
-            Ok(response) if ctx.headers().contains_key(header::ACCEPT_ENCODING) => (compress(&ctx, response).await, None),
+            Ok(response) if ctx.headers().contains_key(header::ACCEPT_ENCODING) => {
+                (scheduled.run(pin!(compress(&ctx, response))).await, None)
+            }
             Ok(response) => (response, None),
             Err(Failure(problem)) => {
                 let code = problem.code;
@@ -109,7 +121,7 @@ impl DataPort {
         if let Some(code) = code {
             log_failure(&ctx, &tenant, (code, extended), observation);
         }
-        response
+        scheduled.finish(ctx.body.received(), response)
     }
 }
 
@@ -155,11 +167,6 @@ fn check_head(ctx: &RequestContext) -> Result<(), Failure> {
 }
 
 async fn dispatch(ctx: &mut RequestContext, route: Route) -> Result<Response<Body>, Failure> {
-    if !route.is_public()
-        && let Some(credential) = ctx.authenticate()
-    {
-        Box::pin(ctx.bind_external(credential, &route.tenant)).await;
-    }
     let Route { resource, tenant } = route;
     let method = ctx.head.method.clone();
     let is_read = matches!(method, Method::GET | Method::HEAD);

@@ -34,6 +34,7 @@ pub(super) fn register(
         metrics.extend(disk.history_metrics());
         metrics.extend(components::raft(&group.status(), &group.snapshot_counters()));
         metrics.extend(components::state(&views.latest()));
+        metrics.extend(components::scheduler(group.scheduler().stats()));
         metrics.extend(components::log(&log.metrics()));
         metrics.extend(components::storage(flushes.stats()));
         metrics.extend(components::peers(transport.traffic(), transport.refused_hellos()));

@@ -26,7 +26,7 @@ use super::{
     settings::GroupSettings,
 };
 use crate::{
-    limits::rate::RateLimiter,
+    limits::{rate::RateLimiter, scheduler::Scheduler},
     log::Wal,
     peer::{PeerAddress, Transport},
     raft::lru::ReadRecency,
@@ -42,6 +42,7 @@ pub(crate) struct Core {
     pub(super) transport: Transport,
     pub(super) views: Views,
     pub(super) rates: RateLimiter,
+    pub(super) scheduler: Scheduler,
     pub(super) recency: ReadRecency,
     pub(super) faults: Arc<DataFaults>,
     pub(super) leadership: watch::Sender<Leadership>,
@@ -73,6 +74,7 @@ impl Core {
             transport,
             views,
             rates: RateLimiter::new(),
+            scheduler: Scheduler::for_this_process(),
             recency: ReadRecency::default(),
             faults,
             leadership: watch::Sender::new(Leadership::NONE),

@@ -35,7 +35,10 @@ use super::{
 };
 use crate::{
     changefeed::Feeds,
-    limits::rate::{RateLimiter, RateScope},
+    limits::{
+        rate::{RateLimiter, RateScope},
+        scheduler::Scheduler,
+    },
     log::Wal,
     peer::Transport,
     raft::lru::VictimQuery,
@@ -311,6 +314,11 @@ impl Group {
     /// The tenants' rate limiters on this member.
     pub fn rates(&self) -> &RateLimiter {
         &self.parts.core.rates
+    }
+
+    /// The scheduler of the tenants' work on this member.
+    pub fn scheduler(&self) -> &Scheduler {
+        &self.parts.core.scheduler
     }
 
     /// Charges the bytes of a completed request, if the tenant has a byte rate limit. Received bytes reached the leader with the command;

@@ -4,6 +4,7 @@
 //! On the leader, commands wait in a queue, from which one task batches them into log entries. Each write keeps its own deadline and its
 //! own response.
 
+mod entry_budget;
 pub(super) mod forward_budget;
 mod in_flight;
 pub(super) mod prepared;

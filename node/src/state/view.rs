@@ -169,6 +169,11 @@ impl View {
         self.tables.tenants.by_id(tenant).map(|tenant| &tenant.config.limits)
     }
 
+    /// Returns the tenant's share of contended capacity. An unknown tenant has the lowest.
+    pub fn weight(&self, tenant: TenantId) -> u32 {
+        self.tables.tenants.by_id(tenant).map_or(1, |tenant| tenant.weight())
+    }
+
     /// Returns a tenant's rate limit, or `None` if the tenant does not exist or the feature level predates rate limiting. No I/O.
     pub fn rate_limit(&self, tenant: TenantId) -> Option<&RateLimit> {
         let tenant = self.tables.tenants.by_id(tenant).filter(|_| self.level() >= Level::FULL_API)?;

@@ -15,6 +15,7 @@ use self::raw::RawCondition;
 pub(in crate::http) use self::raw::{BoundedList, OpType, RawAdd, RawCheck, RawListChange, RawOperation, present};
 use super::{expiry, kind, metadata, timestamp};
 use crate::{
+    limits::scheduler,
     protocol::{
         json::{Object, invalid},
         problem::Failure,
@@ -63,6 +64,7 @@ impl<'b> RawOperation<'b> {
 
     /// Converts the operation at the JSON pointer `pointer`.
     pub(in crate::http) fn into_operation(self, body: &Bytes, pointer: &str, now_ms: u64) -> Result<Operation, Failure> {
+        scheduler::checkpoint();
         let timestamp_ms = timestamp::from_field(self.timestamp.map(unquote).as_deref(), pointer)?;
         Ok(self.into_untimed(body, pointer, now_ms)?.with_timestamp(timestamp_ms))
     }

@@ -25,6 +25,7 @@ use crate::{
         },
         response::body,
     },
+    limits::scheduler,
     protocol::{json, problem::Failure},
     state::{Check, OpOutcome, OpResponse, Operation, Otherwise, Refusal, RequestId, Write, WritePart},
 };
@@ -233,6 +234,7 @@ fn to_results(infos: Vec<OpInfo>, outcomes: Vec<OpOutcome>) -> Vec<OperationResu
 
 /// Maps an outcome to the result that the operation would have had as a request of its own.
 pub(super) fn to_result(key: String, is_create: bool, outcome: OpOutcome) -> OperationResult {
+    scheduler::checkpoint();
     let result = |status: StatusCode, revision: Option<u64>| OperationResult {
         key: key.clone(),
         status: status.as_u16(),

@@ -9,8 +9,10 @@ use crate::{
     state::TenantId,
 };
 
-/// On the leader: charges a tenant for requests and bytes that another member reports. Fails if not all of the requests may be served.
+/// On the leader: charges a tenant for requests and bytes that another member reports, and marks it as active. Fails if not all
+/// of the requests may be served.
 pub(crate) fn charge(core: &Core, tenant: TenantId, requests: u64, bytes: u64) -> Result<(), PartialGrant> {
+    core.scheduler.mark_active(tenant);
     let view = core.views.peek();
     let Some(limit) = view.rate_limit(tenant) else { return Ok(()) };
     core.rates.charge_with_limit(tenant, limit, RateScope::Leader, bytes);

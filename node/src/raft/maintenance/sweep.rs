@@ -25,6 +25,12 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 /// writes for half of the time.
 const MAX_COOLDOWN: Duration = Duration::from_millis(200);
 
+/// The size of a command while tenants compete, because their requests wait for it.
+const SMALL_STEP: WorkLimit = WorkLimit {
+    rows: WorkLimit::STEP.rows / 4,
+    bytes: WorkLimit::STEP.bytes / 4,
+};
+
 /// Other work is checked at least this often, however long the sweep interval is. The table of remembered requests is bounded, and entries
 /// that are not removed in time would block new ones.
 const MAX_SLEEP: Duration = Duration::from_secs(10);
@@ -52,8 +58,7 @@ enum Task {
 impl Task {
     /// Builds a command for a bounded part of the task. Returns `None` if there is nothing to do, or on a store error, which the next
     /// operation that depends on the read reports.
-    async fn command(self, view: &Arc<View>, evictor: &Evictor) -> Option<Command> {
-        let limit = WorkLimit::STEP;
+    async fn command(self, view: &Arc<View>, evictor: &Evictor, limit: WorkLimit) -> Option<Command> {
         match self {
             Task::Sweep => Some(Command::Sweep { limit }),
             Task::Reap => Some(Command::Reap { limit }),
@@ -215,8 +220,13 @@ pub(crate) async fn sweep(core: Arc<Core>, writes: Arc<WriteRouter>, evictor: Ar
         let interval = Duration::from_millis(view.settings().sweep_interval_ms).max(MIN_INTERVAL);
         let due = expiries.sweep_due(&view, now_ms, interval).await;
         let task = scheduler.next(due.is_some_and(|due| due <= now_ms), scheduler.next_reap(&view, now_ms));
+        let limit = if core.scheduler.is_contended() {
+            SMALL_STEP
+        } else {
+            WorkLimit::STEP
+        };
         let command = match task {
-            Some(task) => task.command(&view, &evictor).await,
+            Some(task) => task.command(&view, &evictor, limit).await,
             None => None,
         };
         drop(view);

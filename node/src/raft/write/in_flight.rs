@@ -16,7 +16,10 @@ use kvfleet_api::error::Outcome;
 use openraft::{errors::ClientWriteError, raft::ClientWriteResult};
 use tokio::{sync::oneshot, time::Instant};
 
-use super::queue::{QueuedCommand, Responder};
+use super::{
+    entry_budget::EntryBudget,
+    queue::{QueuedCommand, Responder},
+};
 use crate::raft::core::leader::Leadership;
 use crate::raft::engine::{encoding::ProposeAttempt, types::Types};
 use crate::raft::error::ProposeError;
@@ -33,11 +36,15 @@ pub(super) struct InFlight {
     /// may never be resolved.
     pub(super) active: usize,
     pub(super) active_bytes: usize,
+    /// Follows the latency of the completed entries.
+    pub(super) budget: EntryBudget,
 }
 
 struct Batch {
     term: u64,
     bytes: usize,
+    cost: Duration,
+    proposed_at: Instant,
     /// Set once leadership is lost: the end of the wait for a result.
     grace_until: Option<Instant>,
     writes: Vec<Write>,
@@ -65,6 +72,7 @@ impl Future for Pending {
 
 impl InFlight {
     pub(super) fn add(&mut self, batch: Vec<QueuedCommand>, bytes: usize, term: u64, result: oneshot::Receiver<ClientWriteResult<Types>>) {
+        let cost = batch.iter().map(|queued| queued.prepared.cost()).sum();
         let writes = batch.into_iter().map(
             |QueuedCommand {
                  deadline, mut responder, ..
@@ -77,6 +85,8 @@ impl InFlight {
         let batch = Batch {
             term,
             bytes,
+            cost,
+            proposed_at: Instant::now(),
             grace_until: None,
             writes: writes.collect(),
         };
@@ -104,6 +114,8 @@ impl InFlight {
             grace_until,
             writes,
             bytes,
+            cost,
+            proposed_at,
             ..
         }) = self.batches.remove(&id)
         else {
@@ -115,6 +127,7 @@ impl InFlight {
         }
         let failure = match result {
             Ok(Ok(written)) => {
+                self.budget.record(cost, proposed_at.elapsed());
                 for (write, response) in writes.into_iter().zip(written.data.0) {
                     write.send(ProposeAttempt::Done(Ok(response)));
                 }

@@ -1,8 +1,17 @@
 //! Commands in encoded form. A command is encoded once, however often it is retried; the leader adds the timestamp when it proposes it.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
-use crate::state::{Command, DecodeError, Operation, Proposal, codec::entry, transfers::TransferCommand};
+use super::forward_budget::payer;
+use crate::state::{Command, DecodeError, Operation, Proposal, TenantId, codec::entry, transfers::TransferCommand};
+
+/// Estimated time to log, replicate and apply one record, and one byte.
+const RECORD_COST: Duration = Duration::from_micros(10);
+const BYTE_NANOS: u64 = 4;
+/// The records that a write with an entry of its own is assumed to touch.
+const EXCLUSIVE_RECORDS: usize = 100;
 
 /// An encoded command without a timestamp. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -10,6 +19,7 @@ pub(crate) struct PreparedCommand {
     /// A proposal with a placeholder timestamp.
     bytes: Bytes,
     kind: Kind,
+    payer: Option<TenantId>,
 }
 
 /// The batching class of a command.
@@ -25,21 +35,32 @@ enum Kind {
 
 impl PreparedCommand {
     pub(crate) fn new(command: Command) -> (Self, Command) {
-        let kind = kind(&command);
+        let (kind, payer) = (kind(&command), payer(&command));
         let proposal = Proposal { time_ms: 0, command };
         let bytes = proposal.encode();
-        (PreparedCommand { bytes, kind }, proposal.command)
+        (PreparedCommand { bytes, kind, payer }, proposal.command)
     }
 
     /// Decodes a command forwarded by a follower, because nothing undecodable may enter the log.
     pub(crate) fn decode(bytes: Bytes) -> Result<(Self, Command), DecodeError> {
         let Proposal { command, .. } = Proposal::decode(&bytes)?;
-        let kind = kind(&command);
-        Ok((PreparedCommand { bytes, kind }, command))
+        let (kind, payer) = (kind(&command), payer(&command));
+        Ok((PreparedCommand { bytes, kind, payer }, command))
     }
 
     pub(crate) fn bytes(&self) -> &Bytes {
         &self.bytes
+    }
+
+    /// The tenant whose share of the shard the command uses.
+    pub(crate) fn payer(&self) -> Option<TenantId> {
+        self.payer
+    }
+
+    /// The estimated time to log, replicate and apply the command.
+    pub(super) fn cost(&self) -> Duration {
+        let records = u32::try_from(self.shared_records().unwrap_or(EXCLUSIVE_RECORDS)).unwrap_or(u32::MAX);
+        RECORD_COST * records + Duration::from_nanos(self.bytes.len() as u64 * BYTE_NANOS)
     }
 
     /// Whether this is a tenant's write.

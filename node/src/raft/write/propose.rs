@@ -125,7 +125,8 @@ impl WriteRouter {
         if prepared.bytes().len() > MAX_COMMAND_BYTES {
             return ProposeAttempt::Done(Err(ProposeError::TooLarge));
         }
-        match self.queue.push(prepared.clone(), deadline).await {
+        let weight = prepared.payer().map_or(1, |tenant| self.core.views.peek().weight(tenant));
+        match self.queue.push(prepared.clone(), weight, deadline).await {
             // The proposer responds to every queued command by its deadline.
             Ok(receiver) => receiver
                 .await

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::{
     in_flight::InFlight,
     prepared,
-    queue::{ProposalQueue, QueuedCommand, respond_all, timed_out},
+    queue::{EntryLimit, ProposalQueue, QueuedCommand, respond_all, timed_out},
 };
 use crate::{
     raft::{
@@ -54,11 +54,11 @@ impl Proposer {
         let mut timer = std::pin::pin!(sleep_until(Instant::now() + IDLE_SLEEP));
         loop {
             loop {
-                let batching = self.supports_batching();
-                if !in_flight.has_capacity(batching) {
+                let limit = self.entry_limit(&in_flight);
+                if !in_flight.has_capacity(limit) {
                     break;
                 }
-                let batch = self.queue.take(Instant::now(), batching);
+                let batch = self.queue.take(Instant::now(), limit);
                 if batch.is_empty() {
                     break;
                 }
@@ -96,9 +96,19 @@ impl Proposer {
         }
     }
 
+    fn entry_limit(&self, in_flight: &InFlight) -> EntryLimit {
+        if !self.supports_batching() {
+            EntryLimit::OneCommand
+        } else if self.core.scheduler.is_contended() {
+            EntryLimit::Cost(in_flight.budget.next())
+        } else {
+            EntryLimit::Full
+        }
+    }
+
     /// Whether every member supports entries with several writes.
     fn supports_batching(&self) -> bool {
-        self.core.views.latest().level() >= Level::MULTI_WRITE
+        self.core.views.peek().level() >= Level::MULTI_WRITE
     }
 
     /// Proposes one entry with the commands of `batch`.
@@ -149,11 +159,13 @@ impl Proposer {
 
 impl InFlight {
     /// Whether another entry may be proposed.
-    pub(super) fn has_capacity(&self, batching: bool) -> bool {
-        match self.active {
-            0 => true,
-            active if batching => active < MAX_IN_FLIGHT && self.active_bytes >= active * MIN_PIPELINE_BYTES,
-            active => active < MAX_IN_FLIGHT_UNBATCHED,
+    pub(super) fn has_capacity(&self, limit: EntryLimit) -> bool {
+        match (self.active, limit) {
+            (0, _) => true,
+            (active, EntryLimit::OneCommand) => active < MAX_IN_FLIGHT_UNBATCHED,
+            // A light tenant would wait for every entry in the pipeline.
+            (_, EntryLimit::Cost(_)) => false,
+            (active, EntryLimit::Full) => active < MAX_IN_FLIGHT && self.active_bytes >= active * MIN_PIPELINE_BYTES,
         }
     }
 }

@@ -1,23 +1,29 @@
 //! The leader's bounded queue of commands that wait to be proposed. It hands them to the proposer in batches of one log entry each.
 //!
-//! A push waits until there is capacity or its deadline passes. Small writes, large writes and other commands have separate queues with
-//! separate capacity, which are served round-robin. So a small write waits for at most one entry of large writes at a time, and commands
-//! that sweep, suspend or delete a tenant never wait behind that tenant's writes.
+//! Writes are served in weighted fair order by their cost, so a light tenant's write is next whatever others have queued. A tenant's large
+//! writes are a flow of their own, which its small ones do not wait behind. Other commands alternate with the entries of writes, so those
+//! that sweep, suspend or delete a tenant never wait for a backlog.
+//!
+//! A push waits until there is capacity or its deadline passes. Small writes, large writes and other commands have separate capacity.
 
 use std::{
     collections::VecDeque,
     sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 use kvfleet_api::error::Outcome;
 use tokio::{
-    sync::{Notify, Semaphore, oneshot},
+    sync::{Notify, Semaphore, TryAcquireError, oneshot},
     time::{Instant, timeout_at},
 };
 
 use super::prepared::PreparedCommand;
-use crate::raft::engine::encoding::ProposeAttempt;
-use crate::raft::error::ProposeError;
+use crate::{
+    limits::fair_queue::FairQueue,
+    raft::{engine::encoding::ProposeAttempt, error::ProposeError},
+    state::TenantId,
+};
 
 /// Limit on the records that the writes of one entry read and change.
 pub(super) const MAX_ENTRY_RECORDS: usize = 2_048;
@@ -31,11 +37,29 @@ const PERMIT_BYTES: usize = 1 << 10;
 const CLASS_PERMITS: [usize; CLASSES] = [16 << 10, 32 << 10, 4 << 10];
 /// Small writes, large writes and other commands.
 const CLASSES: usize = 3;
+/// A tenant may queue this many small writes even if others have filled the capacity.
+const GUARANTEED_WRITES: usize = 8;
+
+/// A tenant, and whether the writes are its large ones.
+type Flow = (Option<TenantId>, bool);
+
+/// The commands that one entry may contain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum EntryLimit {
+    /// One, because the feature level allows no more.
+    OneCommand,
+    /// Writes up to this estimated cost, or one write of any cost.
+    Cost(Duration),
+    /// As many writes as the limits on records and bytes allow.
+    Full,
+}
 
 pub(super) struct QueuedCommand {
     pub(super) prepared: PreparedCommand,
     pub(super) deadline: Instant,
     pub(super) responder: Responder,
+    /// The capacity that the command holds.
+    permits: u32,
 }
 
 /// Delivers a command's result. If dropped unused, it reports either that the command was not proposed or that the outcome is unknown.
@@ -90,9 +114,10 @@ pub(crate) struct ProposalQueue {
 
 #[derive(Default)]
 struct State {
-    queues: [VecDeque<QueuedCommand>; CLASSES],
-    /// The class from which the next batch is taken, unless it is empty.
-    next_class: usize,
+    writes: FairQueue<Flow, QueuedCommand>,
+    others: VecDeque<QueuedCommand>,
+    /// Whether the last batch consisted of writes.
+    took_writes: bool,
     /// The proposer is waiting for a command.
     is_idle: bool,
     /// The time of the proposer's next deadline check. `None` if there is no deadline.
@@ -109,18 +134,20 @@ impl ProposalQueue {
         }
     }
 
-    /// Enqueues a command and returns the receiver of its result.
+    /// Enqueues a command with its tenant's weight, and returns the receiver of its result.
     ///
     /// # Errors
     /// Returns the result directly if the queue is closed or stays full until the deadline.
     pub(super) async fn push(
         &self,
         prepared: PreparedCommand,
+        weight: u32,
         deadline: Instant,
     ) -> Result<oneshot::Receiver<ProposeAttempt>, ProposeAttempt> {
-        let (semaphore, count) = (self.semaphore(&prepared), permits_for(&prepared));
+        let (semaphore, mut count) = (self.semaphore(&prepared), permits_for(&prepared));
         match semaphore.try_acquire_many(count) {
             Ok(permits) => permits.forget(),
+            Err(TryAcquireError::NoPermits) if self.lock().is_guaranteed(&prepared) => count = 0,
             Err(_) => match timeout_at(deadline, semaphore.acquire_many(count)).await {
                 Ok(Ok(permits)) => permits.forget(),
                 Ok(Err(_)) => return Err(ProposeAttempt::NotProposed),
@@ -132,16 +159,17 @@ impl ProposalQueue {
             prepared,
             deadline,
             responder: Responder::new(sender),
+            permits: count,
         };
-        if self.lock().enqueue(queued) {
+        if self.lock().enqueue(queued, weight) {
             self.wakeup.notify_one();
         }
         Ok(receiver)
     }
 
-    /// Takes the next batch, which may be empty: one command or, with `batching`, as many writes as fit into an entry.
-    pub(super) fn take(&self, now: Instant, batching: bool) -> Vec<QueuedCommand> {
-        let (batch, expired) = self.lock().take(now, batching);
+    /// Takes the commands of the next entry. Returns none if the queue is empty.
+    pub(super) fn take(&self, now: Instant, limit: EntryLimit) -> Vec<QueuedCommand> {
+        let (batch, expired) = self.lock().take(now, limit);
         self.release(&batch);
         self.release(&expired);
         respond_all(expired, timed_out);
@@ -191,8 +219,8 @@ impl ProposalQueue {
     }
 
     fn release(&self, commands: &[QueuedCommand]) {
-        for QueuedCommand { prepared, .. } in commands {
-            self.semaphore(prepared).add_permits(permits_for(prepared) as usize);
+        for QueuedCommand { prepared, permits, .. } in commands {
+            self.semaphore(prepared).add_permits(*permits as usize);
         }
     }
 
@@ -202,8 +230,14 @@ impl ProposalQueue {
 }
 
 impl State {
+    /// Whether a write may be queued without capacity. The connection limit bounds the total of these.
+    fn is_guaranteed(&self, prepared: &PreparedCommand) -> bool {
+        let guaranteed = by_class(prepared, [GUARANTEED_WRITES, 0, 0]);
+        self.writes.flow(flow(prepared)).take(guaranteed).count() < guaranteed
+    }
+
     /// Returns whether the proposer must be woken.
-    fn enqueue(&mut self, queued: QueuedCommand) -> bool {
+    fn enqueue(&mut self, queued: QueuedCommand, weight: u32) -> bool {
         if self.is_closed {
             return false;
         }
@@ -211,72 +245,83 @@ impl State {
         if sooner {
             self.next_check = Some(queued.deadline);
         }
-        by_class(&queued.prepared, self.queues.each_mut()).push_back(queued);
+        if queued.prepared.is_write() {
+            self.writes.push(flow(&queued.prepared), queued.prepared.cost(), weight, queued);
+        } else {
+            self.others.push_back(queued);
+        }
         std::mem::take(&mut self.is_idle) || sooner
     }
 
-    /// Takes a batch from the next non-empty class. Also returns the expired and abandoned commands that it skipped.
-    fn take(&mut self, now: Instant, batching: bool) -> (Vec<QueuedCommand>, Vec<QueuedCommand>) {
+    /// Takes the next batch. Also returns the expired and abandoned commands that it skipped.
+    fn take(&mut self, now: Instant, limit: EntryLimit) -> (Vec<QueuedCommand>, Vec<QueuedCommand>) {
         let (mut batch, mut expired) = (Vec::new(), Vec::new());
-        let max_records = if batching { MAX_ENTRY_RECORDS } else { 0 };
-        for _ in 0..CLASSES {
-            let queue = self.next_class;
-            self.next_class = (queue + 1) % CLASSES;
-            if let Some(queue) = self.queues.get_mut(queue) {
-                take_from(queue, now, max_records, &mut batch, &mut expired);
-            }
-            if !batch.is_empty() {
-                break;
+        while batch.is_empty() && !(self.writes.is_empty() && self.others.is_empty()) {
+            self.took_writes = !self.took_writes;
+            if self.took_writes {
+                batch = self.take_writes(now, limit, &mut expired);
+            } else if let Some(next) = self.others.pop_front() {
+                if next.is_stale(now) { &mut expired } else { &mut batch }.push(next);
             }
         }
         self.is_idle = batch.is_empty();
         (batch, expired)
     }
 
+    fn take_writes(&mut self, now: Instant, limit: EntryLimit, expired: &mut Vec<QueuedCommand>) -> Vec<QueuedCommand> {
+        let max_cost = match limit {
+            EntryLimit::OneCommand => Duration::ZERO,
+            EntryLimit::Cost(cost) => cost,
+            EntryLimit::Full => Duration::MAX,
+        };
+        let (mut batch, mut records, mut bytes, mut cost) = (Vec::new(), 0, 0, Duration::ZERO);
+        while let Some(next) = self.writes.peek() {
+            if next.is_stale(now) {
+                expired.extend(self.writes.pop());
+                continue;
+            }
+            let shared = next.prepared.shared_records();
+            records += shared.unwrap_or(0);
+            bytes += next.prepared.bytes().len();
+            cost += next.prepared.cost();
+            let fits = shared.is_some() && records <= MAX_ENTRY_RECORDS && bytes <= MAX_ENTRY_BYTES && cost <= max_cost;
+            if fits || batch.is_empty() {
+                batch.extend(self.writes.pop());
+            }
+            if !fits {
+                break;
+            }
+        }
+        batch
+    }
+
     fn drain(&mut self) -> Vec<QueuedCommand> {
-        self.queues.iter_mut().flat_map(|queue| queue.drain(..)).collect()
+        let mut drained = self.writes.remove_if(|_| true);
+        drained.extend(self.others.drain(..));
+        drained
     }
 
     fn expire(&mut self, now: Instant, next_deadline: Option<Instant>) -> Vec<QueuedCommand> {
-        let mut expired = Vec::new();
-        for queue in &mut self.queues {
-            if queue.iter().any(|queued| queued.deadline <= now) {
-                let (overdue, commands): (VecDeque<_>, VecDeque<_>) = queue.drain(..).partition(|queued| queued.deadline <= now);
-                expired.extend(overdue);
-                *queue = commands;
-            }
-        }
-        let queued = self.queues.iter().flatten().map(|queued| queued.deadline);
+        let is_overdue = |queued: &QueuedCommand| queued.deadline <= now;
+        let mut expired = self.writes.remove_if(is_overdue);
+        let (overdue, others): (VecDeque<_>, _) = self.others.drain(..).partition(is_overdue);
+        expired.extend(overdue);
+        self.others = others;
+        let queued = self.writes.iter().chain(&self.others).map(|queued| queued.deadline);
         self.next_check = queued.chain(next_deadline).min();
         expired
     }
 }
 
-fn take_from(
-    queue: &mut VecDeque<QueuedCommand>,
-    now: Instant,
-    max_records: usize,
-    batch: &mut Vec<QueuedCommand>,
-    expired: &mut Vec<QueuedCommand>,
-) {
-    let (mut records, mut bytes) = (0, 0);
-    while let Some(next) = queue.pop_front() {
-        let length = next.prepared.bytes().len();
-        if next.deadline <= now || next.responder.is_abandoned() {
-            expired.push(next);
-            continue;
-        }
-        let shared = next.prepared.shared_records();
-        let fits = shared.is_some_and(|more| records + more <= max_records && bytes + length <= MAX_ENTRY_BYTES);
-        if !batch.is_empty() && !fits {
-            queue.push_front(next);
-            break;
-        }
-        batch.push(next);
-        let Some(more) = shared else { break };
-        records += more;
-        bytes += length;
+impl QueuedCommand {
+    /// Whether the command must not be proposed any more.
+    fn is_stale(&self, now: Instant) -> bool {
+        self.deadline <= now || self.responder.is_abandoned()
     }
+}
+
+fn flow(prepared: &PreparedCommand) -> Flow {
+    (prepared.payer(), prepared.bytes().len() > LARGE_BYTES)
 }
 
 /// Selects the element for the command's class.

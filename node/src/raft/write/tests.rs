@@ -9,7 +9,7 @@ use super::{
     in_flight::InFlight,
     prepared::PreparedCommand,
     propose::require_level,
-    queue::{MAX_ENTRY_BYTES, MAX_ENTRY_RECORDS, ProposalQueue, QueuedCommand},
+    queue::{EntryLimit, MAX_ENTRY_BYTES, MAX_ENTRY_RECORDS, ProposalQueue, QueuedCommand},
 };
 use crate::{
     raft::{
@@ -34,19 +34,19 @@ fn deadline() -> Instant {
 }
 
 async fn push(queue: &ProposalQueue, prepared: PreparedCommand) -> oneshot::Receiver<ProposeAttempt> {
-    queue.push(prepared, deadline()).await.unwrap()
+    queue.push(prepared, 1, deadline()).await.unwrap()
 }
 
 /// Takes the next batch, with batching enabled.
 fn take(queue: &ProposalQueue) -> Vec<QueuedCommand> {
-    queue.take(Instant::now(), true)
+    queue.take(Instant::now(), EntryLimit::Full)
 }
 
 /// Pushes commands until the queue is full.
 async fn push_all(queue: &ProposalQueue, all: impl IntoIterator<Item = PreparedCommand>) -> Vec<oneshot::Receiver<ProposeAttempt>> {
     let mut receivers = Vec::new();
     for prepared in all {
-        match tokio::time::timeout(Duration::ZERO, queue.push(prepared, deadline())).await {
+        match tokio::time::timeout(Duration::ZERO, queue.push(prepared, 1, deadline())).await {
             Ok(receiver) => receivers.push(receiver.unwrap()),
             Err(_) => break,
         }
@@ -88,8 +88,8 @@ async fn writes_are_batched_in_order_within_the_entry_limits() {
 async fn writes_are_not_batched_below_the_feature_level() {
     let queue = ProposalQueue::new();
     let _receivers = (push(&queue, put("a", 1)).await, push(&queue, put("b", 1)).await);
-    assert_eq!(queue.take(Instant::now(), false).len(), 1);
-    assert_eq!(queue.take(Instant::now(), false).len(), 1);
+    assert_eq!(queue.take(Instant::now(), EntryLimit::OneCommand).len(), 1);
+    assert_eq!(queue.take(Instant::now(), EntryLimit::OneCommand).len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -103,9 +103,13 @@ async fn background_command_gets_its_own_entry() {
 }
 
 fn deletions(count: usize) -> PreparedCommand {
+    deletions_of(1, count)
+}
+
+fn deletions_of(tenant: u32, count: usize) -> PreparedCommand {
     let operations = (0..count).map(|number| delete_op(&number.to_string())).collect();
     PreparedCommand::new(Command::Write(Write {
-        tenant: TenantId(1),
+        tenant: TenantId(tenant),
         request: None,
         checks: Vec::new(),
         operations,
@@ -135,7 +139,7 @@ async fn multi_operation_writes_share_an_entry_up_to_the_record_limit() {
 async fn full_queue_of_large_writes_does_not_block_other_classes() {
     let queue = ProposalQueue::new();
     let _large = push_all(&queue, std::iter::repeat(put("k", 8 << 20))).await;
-    let mut more = Box::pin(queue.push(put("k", 8 << 20), deadline()));
+    let mut more = Box::pin(queue.push(put("k", 8 << 20), 1, deadline()));
     assert!(futures::poll!(&mut more).is_pending());
     let others = push_all(&queue, [put("small", 1), sweep()]).await;
     assert_eq!(others.len(), 2, "the other classes have capacity");
@@ -152,17 +156,57 @@ async fn a_small_write_waits_for_one_large_entry_at_most() {
     let taken = [(); 2].map(|()| lengths(&take(&queue)));
     assert!(taken.iter().any(|batch| batch.iter().all(|length| *length < 100)), "{taken:?}");
     // Large writes do not starve either.
-    for _ in 0..4 {
-        let _small = push_all(&queue, [put("small", 1), put("small", 1)]).await;
-        let both = [take(&queue), take(&queue)];
-        assert!(both.iter().any(|batch| lengths(batch).iter().any(|length| *length > 1 << 20)));
+    let _small = push_all(&queue, vec![put("small", 1); 10_000]).await;
+    let taken = [(); 2].map(|()| lengths(&take(&queue)));
+    assert!(taken.iter().flatten().any(|length| *length > 1 << 20));
+}
+
+const SLICE: EntryLimit = EntryLimit::Cost(Duration::from_millis(1));
+
+fn tenants(batch: &[QueuedCommand]) -> Vec<u32> {
+    batch.iter().map(|queued| queued.prepared.payer().unwrap().0).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn light_tenants_write_is_next_and_does_not_share_an_entry_with_a_batch() {
+    let queue = ProposalQueue::new();
+    let _batches = push_all(&queue, vec![deletions_of(1, 1_000); 20]).await;
+    assert_eq!(tenants(&queue.take(Instant::now(), SLICE)), [1]);
+    let _light = push(&queue, deletions_of(2, 1)).await;
+    assert_eq!([(); 2].map(|()| tenants(&queue.take(Instant::now(), SLICE))), [[2], [1]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn weights_divide_the_records_of_the_entries() {
+    let (queue, mut receivers) = (ProposalQueue::new(), Vec::new());
+    for _ in 0..2_000 {
+        receivers.push(queue.push(deletions_of(1, 10), 1, deadline()).await.unwrap());
+        receivers.push(queue.push(deletions_of(2, 1), 3, deadline()).await.unwrap());
     }
+    let taken: Vec<_> = (0..20).flat_map(|_| tenants(&queue.take(Instant::now(), SLICE))).collect();
+    let writes = |tenant| taken.iter().filter(|taken| **taken == tenant).count();
+    let records = [10 * writes(1), writes(2)];
+    assert!(records[0] + records[1] <= 2_000, "an entry has at most 100 records: {records:?}");
+    assert!((2.7..3.3).contains(&(records[1] as f64 / records[0] as f64)), "{records:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn tenant_that_fills_the_queue_does_not_keep_another_out() {
+    let queue = ProposalQueue::new();
+    let full = push_all(&queue, std::iter::repeat(deletions_of(1, 1))).await;
+    assert_eq!(push_all(&queue, std::iter::repeat(deletions_of(2, 1))).await.len(), 8);
+    // Those writes held no capacity, so they free none.
+    while !take(&queue).is_empty() {}
+    assert_eq!(push_all(&queue, std::iter::repeat(deletions_of(1, 1))).await.len(), full.len());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_write_whose_deadline_has_passed_is_not_proposed() {
     let queue = ProposalQueue::new();
-    let late = queue.push(put("late", 1), Instant::now() + Duration::from_secs(1)).await.unwrap();
+    let late = queue
+        .push(put("late", 1), 1, Instant::now() + Duration::from_secs(1))
+        .await
+        .unwrap();
     let _in_time = push(&queue, put("in time", 2)).await;
     tokio::time::advance(Duration::from_secs(1)).await;
     assert_eq!(lengths(&take(&queue)), [put("in time", 2).bytes().len()]);
@@ -176,7 +220,7 @@ async fn deadlines_expire_while_nothing_is_taken() {
     let mut queued = Vec::new();
     for seconds in [3, 1, 2] {
         let deadline = started + Duration::from_secs(seconds);
-        queued.push(queue.push(put("k", 1), deadline).await.unwrap());
+        queued.push(queue.push(put("k", 1), 1, deadline).await.unwrap());
     }
     assert_eq!(queue.next_check(), Some(started + Duration::from_secs(1)));
     tokio::time::advance(Duration::from_secs(1)).await;
@@ -199,9 +243,9 @@ async fn push_to_a_full_queue_waits_for_capacity_or_the_deadline() {
     let queue = ProposalQueue::new();
     let receivers = push_all(&queue, std::iter::repeat(put("k", 1 << 20))).await;
     assert!((16..64).contains(&receivers.len()), "{} MiB wait", receivers.len());
-    let refused = queue.push(put("k", 1 << 20), Instant::now() + Duration::from_secs(1)).await;
+    let refused = queue.push(put("k", 1 << 20), 1, Instant::now() + Duration::from_secs(1)).await;
     assert!(is_timed_out(&refused.unwrap_err()));
-    let (taken, pushed) = tokio::join!(async { take(&queue) }, queue.push(put("k", 1 << 20), deadline()));
+    let (taken, pushed) = tokio::join!(async { take(&queue) }, queue.push(put("k", 1 << 20), 1, deadline()));
     assert_eq!((taken.len(), pushed.is_ok()), (1, true));
 }
 
@@ -211,7 +255,7 @@ async fn closed_queue_reports_commands_as_not_proposed() {
     let receiver = push(&queue, put("a", 1)).await;
     queue.close();
     assert!(matches!(receiver.await.unwrap(), ProposeAttempt::NotProposed));
-    let refused = queue.push(put("b", 1), deadline()).await;
+    let refused = queue.push(put("b", 1), 1, deadline()).await;
     assert!(matches!(refused, Err(ProposeAttempt::NotProposed)));
 }
 
@@ -240,23 +284,30 @@ async fn only_large_or_unbatched_entries_are_pipelined() {
         in_flight.add(Vec::new(), bytes, 1, receiver);
         senders.push(sender);
     };
-    assert!(in_flight.has_capacity(true));
+    assert!(in_flight.has_capacity(EntryLimit::Full));
     add(&mut in_flight, 100);
-    assert_eq!((in_flight.has_capacity(true), in_flight.has_capacity(false)), (false, true));
+    assert_eq!(
+        (
+            in_flight.has_capacity(EntryLimit::Full),
+            in_flight.has_capacity(EntryLimit::OneCommand)
+        ),
+        (false, true)
+    );
     add(&mut in_flight, 1 << 20);
-    assert!(in_flight.has_capacity(true));
+    assert!(in_flight.has_capacity(EntryLimit::Full));
+    assert!(!in_flight.has_capacity(EntryLimit::Cost(Duration::MAX)), "tenants compete");
     add(&mut in_flight, 1 << 20);
     add(&mut in_flight, 1 << 20);
-    assert!(!in_flight.has_capacity(true), "four entries are in flight");
+    assert!(!in_flight.has_capacity(EntryLimit::Full), "four entries are in flight");
     for _ in 4..1024 {
-        assert!(in_flight.has_capacity(false));
+        assert!(in_flight.has_capacity(EntryLimit::OneCommand));
         add(&mut in_flight, 100);
     }
-    assert!(!in_flight.has_capacity(false));
+    assert!(!in_flight.has_capacity(EntryLimit::OneCommand));
     // Entries that may never be resolved do not count against the limit.
     let grace = Duration::from_secs(1);
     assert_eq!(in_flight.update_leadership(Leadership::NONE, grace), Some(Instant::now() + grace));
-    assert!(in_flight.has_capacity(true));
+    assert!(in_flight.has_capacity(EntryLimit::Full));
 }
 
 #[test]

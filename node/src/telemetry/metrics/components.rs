@@ -4,7 +4,9 @@ use kvfleet_api::admin::Role;
 
 use super::sample::MetricSample;
 use crate::{
-    changefeed, log,
+    changefeed,
+    limits::scheduler::SchedulerStats,
+    log,
     peer::Traffic,
     raft::{GroupStatus, SnapshotCounters},
     state::{ChangeKind, View},
@@ -92,6 +94,22 @@ pub(crate) fn state(view: &View) -> Vec<MetricSample> {
 
 fn truncate_digest(digest: u128) -> u64 {
     u64::try_from(digest & DIGEST_MASK).unwrap_or(u64::MAX)
+}
+
+/// Metrics of the scheduling between tenants.
+pub(crate) fn scheduler(stats: SchedulerStats) -> Vec<MetricSample> {
+    vec![
+        MetricSample::gauge(
+            "scheduler_heavy_tenants",
+            "Tenants whose work is queued behind that of lighter tenants",
+            stats.heavy_tenants,
+        ),
+        MetricSample::counter(
+            "scheduler_queued_steps",
+            "Steps of heavy tenants' requests that were queued",
+            stats.queued_steps,
+        ),
+    ]
 }
 
 /// Metrics of the write-ahead log.

@@ -12,6 +12,7 @@ use serde_json::value::RawValue;
 use crate::{
     app::batch_too_large,
     http::request::{boolean, metadata::string_map},
+    limits::scheduler,
     protocol::{json::Object, problem::Failure},
     state::ListEnd,
 };
@@ -84,6 +85,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for BoundedList<T> {
             fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<BoundedList<T>, A::Error> {
                 let mut list = BoundedList::default();
                 while list.items.len() < bounds::BATCH_OPERATIONS_MAX {
+                    scheduler::checkpoint();
                     match seq.next_element()? {
                         Some(Object(item)) => list.items.push(item),
                         None => return Ok(list),

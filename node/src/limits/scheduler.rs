@@ -1,0 +1,116 @@
+//! Divides the CPU time of the data port among tenants (docs/adr/0054).
+//!
+//! While only one tenant is active, nothing is measured or queued. Otherwise the CPU time of every request is charged to its tenant's
+//! `account`. The requests of a light tenant run immediately. Those of a heavy tenant wait at the `gate` before each step, and long steps
+//! are cut into slices (`work`).
+
+mod account;
+mod gate;
+#[cfg(test)]
+mod tests;
+mod work;
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, PoisonError, RwLock,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+pub use self::work::{Work, charged, checkpoint};
+use self::{account::Account, gate::Gate};
+use crate::state::TenantId;
+
+/// A tenant stays active for one to two of these intervals after its last work.
+const ACTIVITY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The scheduler of one member.
+pub struct Scheduler {
+    /// Tenants that are active or have a request in progress.
+    accounts: RwLock<BTreeMap<TenantId, Arc<Account>>>,
+    next_review: Mutex<Instant>,
+    gate: Arc<Gate>,
+    active: Arc<AtomicU32>,
+}
+
+/// The values of the scheduler's metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SchedulerStats {
+    pub heavy_tenants: u64,
+    /// Steps of heavy tenants that have been queued.
+    pub queued_steps: u64,
+}
+
+impl Scheduler {
+    /// Creates a scheduler for the CPUs that the process may use.
+    pub fn for_this_process() -> Self {
+        Self::new(std::thread::available_parallelism().map_or(1, |cpus| u32::try_from(cpus.get()).unwrap_or(u32::MAX)))
+    }
+
+    fn new(cpus: u32) -> Self {
+        Scheduler {
+            accounts: RwLock::default(),
+            next_review: Mutex::new(Instant::now() + ACTIVITY_INTERVAL),
+            gate: Arc::new(Gate::new(cpus)),
+            active: Arc::default(),
+        }
+    }
+
+    /// Starts a request of `tenant`. `weight` is called only while tenants compete.
+    pub fn begin(&self, tenant: TenantId, weight: impl FnOnce() -> u32) -> Work {
+        let account = self.active_account(tenant);
+        if account.is_contended() {
+            account.set_weight(weight());
+        }
+        Work::new(account)
+    }
+
+    /// Marks a tenant as active for a request that another member has received.
+    pub fn mark_active(&self, tenant: TenantId) {
+        self.active_account(tenant);
+    }
+
+    /// Whether several tenants are active.
+    pub fn is_contended(&self) -> bool {
+        self.active.load(Relaxed) > 1
+    }
+
+    pub fn stats(&self) -> SchedulerStats {
+        let accounts = self.accounts.read().unwrap_or_else(PoisonError::into_inner);
+        SchedulerStats {
+            heavy_tenants: accounts.values().filter(|account| account.profile().is_heavy).count() as u64,
+            queued_steps: self.gate.queued_steps(),
+        }
+    }
+
+    fn active_account(&self, tenant: TenantId) -> Arc<Account> {
+        // With one active tenant, a review could change nothing.
+        if self.is_contended() {
+            self.review_if_due();
+        }
+        let known = self.accounts.read().unwrap_or_else(PoisonError::into_inner).get(&tenant).cloned();
+        let account = known.unwrap_or_else(|| {
+            let mut accounts = self.accounts.write().unwrap_or_else(PoisonError::into_inner);
+            let new = || Arc::new(Account::new(tenant, Arc::clone(&self.gate), Arc::clone(&self.active)));
+            Arc::clone(accounts.entry(tenant).or_insert_with(new))
+        });
+        account.mark_active();
+        account
+    }
+
+    /// Deactivates the tenants that did no work since the last review, and removes their accounts unless a request holds them.
+    fn review_if_due(&self) {
+        let Ok(mut next_review) = self.next_review.try_lock() else { return };
+        let now = Instant::now();
+        if now < *next_review {
+            return;
+        }
+        *next_review = now + ACTIVITY_INTERVAL;
+        let mut accounts = self.accounts.write().unwrap_or_else(PoisonError::into_inner);
+        accounts.retain(|_, account| account.review() || Arc::strong_count(account) > 1);
+    }
+}

@@ -1,0 +1,144 @@
+//! A tenant's recent CPU use on this member, and whether that makes it light or heavy.
+
+use std::{
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU8, AtomicU32, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use tokio::{sync::oneshot, time::Instant};
+
+use super::gate::Gate;
+use crate::state::TenantId;
+
+/// A light tenant uses at most one in this many parts of the CPUs. With many active tenants, the limit is half of an equal share.
+const LIGHT_SHARE_DIVISOR: u32 = 10;
+/// CPU time that a light tenant may use at once, beyond its share.
+pub(super) const LIGHT_BURST: Duration = Duration::from_millis(10);
+/// Limit on the recorded excess, so that a tenant is light again soon after its load ends.
+const MAX_DEBT: Duration = Duration::from_millis(30);
+/// The number of recent steps that dominate the average and the maximum.
+const HISTORY_STEPS: u32 = 16;
+
+const INACTIVE: u8 = 0;
+/// Active, without work since the last review.
+const EXPIRING: u8 = 1;
+const WORKING: u8 = 2;
+
+pub(super) struct Account {
+    tenant: TenantId,
+    pub(super) gate: Arc<Gate>,
+    /// The number of active tenants on the member.
+    active: Arc<AtomicU32>,
+    activity: AtomicU8,
+    weight: AtomicU32,
+    usage: Mutex<Usage>,
+}
+
+struct Usage {
+    /// CPU time used beyond the share of a light tenant, as of `updated`.
+    debt: Duration,
+    updated: Instant,
+    average_step: Duration,
+    longest_poll: Duration,
+}
+
+/// The facts that decide how a tenant's next step runs.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Profile {
+    pub(super) is_heavy: bool,
+    /// The CPU time of the longest recent poll of a request.
+    pub(super) longest_poll: Duration,
+}
+
+impl Account {
+    pub(super) fn new(tenant: TenantId, gate: Arc<Gate>, active: Arc<AtomicU32>) -> Self {
+        Account {
+            tenant,
+            gate,
+            active,
+            activity: AtomicU8::new(INACTIVE),
+            weight: AtomicU32::new(1),
+            usage: Mutex::new(Usage {
+                debt: Duration::ZERO,
+                updated: Instant::now(),
+                average_step: Duration::ZERO,
+                longest_poll: Duration::ZERO,
+            }),
+        }
+    }
+
+    pub(super) fn set_weight(&self, weight: u32) {
+        self.weight.store(weight, Relaxed);
+    }
+
+    pub(super) fn is_contended(&self) -> bool {
+        self.active.load(Relaxed) > 1
+    }
+
+    pub(super) fn mark_active(&self) {
+        if self.activity.load(Relaxed) != WORKING && self.activity.swap(WORKING, Relaxed) == INACTIVE {
+            self.active.fetch_add(1, Relaxed);
+        }
+    }
+
+    /// Ends an activity interval. Returns whether the tenant is still active.
+    pub(super) fn review(&self) -> bool {
+        let previous = self.activity.fetch_update(Relaxed, Relaxed, |activity| activity.checked_sub(1));
+        if previous == Ok(EXPIRING) {
+            self.active.fetch_sub(1, Relaxed);
+        }
+        previous == Ok(WORKING)
+    }
+
+    pub(super) fn profile(&self) -> Profile {
+        let usage = self.current_usage();
+        Profile {
+            is_heavy: usage.debt > LIGHT_BURST,
+            longest_poll: usage.longest_poll,
+        }
+    }
+
+    /// Charges one step: a poll of a request, or a slice of long work.
+    pub(super) fn charge_step(&self, cost: Duration) {
+        let mut usage = self.current_usage();
+        usage.average_step = usage.average_step * (HISTORY_STEPS - 1) / HISTORY_STEPS;
+        usage.add(cost);
+    }
+
+    /// Charges work that the tenant's steps have caused elsewhere.
+    pub(super) fn charge_extra(&self, cost: Duration) {
+        self.current_usage().add(cost);
+    }
+
+    /// Records the CPU time of a whole poll.
+    pub(super) fn record_poll(&self, cost: Duration) {
+        let mut usage = self.usage.lock().unwrap_or_else(PoisonError::into_inner);
+        usage.longest_poll = cost.max(usage.longest_poll * (HISTORY_STEPS - 1) / HISTORY_STEPS);
+    }
+
+    /// Queues the tenant's next step at the gate. The receiver completes when the step may run.
+    pub(super) fn enqueue(&self) -> oneshot::Receiver<()> {
+        let cost = self.current_usage().average_step;
+        self.gate.enqueue(self.tenant, cost, self.weight.load(Relaxed))
+    }
+
+    fn current_usage(&self) -> MutexGuard<'_, Usage> {
+        let mut usage = self.usage.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        let capacity = now.duration_since(usage.updated).saturating_mul(self.gate.cpus());
+        let share = capacity / LIGHT_SHARE_DIVISOR.max(self.active.load(Relaxed).saturating_mul(2));
+        usage.debt = usage.debt.saturating_sub(share);
+        usage.updated = now;
+        usage
+    }
+}
+
+impl Usage {
+    fn add(&mut self, cost: Duration) {
+        self.debt = (self.debt + cost).min(MAX_DEBT);
+        self.average_step += cost / HISTORY_STEPS;
+    }
+}

@@ -1,0 +1,252 @@
+//! The queue at which the steps of heavy tenants wait, and the task that releases them in weighted fair order.
+//!
+//! The dispatcher releases one slice of work per CPU, and then yields until the runtime has run it and polled its sockets. So the runtime's
+//! own queue, which is first in, first out, stays short, and the backlog forms here. A released step holds nothing: a client that stops
+//! reading cannot block the gate. Each request has at most one step in the queue for itself and one for its blocking read.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use tokio::{
+    sync::{Notify, oneshot},
+    time::{Instant, timeout_at},
+};
+
+use crate::{limits::fair_queue::FairQueue, state::TenantId};
+
+/// The CPU time for which a heavy tenant runs before others get their turn.
+pub(super) const SLICE: Duration = Duration::from_micros(250);
+/// A light request reserves a CPU for at most this long. A longer one is waiting for its client or for a disk.
+pub(super) const MAX_RESERVATION: Duration = Duration::from_millis(5);
+/// The dispatcher releases a step at least this often, because a slice on another thread may be blocked.
+const MAX_STALL: Duration = Duration::from_millis(5);
+/// Reservations may stop heavy tenants for half of the time, with this much at once.
+const MAX_PAUSE_CREDIT: Duration = Duration::from_millis(20);
+/// Limit on the polls that run outside the runtime's workers at the same time.
+const MAX_OFFLOADED_POLLS: u32 = 16;
+
+pub(super) struct Gate {
+    cpus: u32,
+    state: Mutex<State>,
+    /// Wakes the dispatcher when a CPU becomes free.
+    freed: Notify,
+    offloaded: AtomicU32,
+}
+
+struct State {
+    queue: FairQueue<TenantId, QueuedStep>,
+    queued_steps: u64,
+    has_dispatcher: bool,
+    /// Slices of heavy tenants that are running on other threads.
+    running: u32,
+    /// The end of each light request's reservation, in order of creation.
+    reservations: BTreeMap<u64, Instant>,
+    last_reservation: u64,
+    pause_credit: Duration,
+    /// The time of the last dispatch, and whether a reservation has stopped the queue since.
+    last_dispatch: (Instant, bool),
+    /// The time since which no CPU has been free.
+    stalled_since: Option<Instant>,
+}
+
+struct QueuedStep {
+    cost: Duration,
+    release: oneshot::Sender<()>,
+}
+
+enum Dispatch {
+    Released,
+    /// No CPU is free. Try again when one is, or at this time.
+    Wait(Instant),
+    Empty,
+}
+
+/// Keeps a CPU free of heavy work during a light request. The request passes through several threads, and would wait at each.
+pub(super) struct Reservation(Arc<Gate>, u64);
+
+/// Counts a CPU as busy with a slice on another thread.
+pub(super) struct RunningSlice(Arc<Gate>);
+
+/// Permission to run a poll outside the runtime's workers.
+pub(super) struct OffloadPermit<'g>(&'g Gate);
+
+/// Releases all steps if the runtime drops the dispatcher, so that no thread waits forever.
+struct Dispatcher {
+    gate: Arc<Gate>,
+    has_finished: bool,
+}
+
+impl Gate {
+    pub(super) fn new(cpus: u32) -> Self {
+        Gate {
+            cpus,
+            state: Mutex::new(State {
+                queue: FairQueue::default(),
+                queued_steps: 0,
+                has_dispatcher: false,
+                running: 0,
+                reservations: BTreeMap::new(),
+                last_reservation: 0,
+                pause_credit: MAX_PAUSE_CREDIT,
+                last_dispatch: (Instant::now(), false),
+                stalled_since: None,
+            }),
+            freed: Notify::new(),
+            offloaded: AtomicU32::new(0),
+        }
+    }
+
+    pub(super) fn cpus(&self) -> u32 {
+        self.cpus
+    }
+
+    pub(super) fn queued_steps(&self) -> u64 {
+        self.state().queued_steps
+    }
+
+    /// Queues a step with an estimated cost. Must be called within the runtime that runs the steps.
+    pub(super) fn enqueue(self: &Arc<Self>, tenant: TenantId, cost: Duration, weight: u32) -> oneshot::Receiver<()> {
+        let (release, released) = oneshot::channel();
+        let had_dispatcher = {
+            let mut state = self.state();
+            state.queue.push(tenant, cost, weight, QueuedStep { cost, release });
+            state.queued_steps += 1;
+            std::mem::replace(&mut state.has_dispatcher, true)
+        };
+        if !had_dispatcher {
+            let dispatcher = Dispatcher {
+                gate: Arc::clone(self),
+                has_finished: false,
+            };
+            tokio::spawn(dispatcher.run());
+        }
+        released
+    }
+
+    pub(super) fn reserve(self: &Arc<Self>) -> Reservation {
+        let mut state = self.state();
+        state.last_reservation += 1;
+        let id = state.last_reservation;
+        state.reservations.insert(id, Instant::now() + MAX_RESERVATION);
+        Reservation(Arc::clone(self), id)
+    }
+
+    pub(super) fn start_slice(self: &Arc<Self>) -> RunningSlice {
+        self.state().running += 1;
+        RunningSlice(Arc::clone(self))
+    }
+
+    pub(super) fn try_offload(&self) -> Option<OffloadPermit<'_>> {
+        let take = |count| (count < MAX_OFFLOADED_POLLS).then_some(count + 1);
+        self.offloaded
+            .fetch_update(Relaxed, Relaxed, take)
+            .ok()
+            .map(|_| OffloadPermit(self))
+    }
+
+    /// Releases one slice of work for each free CPU.
+    fn dispatch(&self) -> Dispatch {
+        let (mut state, now) = (self.state(), Instant::now());
+        let reserved_until = state.reserved_until(now);
+        if state.queue.is_empty() {
+            state.has_dispatcher = false;
+            return Dispatch::Empty;
+        }
+        let free = self.cpus.saturating_sub(state.running + u32::from(reserved_until.is_some()));
+        if free == 0 {
+            let limit = *state.stalled_since.get_or_insert(now) + MAX_STALL;
+            if now < limit {
+                state.last_dispatch.1 = state.running < self.cpus;
+                return Dispatch::Wait(reserved_until.map_or(limit, |until| until.min(limit)));
+            }
+        }
+        state.stalled_since = None;
+        let (mut budget, mut released) = (SLICE * free.max(1), Vec::new());
+        while !budget.is_zero()
+            && let Some(step) = state.queue.pop()
+        {
+            budget = budget.saturating_sub(step.cost);
+            released.push(step.release);
+        }
+        drop(state);
+        for release in released {
+            // The client may have disconnected.
+            let _ = release.send(());
+        }
+        Dispatch::Released
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    /// Accounts for the time since the last dispatch, and returns the end of the reservations if they may stop heavy work now.
+    fn reserved_until(&mut self, now: Instant) -> Option<Instant> {
+        let (last, was_paused) = std::mem::replace(&mut self.last_dispatch, (now, false));
+        self.pause_credit = match was_paused {
+            true => self.pause_credit.saturating_sub(now - last),
+            false => (self.pause_credit + (now - last)).min(MAX_PAUSE_CREDIT),
+        };
+        let (_, until) = self.reservations.last_key_value()?;
+        // A pause can last this long, so it needs that much credit.
+        (*until > now && self.pause_credit >= MAX_RESERVATION).then_some(*until)
+    }
+}
+
+impl Dispatcher {
+    async fn run(mut self) {
+        while !self.has_finished {
+            tokio::task::yield_now().await;
+            match self.gate.dispatch() {
+                Dispatch::Released => {}
+                Dispatch::Wait(until) => drop(timeout_at(until, self.gate.freed.notified()).await),
+                Dispatch::Empty => self.has_finished = true,
+            }
+        }
+    }
+}
+
+impl Drop for Dispatcher {
+    fn drop(&mut self) {
+        if !self.has_finished {
+            let mut state = self.gate.state();
+            state.has_dispatcher = false;
+            let queue = std::mem::take(&mut state.queue);
+            drop(state);
+            drop(queue);
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        let mut state = self.0.state();
+        state.reservations.remove(&self.1);
+        let is_stalled = state.stalled_since.is_some();
+        drop(state);
+        if is_stalled {
+            self.0.freed.notify_one();
+        }
+    }
+}
+
+impl Drop for RunningSlice {
+    fn drop(&mut self) {
+        self.0.state().running -= 1;
+        self.0.freed.notify_one();
+    }
+}
+
+impl Drop for OffloadPermit<'_> {
+    fn drop(&mut self) {
+        self.0.offloaded.fetch_sub(1, Relaxed);
+    }
+}

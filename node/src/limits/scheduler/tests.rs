@@ -1,0 +1,172 @@
+//! Tests of the scheduler. They charge tenants directly, so that no result depends on the machine's speed.
+
+use std::{future::poll_fn, pin::pin, sync::mpsc, task::Poll};
+
+use futures::{FutureExt, future::join_all, poll};
+use tokio::time::{advance, sleep};
+
+use super::{account::LIGHT_BURST, gate::MAX_RESERVATION, *};
+
+const HEAVY: TenantId = TenantId(1);
+const LIGHT: TenantId = TenantId(2);
+
+/// A scheduler on which `HEAVY` has used far more than its share, and `LIGHT` is active.
+fn contended(cpus: u32) -> Scheduler {
+    let scheduler = Scheduler::new(cpus);
+    scheduler.mark_active(LIGHT);
+    make_heavy(&scheduler, HEAVY);
+    scheduler
+}
+
+fn make_heavy(scheduler: &Scheduler, tenant: TenantId) {
+    scheduler.active_account(tenant).charge_step(3 * LIGHT_BURST);
+}
+
+async fn step(work: &mut Work) {
+    poll_fn(|context| work.poll_step(context, |_| Poll::Ready(()))).await;
+}
+
+async fn request(scheduler: &Scheduler, tenant: TenantId) {
+    step(&mut scheduler.begin(tenant, || 1)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_heavy_tenant_beside_another_is_queued() {
+    let scheduler = Scheduler::new(1);
+    make_heavy(&scheduler, HEAVY);
+    assert!(request(&scheduler, HEAVY).now_or_never().is_some(), "alone");
+    assert!(request(&scheduler, LIGHT).now_or_never().is_some(), "light");
+    assert_eq!(scheduler.stats().queued_steps, 0);
+    request(&scheduler, HEAVY).await;
+    let expected = SchedulerStats {
+        heavy_tenants: 1,
+        queued_steps: 1,
+    };
+    assert_eq!(scheduler.stats(), expected);
+    advance(Duration::from_millis(300)).await;
+    assert!(request(&scheduler, HEAVY).now_or_never().is_some(), "its load has ended");
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_tenant_stops_competing_and_is_forgotten() {
+    let scheduler = contended(1);
+    for _ in 0..2 {
+        assert!(scheduler.is_contended());
+        advance(ACTIVITY_INTERVAL).await;
+        request(&scheduler, HEAVY).await;
+    }
+    assert!(!scheduler.is_contended());
+    assert_eq!(scheduler.accounts.read().unwrap().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn heavy_tenants_run_in_proportion_to_their_weights() {
+    let scheduler = contended(1);
+    make_heavy(&scheduler, LIGHT);
+    let order = Mutex::new(Vec::new());
+    // The tenant with the lower weight comes first, with more requests.
+    let requests = [(HEAVY, 1); 60].into_iter().chain([(LIGHT, 3); 30]).map(async |(tenant, weight)| {
+        step(&mut scheduler.begin(tenant, || weight)).await;
+        order.lock().unwrap().push(tenant);
+    });
+    join_all(requests).await;
+    let order = order.into_inner().unwrap();
+    assert_eq!(order[..40].iter().filter(|tenant| **tenant == LIGHT).count(), 30);
+}
+
+#[tokio::test(start_paused = true)]
+async fn light_request_reserves_one_cpu_until_it_ends() {
+    for (cpus, is_paused) in [(1, true), (2, false)] {
+        let scheduler = contended(cpus);
+        let mut light = scheduler.begin(LIGHT, || 1);
+        let mut heavy = pin!(request(&scheduler, HEAVY));
+        assert!(poll!(&mut heavy).is_pending());
+        sleep(Duration::from_millis(1)).await;
+        assert_eq!(poll!(&mut heavy).is_pending(), is_paused, "{cpus} CPUs");
+        if is_paused {
+            let ended = Instant::now();
+            light.finish_handler(0);
+            heavy.await;
+            assert_eq!(ended.elapsed(), Duration::ZERO);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn light_request_that_waits_loses_its_reservation() {
+    let scheduler = contended(1);
+    let (_waiting, started) = (scheduler.begin(LIGHT, || 1), Instant::now());
+    for _ in 0..10 {
+        request(&scheduler, HEAVY).await;
+    }
+    assert_eq!(started.elapsed(), MAX_RESERVATION);
+}
+
+#[tokio::test(start_paused = true)]
+async fn light_requests_stop_a_heavy_tenant_for_half_of_the_time_at_most() {
+    let scheduler = contended(1);
+    let mut paused = Duration::ZERO;
+    for _ in 0..500 {
+        make_heavy(&scheduler, HEAVY);
+        let (_light, started) = (scheduler.begin(LIGHT, || 1), Instant::now());
+        request(&scheduler, HEAVY).await;
+        paused += started.elapsed();
+        advance(Duration::from_millis(1)).await;
+    }
+    assert!(
+        (400..=520).contains(&paused.as_millis()),
+        "paused for {paused:?}, and ran for 500 ms"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn request_that_is_never_polled_again_does_not_block_the_gate() {
+    let scheduler = contended(1);
+    let mut stuck = pin!(request(&scheduler, HEAVY));
+    assert!(poll!(&mut stuck).is_pending());
+    let started = Instant::now();
+    request(&scheduler, HEAVY).await;
+    assert_eq!(started.elapsed(), Duration::ZERO);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn parsing_a_large_body_does_not_block_the_worker() {
+    let mut work = contended(1).begin(LIGHT, || 1);
+    work.expect_body(1 << 20);
+    let parse = move |_: &mut std::task::Context<'_>| {
+        let (sender, receiver) = mpsc::channel();
+        tokio::spawn(async move { sender.send(()) });
+        Poll::Ready(receiver.recv_timeout(Duration::from_secs(30)))
+    };
+    let handler = tokio::spawn(poll_fn(move |context| work.poll_step(context, parse)));
+    assert_eq!(handler.await.unwrap(), Ok(()), "the other task ran meanwhile");
+}
+
+#[tokio::test]
+async fn blocking_work_is_charged_to_its_request_and_waits_at_checkpoints() {
+    let scheduler = Arc::new(contended(1));
+    let observed = Arc::clone(&scheduler);
+    let mut scan = Some(move || {
+        let started = std::time::Instant::now();
+        while observed.stats().queued_steps < 3 && started.elapsed() < Duration::from_secs(30) {
+            make_heavy(&observed, LIGHT);
+            checkpoint();
+        }
+    });
+    let mut work = scheduler.begin(LIGHT, || 1);
+    let scan = poll_fn(|context| work.poll_step(context, |_| Poll::Ready(charged(scan.take().unwrap())))).await;
+    tokio::task::spawn_blocking(scan).await.unwrap();
+    assert_eq!(scheduler.stats().queued_steps, 3);
+}
+
+#[test]
+fn queued_steps_are_released_when_the_runtime_shuts_down() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let scheduler = contended(1);
+    let mut released = {
+        let _context = runtime.enter();
+        scheduler.active_account(HEAVY).enqueue()
+    };
+    drop(runtime);
+    assert_eq!(released.try_recv(), Err(tokio::sync::oneshot::error::TryRecvError::Closed));
+}

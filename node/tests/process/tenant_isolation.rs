@@ -8,6 +8,7 @@ use std::{
 };
 
 use kvfleet_local_cluster::ports;
+use serde_json::json;
 
 use crate::{
     http::{self, Response, Tenant},
@@ -21,6 +22,7 @@ const MIB: u64 = 1 << 20;
 struct Shard {
     member: Member,
     data: SocketAddr,
+    metrics: SocketAddr,
     busy: Tenant,
     other: Tenant,
     // Dropped last, because the process writes to it until it exits.
@@ -38,6 +40,7 @@ impl Shard {
         Shard {
             member: Member::in_group(&group, ["a", "a"], base_port, &extra_args),
             data: ([127, 0, 0, 1], base_port).into(),
+            metrics: ([127, 0, 0, 1], base_port + 2).into(),
             busy: Tenant::load(&group, "busy"),
             other: Tenant::load(&group, "other"),
             _directory: directory,
@@ -125,6 +128,30 @@ fn read_status(mut stream: TcpStream) -> u16 {
         }
     }
     http::status(&response).unwrap_or_else(|| panic!("no response: {}", String::from_utf8_lossy(&response)))
+}
+
+#[test]
+fn busy_tenant_is_queued_only_beside_another_and_gets_the_same_results() {
+    let shard = Shard::start();
+    let queued = || http::get(shard.metrics, "/metrics").metric("kvfleet_scheduler_queued_steps_total");
+    let operations: Vec<_> = (0..1_000)
+        .map(|key| json!({"op": "put", "key": key.to_string(), "value": "v".repeat(100)}))
+        .collect();
+    let batch = json!({ "ops": operations }).to_string();
+    let work = || {
+        let headers = [("content-type", "application/json"), ("kv-timeout", "30s")];
+        let written = shard.request("POST", "batch", &headers, batch.as_bytes());
+        assert_eq!(written.json()["results"].as_array().map(Vec::len), Some(1_000), "{written:?}");
+        assert_eq!(shard.request("GET", "keys?count=true", &headers[1..], b"").json()["count"], 1_000);
+        assert_eq!(shard.request("GET", "export", &headers[1..], b"").text().lines().count(), 1_001);
+    };
+    (0..3).for_each(|_| work());
+    assert_eq!(queued(), 0);
+    eventually("the busy tenant is queued", || {
+        assert!(shard.put_as_other(b"v").0.status < 300);
+        std::thread::scope(|scope| (0..4).for_each(|_| drop(scope.spawn(work))));
+        (queued() > 0).then_some(())
+    });
 }
 
 #[test]

@@ -3,8 +3,10 @@
 //! openraft creates one client per purpose: replication, heartbeats, and short-lived ones for votes. Entries are pipelined on the log lane.
 //! Everything else uses the control lane, where it never waits behind a large message.
 
+mod pipeline;
+
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::BTreeMap,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
@@ -29,6 +31,7 @@ use openraft::{
 };
 use tokio::time::Instant;
 
+use self::pipeline::{Follower, Pipeline, SentAppend};
 use super::{
     engine::{
         encoding::{AppendRequest, AppendResponse, RpcBody, WireError},
@@ -39,14 +42,8 @@ use super::{
     read::freshness::{Freshness, LastTick},
     snapshot::transfers::SnapshotTransfers,
 };
-use crate::peer::{CallError, Lane, PeerAddress, PendingResponse, RpcMethod, Transport};
+use crate::peer::{CallError, Lane, PeerAddress, RpcMethod, Transport};
 
-/// Limit on appends in flight to one follower: one being stored and one in transit.
-const MAX_IN_FLIGHT: usize = 2;
-const MAX_IN_FLIGHT_BYTES: usize = 16 << 20;
-/// Below this many bytes in flight, no further append is sent, and new entries accumulate for the next one. Otherwise a busy leader would
-/// send many tiny appends, each costing the follower a flush, a response and several context switches.
-const MIN_PIPELINE_BYTES: usize = 64 << 10;
 /// An append that takes longer is retried.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -186,14 +183,8 @@ impl RaftNetworkV2<Types> for Client {
         if self.lane != Lane::Log {
             return stream_append_sequential(self, input, option);
         }
-        let stream_id = self.shared.streams.fetch_add(1, Ordering::Relaxed);
-        let pipeline = Pipeline {
-            client: self,
-            stream_id,
-            input: Some(input),
-            in_flight: VecDeque::new(),
-            bytes: 0,
-        };
+        let id = self.shared.streams.fetch_add(1, Ordering::Relaxed);
+        let pipeline = Pipeline::new(AppendStream { client: self, id }, input);
         let responses = stream::unfold(Some(pipeline), |pipeline| async move {
             let mut pipeline = pipeline?;
             let item = pipeline.next().await?;
@@ -247,88 +238,35 @@ impl RaftNetworkV2<Types> for Client {
 #[error("the member is further behind than the log retention allows, and is sent a snapshot")]
 struct TooFarBehind;
 
-/// The appends in flight to one follower. They are sent as openraft produces them, and complete in order.
-struct Pipeline<'s, S> {
+/// One replication stream of a client.
+struct AppendStream<'s> {
     client: &'s Client,
-    stream_id: u64,
-    /// `None` once openraft's stream has ended.
-    input: Option<S>,
-    in_flight: VecDeque<InFlightAppend>,
-    bytes: usize,
+    id: u64,
 }
 
-struct InFlightAppend {
-    pending: PendingResponse,
-    bytes: usize,
-    deadline: Instant,
-}
-
-impl<S> Pipeline<'_, S>
-where
-    S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
-{
-    /// Returns the next response, or `None` once the input has ended and every append has completed.
-    async fn next(&mut self) -> Option<Result<StreamAppendResult<Types>, Error>> {
-        loop {
-            let has_capacity = self.in_flight.len() < MAX_IN_FLIGHT && (MIN_PIPELINE_BYTES..MAX_IN_FLIGHT_BYTES).contains(&self.bytes);
-            let next_request = match (&mut self.input, self.in_flight.front_mut()) {
-                (Some(input), None) => input.next().await,
-                (Some(input), Some(front)) if has_capacity => tokio::select! {
-                    biased;
-                    response = &mut front.pending => return Some(self.complete(response)),
-                    next_request = input.next() => next_request,
-                    () = tokio::time::sleep_until(front.deadline) => return Some(Err(self.timeout_error())),
-                },
-                (_, Some(front)) => {
-                    return Some(match tokio::time::timeout_at(front.deadline, &mut front.pending).await {
-                        Ok(response) => self.complete(response),
-                        Err(_) => Err(self.timeout_error()),
-                    });
-                }
-                (None, None) => return None,
-            };
-            match next_request {
-                Some(request) => {
-                    if let Err(error) = self.send(request).await {
-                        return Some(Err(error));
-                    }
-                }
-                None => self.input = None,
-            }
-        }
-    }
-
-    async fn send(&mut self, request: AppendEntriesRequest<Types>) -> Result<(), Error> {
-        let Client { shared, peer, .. } = self.client;
+impl<'s> Follower<'s> for AppendStream<'s> {
+    async fn send(&self, request: AppendEntriesRequest<Types>) -> Result<SentAppend<'s>, Error> {
+        let client = self.client;
+        let Client { shared, peer, .. } = client;
         // openraft defers the leader's purge, which all other members have already done, until this stream ends.
         let first = request.prev_log_id.map_or(0, |previous| previous.index + 1);
         if !shared.retention.may_send(first) {
             return Err(RPCError::Unreachable(Unreachable::new(&TooFarBehind)));
         }
-        let body = self.client.encode_append(Some(self.stream_id), request);
+        let body = client.encode_append(Some(self.id), request);
         let bytes = body.len();
         let deadline = Instant::now() + APPEND_TIMEOUT;
+        let to_error = move |error| client.error(error, RPCTypes::AppendEntries, APPEND_TIMEOUT);
         let sent = shared.transport.send(peer, Lane::Log, RpcMethod::Append, body).await;
-        let pending = sent.map_err(|error| self.error(error))?;
-        self.bytes += bytes;
-        self.in_flight.push_back(InFlightAppend { pending, bytes, deadline });
-        Ok(())
-    }
-
-    fn complete(&mut self, response: Result<Bytes, CallError>) -> Result<StreamAppendResult<Types>, Error> {
-        if let Some(append) = self.in_flight.pop_front() {
-            self.bytes -= append.bytes;
-        }
-        let response = response.map_err(|error| self.error(error))?;
-        Ok(self.client.record_response(AppendResponse::decode(response).map_err(decode_error)?))
-    }
-
-    fn timeout_error(&self) -> Error {
-        let target = self.client.peer.id;
-        self.error(CallError::TimedOut { target })
-    }
-
-    fn error(&self, error: CallError) -> Error {
-        self.client.error(error, RPCTypes::AppendEntries, APPEND_TIMEOUT)
+        let pending = sent.map_err(to_error)?;
+        let outcome = async move {
+            let response = tokio::time::timeout_at(deadline, pending).await;
+            let response = response.unwrap_or(Err(CallError::TimedOut { target: peer.id })).map_err(to_error)?;
+            Ok(client.record_response(AppendResponse::decode(response).map_err(decode_error)?))
+        };
+        Ok(SentAppend {
+            outcome: outcome.boxed(),
+            bytes,
+        })
     }
 }

@@ -1,0 +1,144 @@
+//! Decides when each append of a replication stream is sent, and reports the responses to openraft in order.
+//!
+//! After each commit, openraft produces a *commit notice*: an append without entries. It costs a round trip, and the next entry would wait
+//! for it. While entries follow each other closely, the notice is therefore held briefly, and the next append carries the commit index.
+
+#[cfg(test)]
+mod tests;
+
+use std::{collections::VecDeque, time::Duration};
+
+use futures::{Stream, StreamExt, future::BoxFuture};
+use openraft::{
+    errors::RPCError,
+    raft::{AppendEntriesRequest, StreamAppendResult},
+};
+use tokio::time::{Instant, timeout_at};
+
+use crate::raft::engine::types::Types;
+
+/// Limit on appends in flight to one follower: one being stored and one in transit.
+const MAX_IN_FLIGHT: usize = 2;
+const MAX_IN_FLIGHT_BYTES: usize = 16 << 20;
+/// Below this many bytes in flight, no further append is sent, and new entries accumulate for the next one. Otherwise a busy leader would
+/// send many tiny appends, each costing the follower a flush, a response and several context switches.
+const MIN_PIPELINE_BYTES: usize = 64 << 10;
+/// The time for which a commit notice waits for entries.
+const NOTICE_HOLD: Duration = Duration::from_millis(1);
+/// After each hold in vain, twice as many notices are sent immediately, up to this number. The next write may be waiting for a follower to
+/// apply the last one.
+const MAX_SKIPPED_HOLDS: u32 = 64;
+
+type Request = AppendEntriesRequest<Types>;
+pub(super) type AppendOutcome = Result<StreamAppendResult<Types>, RPCError<Types>>;
+
+/// The connection to a follower.
+pub(super) trait Follower<'s> {
+    fn send(&self, request: Request) -> impl Future<Output = Result<SentAppend<'s>, RPCError<Types>>> + Send;
+}
+
+pub(super) struct SentAppend<'s> {
+    /// Completes within a timeout.
+    pub(super) outcome: BoxFuture<'s, AppendOutcome>,
+    pub(super) bytes: usize,
+}
+
+/// The appends in flight to one follower.
+pub(super) struct Pipeline<'s, F, S> {
+    follower: F,
+    /// `None` once openraft's stream has ended.
+    input: Option<S>,
+    /// Each append, and whether it has entries.
+    in_flight: VecDeque<(SentAppend<'s>, bool)>,
+    /// Until the follower has accepted an append, one without entries is a probe.
+    is_established: bool,
+    /// The notices that are still to be sent without a hold, and the length of that series.
+    skipped_holds: (u32, u32),
+}
+
+impl<'s, F: Follower<'s>, S: Stream<Item = Request> + Unpin> Pipeline<'s, F, S> {
+    pub(super) fn new(follower: F, input: S) -> Self {
+        Pipeline {
+            follower,
+            input: Some(input),
+            in_flight: VecDeque::new(),
+            is_established: false,
+            skipped_holds: (0, 0),
+        }
+    }
+
+    /// Returns the next response, or `None` once the input has ended and every append has completed.
+    pub(super) async fn next(&mut self) -> Option<AppendOutcome> {
+        loop {
+            let bytes = self.in_flight.iter().map(|(append, _)| append.bytes).sum();
+            let has_capacity = self.in_flight.len() < MAX_IN_FLIGHT && (MIN_PIPELINE_BYTES..MAX_IN_FLIGHT_BYTES).contains(&bytes);
+            let event = match (&mut self.input, self.in_flight.front_mut()) {
+                (Some(input), None) => Event::Request(input.next().await),
+                (Some(input), Some((front, _))) if has_capacity => tokio::select! {
+                    biased;
+                    outcome = &mut front.outcome => Event::Response(outcome),
+                    request = input.next() => Event::Request(request),
+                },
+                (_, Some((front, _))) => Event::Response((&mut front.outcome).await),
+                (None, None) => return None,
+            };
+            match event {
+                Event::Request(None) => self.input = None,
+                Event::Request(Some(request)) => {
+                    let request = self.hold_notice(request).await;
+                    let has_entries = !request.entries.is_empty();
+                    match self.follower.send(request).await {
+                        Ok(sent) => self.in_flight.push_back((sent, has_entries)),
+                        Err(error) => return Some(Err(error)),
+                    }
+                }
+                Event::Response(outcome) => {
+                    self.in_flight.pop_front();
+                    self.is_established = matches!(outcome, Ok(Ok(_)));
+                    // openraft matches responses by log id, and would take this one for that of a notice behind it. It would then count
+                    // the leadership as confirmed at the notice's time, although the follower may have voted for another member since.
+                    let is_ambiguous = self.is_established && matches!(self.in_flight.front(), Some((_, false)));
+                    if !is_ambiguous {
+                        return Some(outcome);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns `request`, or a later one that makes it redundant.
+    async fn hold_notice(&mut self, mut request: Request) -> Request {
+        let may_hold = request.entries.is_empty() && self.is_established && self.in_flight.is_empty();
+        let Some(input) = self.input.as_mut().filter(|_| may_hold) else {
+            return request;
+        };
+        let (remaining, length) = &mut self.skipped_holds;
+        if *remaining > 0 {
+            *remaining -= 1;
+            return request;
+        }
+        let deadline = Instant::now() + NOTICE_HOLD;
+        while request.entries.is_empty() {
+            match timeout_at(deadline, input.next()).await {
+                Ok(Some(next)) => request = next,
+                Ok(None) => {
+                    self.input = None;
+                    return request;
+                }
+                Err(_) => {
+                    *length = (2 * *length).clamp(1, MAX_SKIPPED_HOLDS);
+                    *remaining = *length;
+                    return request;
+                }
+            }
+        }
+        *length /= 2;
+        request
+    }
+}
+
+enum Event {
+    /// `None` at the end of the input.
+    Request(Option<Request>),
+    Response(AppendOutcome),
+}

@@ -1,7 +1,10 @@
 //! A tenant's fully resolved configuration, which the operator sends and the log replicates to every member.
 
+mod weight;
+
 use serde::{Deserialize, Serialize};
 
+pub use self::weight::{LEVEL_WEIGHT, Weight};
 use crate::tolerant;
 
 /// Defaults and bounds of the tenant limits.

@@ -5,7 +5,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::rules::{InvalidField, Permissions, Rule, bounds, check_name};
-use crate::{tenant::TenantStatus, token::Claims, tolerant};
+use crate::{
+    tenant::{TenantStatus, Weight},
+    token::Claims,
+    tolerant,
+};
 
 /// Maximum length of a namespace, a ServiceAccount's name, a claim's name or a claim's value, in bytes.
 const HOLDER_FIELD_BYTES: usize = 256;
@@ -142,7 +146,7 @@ impl TenantAccess {
     }
 }
 
-/// A [`TenantStatus`] with the tenant's declared credentials. The additional fields are omitted while they have their defaults.
+/// A [`TenantStatus`] with the tenant's declared credentials and its weight. The additional fields are omitted while they have their defaults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -163,6 +167,9 @@ pub struct TenantReport {
     /// The earliest `iat` of the tenant's own token, in Unix seconds. Set once that token has been revoked with `ownToken: false`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own_token_since: Option<u64>,
+    /// The weight in effect.
+    #[serde(default, skip_serializing_if = "Weight::is_default")]
+    pub weight: Weight,
 }
 
 impl From<TenantStatus> for TenantReport {
@@ -172,6 +179,7 @@ impl From<TenantStatus> for TenantReport {
             access: TenantAccess::default(),
             grant_revisions: BTreeMap::new(),
             own_token_since: None,
+            weight: Weight::DEFAULT,
         }
     }
 }

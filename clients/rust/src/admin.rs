@@ -23,7 +23,7 @@ use kvfleet_api::{
         SettingsStatus,
     },
     path,
-    tenant::{DeleteMode, RateLimit, TenantConfig, TenantStatus},
+    tenant::{DeleteMode, LEVEL_WEIGHT, RateLimit, TenantConfig, TenantStatus, Weight},
     v0_1,
 };
 use kvfleet_identity::TlsMaterial;
@@ -261,7 +261,7 @@ impl AdminClient {
         self.get_optional(address, &path::of(path::admin::TENANT, name)).await
     }
 
-    /// Creates a tenant or replaces its configuration, on a member of any release. Its grants, if it has any, are removed.
+    /// Creates a tenant or replaces its configuration, on a member of any release. Its grants are removed, and its weight is reset.
     ///
     /// A 0.2.0 group below feature level 3 enforces no rate limit and cannot store the default one. If its level is held, or does not rise
     /// within 5 s, it gets [`RateLimit::DEFAULT_0_2`], as the returned status shows. Put the tenant again after the level has risen.
@@ -304,12 +304,12 @@ impl AdminClient {
         self.call(address, Method::PUT, path, Some(&config)).await
     }
 
-    /// Like [`AdminClient::tenants`], with the declared credentials of each tenant.
+    /// Like [`AdminClient::tenants`], with the declared credentials and the weight of each tenant.
     pub async fn tenant_reports(&self, address: SocketAddr) -> Result<Vec<TenantReport>, Error> {
         self.call(address, Method::GET, path::admin::TENANTS, NO_BODY).await
     }
 
-    /// Like [`AdminClient::tenant`], with the tenant's declared credentials.
+    /// Like [`AdminClient::tenant`], with the tenant's declared credentials and weight.
     pub async fn tenant_report(&self, address: SocketAddr, name: &str) -> Result<Option<TenantReport>, Error> {
         self.get_optional(address, &path::of(path::admin::TENANT, name)).await
     }
@@ -325,19 +325,39 @@ impl AdminClient {
         config: &TenantConfig,
         access: &TenantAccess,
     ) -> Result<TenantReport, Error> {
+        self.put_tenant_with_weight(address, name, config, access, Weight::DEFAULT).await
+    }
+
+    /// Like [`AdminClient::put_tenant_with_access`], and also replaces the tenant's weight.
+    ///
+    /// # Errors
+    /// Also [`Code::NotYetSupported`] if `weight` is not the default and the shard is below [`LEVEL_WEIGHT`].
+    pub async fn put_tenant_with_weight(
+        &self,
+        address: SocketAddr,
+        name: &str,
+        config: &TenantConfig,
+        access: &TenantAccess,
+        weight: Weight,
+    ) -> Result<TenantReport, Error> {
         #[derive(Serialize)]
         struct Body<'a> {
             #[serde(flatten)]
             config: &'a TenantConfig,
+            #[serde(skip_serializing_if = "TenantAccess::is_default")]
             access: &'a TenantAccess,
+            #[serde(skip_serializing_if = "Weight::is_default")]
+            weight: Weight,
         }
-        if access.is_default() {
-            return self.put_tenant_config(address, name, config).await;
-        }
-        let (tenant, body) = (path::of(path::admin::TENANT, name), Body { config, access });
+        let (subject, level) = match (access.is_default(), weight.is_default()) {
+            (true, true) => return self.put_tenant_config(address, name, config).await,
+            (false, true) => ("grants need", LEVEL_ACCESS),
+            (_, false) => ("a weight above 1 needs", LEVEL_WEIGHT),
+        };
+        let (tenant, body) = (path::of(path::admin::TENANT, name), Body { config, access, weight });
         match self.call(address, Method::PUT, &tenant, Some(&body)).await {
             Err(Error::Refused(problem)) if problem.code == Code::InvalidBody && problem.detail.contains("unknown field") => {
-                let detail = format!("grants need feature level {LEVEL_ACCESS}, which this member does not support; upgrade its image");
+                let detail = format!("{subject} feature level {level}, which this member does not support; upgrade its image");
                 Err(Error::Refused(Box::new(Problem::new(
                     Code::NotYetSupported,
                     detail,

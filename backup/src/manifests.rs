@@ -157,6 +157,7 @@ fn tenant(name: &str, settings: &TenantSettings, cluster: &ClusterRef) -> Value 
                 "burst": limits.rate_limit.burst,
                 "bytesPerSecond": limits.rate_limit.bytes_per_second.map(quantity::format),
             },
+            "weight": settings.weight,
             "access": limits.access,
             "eviction": limits.eviction,
             "credentials": {"token": (!settings.access.own_token).then_some(false)},
@@ -219,6 +220,7 @@ mod tests {
         let rules = json!([{"scopes": ["read"], "prefix": "no"}, {"scopes": ["write"], "prefix": ""}]);
         let settings = json!({
             "state": "Active",
+            "weight": 7,
             "config": {"uid": "u", "owner": "apps/shop.eu", "generation": 3, "clusterGeneration": 1, "credentialGeneration": 1, "limits": limits},
             "access": {"ownToken": false, "grants": [
                 {"name": "a.b", "holder": "token", "admin": true, "expiresAt": 60},
@@ -273,6 +275,7 @@ mod tests {
             {"name": "sso", "oidc": {"issuer": "corp", "claim": "s\"\n\u{85}é", "value": "1_000"}, "admin": true},
         ]);
         assert_eq!(spec["grants"], grants);
+        assert_eq!(spec["weight"], 7);
         // kubectl reads YAML 1.1, in which these would not be strings.
         assert!(!yaml.contains(": no\n") && !yaml.contains(": 1_000"), "{yaml}");
 

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::fingerprint::Fingerprint;
 use crate::{
     access::{Permissions, TenantAccess},
-    tenant::{TenantConfig, TenantState},
+    tenant::{TenantConfig, TenantState, Weight},
     tolerant,
 };
 
@@ -207,6 +207,9 @@ pub struct TenantSettings {
     /// The declared credentials.
     #[serde(default, deserialize_with = "tolerant::deserialize")]
     pub access: TenantAccess,
+    /// The weight.
+    #[serde(default, skip_serializing_if = "Weight::is_default")]
+    pub weight: Weight,
     /// The users, in name order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub users: Vec<CopiedUser>,

@@ -10,7 +10,7 @@ use axum::{
 use kvfleet_api::{
     Code,
     access::{TenantAccess, TenantReport},
-    tenant::{DeleteMode, RateLimit, TenantConfig, bounds},
+    tenant::{DeleteMode, RateLimit, TenantConfig, Weight, bounds},
     v0_1,
 };
 use serde::Deserialize;
@@ -49,26 +49,29 @@ pub(super) async fn put(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<HttpResponse, Failure> {
-    let (config, access) = parse_body(&json::to_utf8(body)?)?;
+    let (config, access, weight) = parse_body(&json::to_utf8(body)?)?;
     validate(&name, &config)?;
-    let command = Command::put_tenant(name, config, &access);
+    let command = Command::put_tenant(name, config, &access, weight);
     respond_to_change(&headers, member.group.propose(command, member.deadline()).await?)
 }
 
-/// Parses the fields of a `TenantConfig`, and the optional field `access` next to them.
-fn parse_body(body: &[u8]) -> Result<(TenantConfig, TenantAccess), Failure> {
+/// Parses the fields of a `TenantConfig`, and the optional fields `access` and `weight` next to them.
+fn parse_body(body: &[u8]) -> Result<(TenantConfig, TenantAccess, Weight), Failure> {
     #[derive(Deserialize)]
-    struct WithAccess {
+    struct OptionalFields {
         access: Option<TenantAccess>,
+        weight: Option<Weight>,
     }
-    let Some(access) = json::parse::<WithAccess>(body)?.access else {
-        return Ok((json::parse(body)?, TenantAccess::default()));
-    };
+    let OptionalFields { access, weight } = json::parse(body)?;
+    let access = access.unwrap_or_default();
     let checked = access.validate().map_err(|error| error.within("/access"));
     checked.map_err(|error| json::invalid(&error.pointer, &error.detail))?;
     let mut fields: Map<String, Value> = json::parse(body)?;
-    fields.remove("access");
-    Ok((json::parse(Value::Object(fields).to_string().as_bytes())?, access))
+    let config = match (fields.remove("access"), fields.remove("weight")) {
+        (None, None) => json::parse(body)?,
+        _ => json::parse(Value::Object(fields).to_string().as_bytes())?,
+    };
+    Ok((config, access, weight.unwrap_or_default()))
 }
 
 fn respond(headers: &HeaderMap, report: &TenantReport) -> HttpResponse {
@@ -224,6 +227,29 @@ mod tests {
                 Some(pointer),
                 "{query}"
             );
+        }
+    }
+
+    #[test]
+    fn weight_is_optional_and_must_be_in_range() {
+        let config = serde_json::json!({
+            "uid": "u", "owner": "apps/acme", "generation": 1, "clusterGeneration": 1, "credentialGeneration": 1,
+            "limits": kvfleet_api::tenant::TenantLimits::default(),
+        });
+        let weight_of = |body: &Value| parse_body(body.to_string().as_bytes()).map(|(.., weight)| weight.get());
+        let with_weight = |weight: &str| {
+            let mut body = config.clone();
+            body["weight"] = weight.parse().expect(weight);
+            weight_of(&body)
+        };
+        assert_eq!(weight_of(&config).expect("no weight"), 1);
+        for (text, expected) in [("null", 1), ("1", 1), ("100", 100)] {
+            assert_eq!(with_weight(text).expect(text), expected);
+        }
+        for text in ["0", "101", "-1", "2.5", "\"high\""] {
+            let Failure(problem) = with_weight(text).expect_err(text);
+            assert_eq!((problem.code, problem.pointer.as_deref()), (Code::InvalidBody, Some("/weight")));
+            assert!(problem.detail.contains("from 1 to 100"), "{}", problem.detail);
         }
     }
 }

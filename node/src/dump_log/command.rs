@@ -2,7 +2,10 @@
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use kvfleet_api::{admin::Settings, tenant::TenantConfig};
+use kvfleet_api::{
+    admin::Settings,
+    tenant::{TenantConfig, Weight},
+};
 use serde::Serialize;
 
 use super::{account::ReadableAccount, transfer::ReadableTransfer};
@@ -46,6 +49,8 @@ pub(super) enum ReadableCommand {
         config: Box<TenantConfig>,
         #[serde(skip_serializing_if = "Option::is_none")]
         access: Option<kvfleet_api::access::TenantAccess>,
+        #[serde(skip_serializing_if = "Weight::is_default")]
+        weight: Weight,
     },
     Account(ReadableAccount),
     Transfer {
@@ -353,11 +358,18 @@ impl ReadableCommand {
                 name,
                 config: Box::new(config),
                 access: None,
+                weight: Weight::DEFAULT,
             },
-            Command::PutTenantAccess { name, config, access } => ReadableCommand::PutTenant {
+            Command::PutTenantAccess {
+                name,
+                config,
+                access,
+                weight,
+            } => ReadableCommand::PutTenant {
                 name,
                 config: Box::new(config),
                 access: Some(access.as_ref().into()),
+                weight,
             },
             Command::Account(command) => ReadableCommand::Account((*command).into()),
             Command::SweepAccounts { tenant: TenantId(tenant) } => ReadableCommand::SweepAccounts { tenant },

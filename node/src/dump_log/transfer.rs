@@ -1,6 +1,10 @@
 //! Output-only JSON form of a transfer command for `dump-log`. It has no field for a password hash or a value.
 
-use kvfleet_api::{access::TenantAccess, backup::TransferSummary, tenant::TenantConfig};
+use kvfleet_api::{
+    access::TenantAccess,
+    backup::TransferSummary,
+    tenant::{TenantConfig, Weight},
+};
 use serde::Serialize;
 
 use crate::state::transfers::{LoadedRow, Target, TransferCommand};
@@ -44,6 +48,8 @@ pub(super) enum ReadableTarget {
     Missing {
         config: Box<TenantConfig>,
         access: TenantAccess,
+        #[serde(skip_serializing_if = "Weight::is_default")]
+        weight: Weight,
         users: Vec<String>,
     },
 }
@@ -90,6 +96,7 @@ impl From<Target> for ReadableTarget {
             Target::Existing { uid, replace } => ReadableTarget::Existing { uid, replace },
             Target::Missing(tenant) => ReadableTarget::Missing {
                 access: (&tenant.access).into(),
+                weight: tenant.weight,
                 config: Box::new(tenant.config),
                 users: tenant.users.into_iter().map(|user| user.name).collect(),
             },
@@ -130,9 +137,17 @@ mod tests {
             previous_credential_issued_at: None,
             limits: Default::default(),
         };
-        let (access, users) = (Default::default(), vec![user]);
-        let target = Target::Missing(Box::new(NewTenant { config, access, users }));
+        let (access, users, weight) = (Default::default(), vec![user], Weight::MAX);
+        let put = crate::state::Command::put_tenant("acme".to_owned(), config.clone(), &TenantAccess::default(), weight);
+        assert_eq!(serde_json::to_value(ReadableCommand::new(put, true)).unwrap()["weight"], 100);
+        let target = Target::Missing(Box::new(NewTenant {
+            config,
+            access,
+            users,
+            weight,
+        }));
         let step = shown(commit(name("t", "acme"), TenantId(2), 9, target));
         assert_eq!(step["target"]["missing"]["users"], json!(["ada"]));
+        assert_eq!(step["target"]["missing"]["weight"], 100);
     }
 }

@@ -97,7 +97,7 @@ async fn provision_tenants(open: &OpenMember<'_>) -> std::convert::Infallible {
 
 #[derive(Default)]
 struct Provisioned<'a> {
-    /// The tenants with limits or grants that need a higher feature level.
+    /// The tenants with limits, grants or a weight that need a higher feature level.
     incomplete: Vec<&'a TenantSpec>,
     /// The newest revision of a configuration.
     revision: u64,
@@ -145,8 +145,15 @@ async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) 
                  --hold-level and --max-level"
             );
         }
+        if report.weight != spec.weight {
+            tracing::warn!(
+                tenant,
+                needed = Level::WEIGHT.0,
+                "the tenant's weight waits for a higher feature level; upgrade every member, and remove --hold-level and --max-level"
+            );
+        }
         warn_of_unknown_issuers(spec, &open.member.auth.issuer_names());
-        if report.status.config != spec.config || report.access != spec.access {
+        if report.status.config != spec.config || report.access != spec.access || report.weight != spec.weight {
             outcome.incomplete.push(spec);
         }
         let Some((key, directory)) = &open.provisioning.credentials else {

@@ -121,6 +121,7 @@ fn tenant(id: TenantId, fields: &mut Decoder) -> Decoded<Bytes> {
         credential_issued_at: fields.varint("credential time")?,
         access: TenantAccess::default(),
         restored: None,
+        weight: Default::default(),
         config: fields.tenant_config()?,
     };
     Ok(tenant.encode())

@@ -8,7 +8,10 @@ use std::{
     time::Duration,
 };
 
-use kvfleet_api::access::{TenantAccess, TenantReport};
+use kvfleet_api::{
+    access::{TenantAccess, TenantReport},
+    tenant::Weight,
+};
 use kvfleet_identity::{ClusterId, Signer};
 
 use super::tenants::TenantSpec;
@@ -42,27 +45,30 @@ pub enum ProvisionError {
     },
 }
 
-/// Proposes the tenant until the group responds. A configuration that is already in effect changes nothing. Grants and limits that the
-/// group's feature level does not support yet keep their defaults, which the returned report shows.
+/// Proposes the tenant until the group responds. A configuration that is already in effect changes nothing. A weight, grants and limits
+/// that the group's feature level does not support yet keep their defaults, which the returned report shows.
 ///
 /// # Errors
 /// Fails if the group rejects the tenant or this member stops.
 pub async fn put(group: &Group, views: &Views, spec: &TenantSpec) -> Result<TenantReport, ProvisionError> {
-    let (name, mut config, mut access) = (&spec.name, spec.config.clone(), spec.access.clone());
+    let (name, mut config, mut access, mut weight) = (&spec.name, spec.config.clone(), spec.access.clone(), spec.weight);
     loop {
-        let command = Command::put_tenant(name.clone(), config.clone(), &access);
+        let command = Command::put_tenant(name.clone(), config.clone(), &access, weight);
         match group.propose(command, tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await {
             Ok(response) => {
                 let reason = format!("{response:?}");
                 let name = name.clone();
                 return response.tenant_report().ok_or(ProvisionError::Refused { name, reason });
             }
-            Err(ProposeError::NotYetSupported { level, .. }) if !access.is_default() => {
-                // A member that lags sees an old level, and must not remove grants that are in effect.
+            Err(ProposeError::NotYetSupported { level, .. }) if !access.is_default() || !weight.is_default() => {
+                // A member that lags sees an old level, and must not remove grants or a weight that are in effect.
                 let barrier = group.read_barrier(tokio::time::Instant::now() + ATTEMPT_TIMEOUT).await;
-                match barrier {
-                    Ok(_) if views.latest().level() == level => access = TenantAccess::default(),
-                    _ => tokio::time::sleep(RETRY_DELAY).await,
+                if barrier.is_err() || views.latest().level() != level {
+                    tokio::time::sleep(RETRY_DELAY).await;
+                } else if weight.is_default() {
+                    access = TenantAccess::default();
+                } else {
+                    weight = Weight::DEFAULT;
                 }
             }
             Err(ProposeError::NotYetSupported { .. }) if config.limits != first_level_limits(&config.limits) => {

@@ -10,6 +10,7 @@
 //!   ttl: {default: 24h, max: 720h}
 //!   access: ReadWrite
 //!   eviction: Reject
+//!   weight: 1
 //!   grants: [{name: ops, admin: true}]
 //! ```
 
@@ -17,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 use kvfleet_api::{
     access::TenantAccess,
-    tenant::{Access, Eviction, RateLimit, TenantConfig, TenantLimits, bounds},
+    tenant::{Access, Eviction, RateLimit, TenantConfig, TenantLimits, Weight, bounds},
 };
 use kvfleet_units::{duration, encoding, quantity};
 use serde::Deserialize;
@@ -51,6 +52,7 @@ pub struct TenantSpec {
     pub name: String,
     pub config: TenantConfig,
     pub access: TenantAccess,
+    pub weight: Weight,
 }
 
 impl TenantSpec {
@@ -69,6 +71,7 @@ impl TenantSpec {
             name: name.to_owned(),
             config,
             access: TenantAccess::default(),
+            weight: Weight::DEFAULT,
         }
     }
 }
@@ -95,6 +98,7 @@ struct TenantEntry {
     access: Access,
     #[serde(default)]
     eviction: Eviction,
+    weight: Option<Scalar>,
     #[serde(default)]
     credentials: Credentials,
     #[serde(default)]
@@ -228,7 +232,14 @@ fn resolve(tenant: TenantEntry) -> Result<TenantSpec, String> {
     let mut spec = TenantSpec::with_defaults(&name);
     spec.config.limits = limits;
     spec.access = grants::resolve(&tenant.credentials, tenant.grants).map_err(|error| error.to_string())?;
+    spec.weight = parse_weight(tenant.weight)?;
     Ok(spec)
+}
+
+fn parse_weight(raw: Option<Scalar>) -> Result<Weight, String> {
+    let Some(Scalar(text)) = raw else { return Ok(Weight::DEFAULT) };
+    let weight = text.trim().parse().ok().and_then(Weight::new);
+    weight.ok_or_else(|| format!("weight: `{text}` must be {}", Weight::EXPECTED))
 }
 
 fn parse_rate_limit(raw: Rate) -> Result<RateLimit, String> {
@@ -407,6 +418,21 @@ mod tests {
         for (text, expected) in cases {
             let message = parse(text).expect_err(text);
             assert!(message.contains(expected), "{text}: {message}");
+        }
+    }
+
+    #[test]
+    fn weight_is_optional_and_must_be_in_range() {
+        let weight = |field: &str| parse(&format!("tenants: [{{name: a, {field}}}]")).map(|specs| specs[0].weight.get());
+        for (field, expected) in [("", 1), ("weight: 1", 1), ("weight: 100", 100), ("weight: ' 7'", 7)] {
+            assert_eq!(weight(field), Ok(expected), "{field}");
+        }
+        for text in ["0", "101", "-1", "1.5", "50%"] {
+            let message = weight(&format!("weight: {text}")).expect_err(text);
+            assert!(
+                message.contains(&format!("weight: `{text}` must be a whole number from 1 to 100")),
+                "{message}"
+            );
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use kvfleet_api::{
     access::{self as api, TenantReport},
-    tenant::TenantStatus,
+    tenant::{TenantStatus, Weight},
 };
 
 use super::codec::numbered::{choice, message, numbers};
@@ -109,8 +109,9 @@ impl TenantAccess {
         !self.own_token_revoked && issued_at >= self.own_token_since.unwrap_or(0)
     }
 
-    pub(super) fn report(&self, status: TenantStatus) -> TenantReport {
+    pub(super) fn report(&self, status: TenantStatus, weight: Weight) -> TenantReport {
         let mut report = TenantReport::from(status);
+        report.weight = weight;
         report.access = self.into();
         report.grant_revisions = self.grants.iter().map(|grant| (grant.name.clone(), grant.revision)).collect();
         report.own_token_since = self.own_token_since;

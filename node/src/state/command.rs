@@ -4,7 +4,11 @@
 //! order with the same result, so no command may depend on a member's own clock, disk or configuration.
 
 use bytes::Bytes;
-use kvfleet_api::{access as api, admin::Settings, tenant::TenantConfig};
+use kvfleet_api::{
+    access as api,
+    admin::Settings,
+    tenant::{TenantConfig, Weight},
+};
 
 use super::{
     access::TenantAccess,
@@ -110,11 +114,12 @@ pub enum Command {
     /// A command logged by release 0.1.0. It is applied by the rules of that release, so the outcome is the same on every member, whichever
     /// release applied it. Only log migration writes it; it is never proposed.
     Converted(Box<Command>),
-    /// Like `PutTenant`, which declares the default credentials, but with other ones.
+    /// Like `PutTenant`, for a tenant whose declared credentials or weight are not the default.
     PutTenantAccess {
         name: String,
         config: TenantConfig,
         access: Box<TenantAccess>,
+        weight: Weight,
     },
     /// Changes a tenant's tokens, users or sessions.
     Account(Box<AccountCommand>),
@@ -130,6 +135,7 @@ impl Command {
         match self {
             Command::Write(write) => write.level(),
             Command::Transfer(_) => Level::BACKUP,
+            Command::PutTenantAccess { weight, .. } if !weight.is_default() => Level::WEIGHT,
             Command::PutTenantAccess { .. } | Command::Account(_) | Command::SweepAccounts { .. } => Level::ACCESS,
             Command::DeleteRange { .. } | Command::ReapRange { .. } | Command::ReapTombstones { .. } => Level::FULL_API,
             Command::PutTenant { config, .. } if config.previous_credential_issued_at.is_some() => Level::SHARDS,
@@ -162,7 +168,7 @@ choice!("command", Command {
     12 = ReapRange { 1 = tenant, 2 = revision, 3 = keys, 4 = next },
     13 = ReapTombstones { 1 = tenant, 2 = keys, 3 = until_ms, 4 = next_ms },
     14 = Converted(command),
-    15 = PutTenantAccess { 1 = name, 2 = config, 3 = access },
+    15 = PutTenantAccess { 1 = name, 2 = config, 3 = access, 4 = weight },
     16 = Account(command),
     17 = SweepAccounts { 1 = tenant },
     18 = Transfer(command),
@@ -170,12 +176,17 @@ choice!("command", Command {
 
 impl Command {
     /// Builds the command with the lowest feature level that stores this tenant.
-    pub fn put_tenant(name: String, config: TenantConfig, access: &api::TenantAccess) -> Self {
-        if access.is_default() {
+    pub fn put_tenant(name: String, config: TenantConfig, access: &api::TenantAccess, weight: Weight) -> Self {
+        if access.is_default() && weight.is_default() {
             return Command::PutTenant { name, config };
         }
         let access = Box::new(access.into());
-        Command::PutTenantAccess { name, config, access }
+        Command::PutTenantAccess {
+            name,
+            config,
+            access,
+            weight,
+        }
     }
 
     /// Builds a write that only evicts, to bring a cache back within a lowered quota.
@@ -231,8 +242,15 @@ impl Command {
             Command::Sweep { limit } => maintenance::expiry::sweep(batch, now_ms, limit)?,
             Command::SweepTenant { tenant, keys, bytes } => maintenance::expiry::sweep_tenant(batch, now_ms, tenant, keys, bytes)?,
             Command::Reap { limit } => maintenance::reap::reap(batch, limit)?,
-            Command::PutTenant { name, config } => tenants::commands::put(batch, now_ms, name, config, TenantAccess::default())?,
-            Command::PutTenantAccess { name, config, access } => tenants::commands::put(batch, now_ms, name, config, *access)?,
+            Command::PutTenant { name, config } => {
+                tenants::commands::put(batch, now_ms, name, config, TenantAccess::default(), Weight::DEFAULT)?
+            }
+            Command::PutTenantAccess {
+                name,
+                config,
+                access,
+                weight,
+            } => tenants::commands::put(batch, now_ms, name, config, *access, weight)?,
             Command::ReleaseTenant { name, uid } => tenants::commands::release(batch, &name, &uid)?,
             Command::DeleteTenant { name, uid } => tenants::commands::delete(batch, &name, &uid)?,
             Command::PutSettings(settings) => settings::put(batch, settings)?,

@@ -32,6 +32,8 @@ impl Level {
     pub const ACCESS: Level = Level(kvfleet_api::access::LEVEL_ACCESS);
     /// Copies and transfers of tenants, for backups and restores.
     pub const BACKUP: Level = Level(kvfleet_api::backup::LEVEL_BACKUP);
+    /// Weights of tenants.
+    pub const WEIGHT: Level = Level(kvfleet_api::tenant::LEVEL_WEIGHT);
     /// The highest level that this binary supports.
     pub const NEWEST: Level = Level::BACKUP;
 

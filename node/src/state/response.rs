@@ -1,7 +1,12 @@
 //! Responses of the state machine. Every member computes the same response, but only the proposer returns it to the client.
 
 use bytes::Bytes;
-use kvfleet_api::{access::TenantReport, admin::SettingsStatus, backup::Transfer, tenant::TenantStatus};
+use kvfleet_api::{
+    access::TenantReport,
+    admin::SettingsStatus,
+    backup::Transfer,
+    tenant::{TenantStatus, Weight},
+};
 
 use super::{
     access::TenantAccess,
@@ -55,10 +60,11 @@ pub enum Response {
     Level(Level),
     /// The records with the prefix are hidden, and their removal has progressed this far.
     RangeDeleted(RangeProgress),
-    /// The status of a tenant whose declared credentials are not the default.
+    /// The status of a tenant whose declared credentials or weight are not the default.
     TenantWithAccess {
         status: Box<TenantStatus>,
         access: Box<TenantAccess>,
+        weight: Weight,
     },
     /// An account command was applied.
     Account(AccountOutcome),
@@ -82,7 +88,7 @@ choice!("response", Response {
     10 = Level(level),
     11 = Otherwise { 1 = part, 2 = results },
     12 = RangeDeleted(deleted),
-    13 = TenantWithAccess { 1 = status, 2 = access },
+    13 = TenantWithAccess { 1 = status, 2 = access, 3 = weight },
     14 = Account(outcome),
     15 = Transfers { 1 = transfers },
 });
@@ -117,7 +123,7 @@ impl Response {
     pub fn tenant_report(&self) -> Option<TenantReport> {
         match self {
             Response::Tenant(status) => Some(TenantStatus::clone(status).into()),
-            Response::TenantWithAccess { status, access } => Some(access.report(TenantStatus::clone(status))),
+            Response::TenantWithAccess { status, access, weight } => Some(access.report(TenantStatus::clone(status), *weight)),
             _ => None,
         }
     }

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use kvfleet_api::{
-    tenant::{TenantConfig, TenantState, TenantStatus},
+    tenant::{TenantConfig, TenantState, TenantStatus, Weight},
     usage::Used,
 };
 use prost::encoding::WireType;
@@ -49,6 +49,7 @@ pub struct Tenant {
     pub access: TenantAccess,
     /// The last restore, if any.
     pub restored: Option<Restored>,
+    pub weight: Weight,
 }
 
 /// The effects of a restore on a tenant.
@@ -75,6 +76,7 @@ message!(Tenant {
     6 = credential_issued_at,
     7 = access or TenantAccess::default(),
     8 = restored,
+    9 = weight,
 });
 
 impl Tenant {
@@ -83,9 +85,9 @@ impl Tenant {
         self.restored.map_or(self.id, |restored| restored.permanent_id)
     }
 
-    /// Returns the tenant's share of contended capacity, relative to other tenants. At least 1.
+    /// Returns the tenant's share of contended capacity, relative to other tenants. From 1 to 100.
     pub fn weight(&self) -> u32 {
-        1
+        self.weight.get()
     }
 
     /// Whether a restore created the tenant and no Tenant object has adopted it yet.

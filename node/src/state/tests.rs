@@ -24,11 +24,12 @@ mod transfers;
 mod ttl;
 mod updates;
 mod values;
+mod weight;
 
 use std::{path::Path, sync::Arc};
 
 use bytes::Bytes;
-use kvfleet_api::tenant::{TenantConfig, TenantLimits};
+use kvfleet_api::tenant::{TenantConfig, TenantLimits, Weight};
 use kvfleet_identity::ClusterId;
 use tempfile::TempDir;
 
@@ -308,6 +309,15 @@ fn put_tenant(name: &str, limits: TenantLimits) -> Command {
 fn put_config(name: &str, config: TenantConfig) -> Command {
     let name = name.to_owned();
     Command::PutTenant { name, config }
+}
+
+fn put_weight(weight: Weight) -> Command {
+    Command::put_tenant(
+        "acme".to_owned(),
+        config("uid-1", TenantLimits::default()),
+        &Default::default(),
+        weight,
+    )
 }
 
 fn release_tenant(name: &str, uid: &str) -> Command {

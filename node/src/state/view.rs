@@ -207,7 +207,7 @@ impl View {
     }
 
     fn report(&self, tenant: &Tenant) -> TenantReport {
-        tenant.access.report(self.status(tenant))
+        tenant.access.report(self.status(tenant), tenant.weight)
     }
 
     fn status(&self, tenant: &Tenant) -> TenantStatus {

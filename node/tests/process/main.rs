@@ -37,3 +37,4 @@ mod tls;
 mod tls_client;
 mod transfers;
 mod unauthenticated;
+mod weight;

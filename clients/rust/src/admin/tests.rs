@@ -138,3 +138,17 @@ async fn held_0_2_0_group_gets_its_default_only_instead_of_highest_rate() {
     assert_eq!(error.code(), Some(Code::NotYetSupported));
     assert_eq!(sent_bursts(&bodies), [1_000_000, 2_000, 7]);
 }
+
+#[tokio::test]
+async fn weight_is_never_dropped_for_an_older_member() {
+    let problem = Problem::new(Code::InvalidBody, "unknown field `weight`", "");
+    let (client, address, bodies) = mock_member(&[(400, &json!(problem).to_string())]);
+    let (config, access) = (default_config(), TenantAccess::default());
+    let put = client.put_tenant_with_weight(address, "acme", &config, &access, Weight::MAX);
+    assert_eq!(put.await.unwrap_err().code(), Some(Code::NotYetSupported));
+    let sent: Vec<Value> = bodies.try_iter().collect();
+    assert!(
+        sent.len() == 1 && sent[0]["weight"] == 100 && sent[0].get("access").is_none(),
+        "{sent:?}"
+    );
+}

@@ -65,7 +65,13 @@ fn check_names(id: &str, tenant: Option<&str>) -> Result<(), Failure> {
 }
 
 fn new_tenant(name: &str, settings: TenantSettings) -> Result<NewTenant, Failure> {
-    let TenantSettings { config, access, users, .. } = settings;
+    let TenantSettings {
+        config,
+        access,
+        users,
+        weight,
+        ..
+    } = settings;
     tenants::validate(name, &config).map_err(|Failure(problem)| {
         let pointer = format!("{MISSING}/config{}", problem.pointer.as_deref().unwrap_or_default());
         Failure(problem).pointer(pointer)
@@ -93,6 +99,7 @@ fn new_tenant(name: &str, settings: TenantSettings) -> Result<NewTenant, Failure
     Ok(NewTenant {
         config,
         access: (&access).into(),
+        weight,
         users: users.into_iter().map(user).collect::<Result<_, Failure>>()?,
     })
 }

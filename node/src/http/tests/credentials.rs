@@ -139,7 +139,10 @@ impl TestTenant {
         grants.push(token_grant("ops", Permissions::admin()));
         let mut access = TenantAccess::new(grants);
         change(&mut config, &mut access);
-        let response = self.home.command(Command::put_tenant(name.to_owned(), config, &access)).await;
+        let response = self
+            .home
+            .command(Command::put_tenant(name.to_owned(), config, &access, Default::default()))
+            .await;
         self.report = Some(response.tenant_report().unwrap_or_else(|| panic!("{response:?}")));
     }
 

@@ -1,12 +1,18 @@
 //! Field numbers for the types that `api` defines: tenant configuration, shard settings and their status.
 
+use bytes::Bytes;
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},
-    tenant::{Access, Eviction, RateLimit, TenantConfig, TenantLimits, TenantState, TenantStatus, bounds},
+    tenant::{Access, Eviction, RateLimit, TenantConfig, TenantLimits, TenantState, TenantStatus, Weight, bounds},
     usage::Used,
 };
+use prost::encoding::WireType;
 
-use super::numbered::{message, numbers};
+use super::{
+    DecodeError,
+    fields::{Field, Output},
+    numbered::{message, numbers},
+};
 
 message!(TenantConfig {
     1 = uid,
@@ -40,6 +46,21 @@ message!(RateLimit {
     2 = burst,
     3 = bytes_per_second,
 });
+
+impl Field for Weight {
+    fn missing() -> Option<Self> {
+        Some(Weight::DEFAULT)
+    }
+
+    fn put(&self, number: u32, output: &mut Output) {
+        self.get().put(number, output);
+    }
+
+    fn take(wire: WireType, bytes: &mut Bytes) -> Result<Self, DecodeError> {
+        let value = u64::take(wire, bytes)?;
+        Weight::new(value).ok_or(DecodeError::InvalidValue { field: "weight", value })
+    }
+}
 
 numbers!("access", Access { 1 = ReadWrite, 2 = ReadOnly, 3 = Suspended });
 

@@ -1,6 +1,6 @@
 //! Creates, updates, releases and deletes tenants. This is the only way in which their configuration reaches the members.
 
-use kvfleet_api::tenant::{RateLimit, TenantConfig, TenantLimits, TenantState};
+use kvfleet_api::tenant::{RateLimit, TenantConfig, TenantLimits, TenantState, Weight};
 
 use crate::state::access::TenantAccess;
 use crate::state::accounts;
@@ -49,6 +49,7 @@ pub(crate) fn put(
     name: String,
     config: TenantConfig,
     access: TenantAccess,
+    weight: Weight,
 ) -> Result<Response, ApplyError> {
     let stored = batch.tables.tenants.by_name(&name).cloned();
     if let Some(stored) = &stored {
@@ -65,6 +66,7 @@ pub(crate) fn put(
         && stored.state == TenantState::Active
         && stored.config == config
         && stored.access == access
+        && stored.weight == weight
     {
         return Ok(status_response(batch, stored.id));
     }
@@ -78,6 +80,7 @@ pub(crate) fn put(
         revision,
         credential_issued_at,
         access,
+        weight,
         restored: stored.as_ref().and_then(|stored| stored.restored).map(|restored| Restored {
             awaits_owner: false,
             ..restored
@@ -152,9 +155,9 @@ fn status_response(batch: &Batch, id: TenantId) -> Response {
         return Response::TenantDeleted { existed: false };
     };
     let status = Box::new(tenant.status(batch.usage(id).used()));
-    if tenant.access == TenantAccess::default() {
+    if tenant.access == TenantAccess::default() && tenant.weight.is_default() {
         return Response::Tenant(status);
     }
-    let access = Box::new(tenant.access.clone());
-    Response::TenantWithAccess { status, access }
+    let (access, weight) = (Box::new(tenant.access.clone()), tenant.weight);
+    Response::TenantWithAccess { status, access, weight }
 }

@@ -3,6 +3,7 @@
 
 mod access;
 mod transfers;
+mod weight;
 
 use kvfleet_api::{
     admin::{Settings, SettingsStatus},
@@ -242,6 +243,7 @@ fn row_encoding_is_stable() {
         credential_issued_at: 7,
         access: Default::default(),
         restored: None,
+        weight: Weight::DEFAULT,
     };
     let usage = Usage {
         bytes: 300,

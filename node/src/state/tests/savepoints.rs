@@ -75,6 +75,7 @@ fn step(batch: &mut Batch, number: u64) {
                 credential_issued_at: number,
                 access: Default::default(),
                 restored: None,
+                weight: Weight::DEFAULT,
             });
         }
         13 => {

@@ -60,7 +60,12 @@ pub(super) fn apply(batch: &mut Batch, commit: Commit) -> Result<Transfer, Apply
             (tenant, Vec::new(), Some(old.id))
         }
         Destination::New(settings) => {
-            let NewTenant { config, access, users } = *settings;
+            let NewTenant {
+                config,
+                access,
+                users,
+                weight,
+            } = *settings;
             // No token that was issued before the commit is valid.
             let credential_issued_at = at_ms / 1_000;
             let tenant = Tenant {
@@ -75,6 +80,7 @@ pub(super) fn apply(batch: &mut Batch, commit: Commit) -> Result<Transfer, Apply
                 credential_issued_at,
                 access: access.following(&TenantAccess::default(), revision, credential_issued_at),
                 restored: Some(restored(storage_id, true)),
+                weight,
             };
             (tenant, users, None)
         }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kvfleet_api::{
     backup::{REVISION_GAP, Transfer, TransferSummary},
-    tenant::TenantConfig,
+    tenant::{TenantConfig, Weight},
 };
 
 use crate::state::access::TenantAccess;
@@ -145,9 +145,10 @@ pub struct NewTenant {
     pub access: TenantAccess,
     /// No name repeats.
     pub users: Vec<User>,
+    pub weight: Weight,
 }
 
-message!(NewTenant { 1 = config, 2 = access, 3 = users });
+message!(NewTenant { 1 = config, 2 = access, 3 = users, 4 = weight });
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransferRefusal {

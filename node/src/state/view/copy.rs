@@ -69,6 +69,7 @@ impl View {
             state: tenant.state,
             config: tenant.config.clone(),
             access: (&tenant.access).into(),
+            weight: tenant.weight,
             users: users.collect(),
         })
     }

@@ -47,6 +47,7 @@ fn put_access() -> Command {
         name: "acme".to_owned(),
         config: full_config(),
         access: full_access(),
+        weight: Weight::DEFAULT,
     }
 }
 
@@ -91,8 +92,8 @@ pub(super) fn responses(status: Box<TenantStatus>) -> Vec<(&'static str, Respons
         AccountRefusal::TooManyTokens,
         AccountRefusal::TooManyUsers,
     ];
-    let access = full_access();
-    let mut responses = vec![("tenant with access", Response::TenantWithAccess { status, access })];
+    let (access, weight) = (full_access(), Weight::DEFAULT);
+    let mut responses = vec![("tenant with access", Response::TenantWithAccess { status, access, weight })];
     responses.extend(outcomes.map(|outcome| ("account", Response::Account(outcome))));
     responses.extend(refusals.map(|refusal| ("account refused", refused(Refusal::Account(refusal)))));
     responses

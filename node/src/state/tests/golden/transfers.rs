@@ -16,6 +16,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         config: full_config(),
         access: Default::default(),
         users: vec![user],
+        weight: Weight::DEFAULT,
     }));
     let entries = [
         record("a", "v", 5),

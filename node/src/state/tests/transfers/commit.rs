@@ -27,6 +27,7 @@ fn missing() -> Target {
         },
         access: Default::default(),
         users: vec![user],
+        weight: Weight::DEFAULT,
     }))
 }
 
@@ -210,4 +211,18 @@ fn missing_tenant_keeps_its_users_only_for_its_first_owner() {
         shard.run(put_config("acme", config("third-uid", TenantLimits::default())));
         assert_eq!(shard.view().users(STAGED, None, 1).unwrap(), []);
     }
+}
+
+#[test]
+fn existing_tenant_keeps_its_weight_and_a_new_one_gets_the_copied_weight() {
+    let mut shard = TestShard::with_transfers();
+    shard.run(put_weight(Weight::new(7).unwrap()));
+    shard.restore("t", []);
+    let other = TenantId(returned(shard.run(stage("u", "other")))[0].storage_id);
+    let Target::Missing(mut settings) = missing() else { panic!() };
+    settings.weight = Weight::MAX;
+    returned(shard.run(commit(name("u", "other"), other, 100, Target::Missing(settings))));
+    let view = shard.view();
+    let copied = |tenant: &str| view.tenant_settings(&view.tenant(tenant).unwrap()).unwrap().weight.get();
+    assert_eq!((copied("acme"), copied("other")), (7, 100));
 }

@@ -124,6 +124,14 @@ pub struct TenantSpec {
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub rate_limit: TenantRateLimit,
 
+    /// The tenant's share of contended capacity, from 1 to 100. Default: the cluster's, or else 1.
+    ///
+    /// Tenants that compete for a member's CPU or the shard's write path get capacity in proportion to their weights. It is not a limit,
+    /// and has no effect without contention. A weight above 1 needs feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100), extend("x-kubernetes-validations" = policy::weight_rules()))]
+    pub weight: Option<u32>,
+
     /// The accepted requests. Default ReadWrite.
     ///
     /// ReadOnly rejects every write, but records still expire. Suspended rejects everything.

@@ -1,4 +1,4 @@
-//! Quota, limits, expiry and rate limits. A Tenant requests them, and a KvCluster sets their defaults and ceilings.
+//! Quota, limits, expiry, rate limits and weight. A Tenant requests them, and a KvCluster sets their defaults and ceilings.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,19 @@ pub struct TenantPolicy {
     /// A tenant's rate limits.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub rate_limit: TenantRateLimit,
+
+    /// A tenant's share of contended capacity, from 1 to 100.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100), extend("x-kubernetes-validations" = weight_rules()))]
+    pub weight: Option<u32>,
+}
+
+/// Repeats the schema's bounds, whose messages name only the bound that was violated.
+pub(super) fn weight_rules() -> rules::Rules {
+    rules::rule(
+        "self >= 1 && self <= 100",
+        "weight must be a whole number from 1 to 100; 1 is the smallest weight and the default",
+    )
 }
 
 /// A tenant's storage quota.

@@ -243,14 +243,17 @@ fn credentials_ready(tenant: &Tenant, report: &StatusReport) -> Observation {
 
 fn ready(tenant: &Tenant, report: &StatusReport) -> Observation {
     let (status, reason, message) = match (&report.acceptance, &report.progress, &report.credentials) {
-        (Acceptance::Accepted, ConfigProgress::Enforced, CredentialsState::Written) => match report.grants_problem() {
-            Some((reason, message)) => (ConditionStatus::False, *reason, message.clone()),
-            None => (
-                ConditionStatus::True,
-                Reason::READY,
-                "this configuration is in force on every member".to_owned(),
-            ),
-        },
+        (Acceptance::Accepted, ConfigProgress::Enforced, CredentialsState::Written) => {
+            match (report.grants_problem(), report.postponed_weight) {
+                (Some((reason, message)), _) => (ConditionStatus::False, *reason, message.clone()),
+                (None, Some(weight)) => (ConditionStatus::False, Reason::FEATURE_LEVEL_TOO_LOW, weight_postponed(weight)),
+                (None, None) => (
+                    ConditionStatus::True,
+                    Reason::READY,
+                    "this configuration is in force on every member".to_owned(),
+                ),
+            }
+        }
         (Acceptance::Accepted, ConfigProgress::Lagging(members), _) => (
             ConditionStatus::False,
             Reason::APPLYING,
@@ -273,6 +276,14 @@ fn ready(tenant: &Tenant, report: &StatusReport) -> Observation {
         (Acceptance::Failed(cause), _, _) => (ConditionStatus::False, Reason::APPLY_FAILED, not_applied(cause)),
     };
     Observation::new(ConditionType::READY, status, reason, message)
+}
+
+fn weight_postponed(weight: api::Weight) -> String {
+    format!(
+        "weight {weight} needs feature level {}, and is applied once the shard reaches it: upgrade the KvCluster's image and clear its \
+         maintenance.holdLevel, or set weight to 1; the rest of the spec is in force",
+        api::LEVEL_WEIGHT
+    )
 }
 
 fn unavailable(cause: &str) -> String {

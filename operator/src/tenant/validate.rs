@@ -10,7 +10,7 @@ pub mod resolve;
 use std::sync::Arc;
 
 use kube::ResourceExt;
-use kvfleet_api::tenant::TenantLimits;
+use kvfleet_api::tenant::{TenantLimits, Weight};
 use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
 use super::names::{TenantNames, owner};
@@ -27,6 +27,7 @@ pub struct ValidatedTenant {
     pub cluster_generation: u64,
     /// The limits that members must enforce.
     pub limits: TenantLimits,
+    pub weight: Weight,
 }
 
 /// The owner of a tenant name, according to the cluster's log.
@@ -72,17 +73,18 @@ pub fn validate(
         });
     }
     let limits = resolve(&tenant.spec, &cluster.spec.tenancy)?;
+    let weight = resolve::weight(&tenant.spec, &cluster.spec.tenancy)?;
     if let Some(message) = name_conflict(tenant, &names.tenant, cluster, competitors, name_owner) {
         return Err(TenantRejection {
             reason: Reason::TENANT_NAME_TAKEN,
             message,
         });
     }
-    Ok(with_limits(tenant, cluster, limits))
+    Ok(with_limits(tenant, cluster, limits, weight))
 }
 
-/// Builds the validated tenant with the given limits.
-pub fn with_limits(tenant: &Tenant, cluster: &KvCluster, limits: TenantLimits) -> ValidatedTenant {
+/// Builds the validated tenant with the given limits and weight.
+pub fn with_limits(tenant: &Tenant, cluster: &KvCluster, limits: TenantLimits, weight: Weight) -> ValidatedTenant {
     let generation = |number: Option<i64>| number.and_then(|number| u64::try_from(number).ok()).unwrap_or_default();
     ValidatedTenant {
         owner: owner(tenant),
@@ -90,6 +92,7 @@ pub fn with_limits(tenant: &Tenant, cluster: &KvCluster, limits: TenantLimits) -
         generation: generation(tenant.metadata.generation),
         cluster_generation: generation(cluster.metadata.generation),
         limits,
+        weight,
     }
 }
 
@@ -131,6 +134,7 @@ fn has_priority(competitor: &Tenant, tenant: &Tenant, cluster: &KvCluster) -> bo
     competitor.metadata.deletion_timestamp.is_none()
         && age(competitor) < age(tenant)
         && resolve(&competitor.spec, &cluster.spec.tenancy).is_ok()
+        && resolve::weight(&competitor.spec, &cluster.spec.tenancy).is_ok()
 }
 
 #[cfg(test)]
@@ -174,6 +178,7 @@ mod tests {
                 generation: 3,
                 cluster_generation: 5,
                 limits: TenantLimits::default(),
+                weight: Weight::DEFAULT,
             }
         );
     }
@@ -189,14 +194,15 @@ mod tests {
 
     #[test]
     fn older_tenant_wins_a_free_name_then_the_smaller_uid() {
-        let cluster = cluster("", "tenancy: {ceilings: {quota: {keys: 10}}}");
+        let cluster = cluster("", "tenancy: {ceilings: {quota: {keys: 10}, weight: 10}}");
         let mine = tenant("mine", "u2", LATE, "tenantName: acme");
         for (competitor, first) in [
             (tenant("other", "u3", EARLY, "tenantName: acme"), true),
             (tenant("other", "u1", LATE, "tenantName: acme"), true),
             (tenant("other", "u3", LATE, "tenantName: acme"), false),
-            // The cluster would reject this one, so it must not block the name.
+            // The cluster would reject these, so they must not block the name.
             (tenant("other", "u1", EARLY, "tenantName: acme, quota: {keys: 11}"), false),
+            (tenant("other", "u1", EARLY, "tenantName: acme, weight: 11"), false),
         ] {
             let competitors = [Arc::new(competitor)];
             let result = verdict(&mine, Some(&cluster), &competitors, NameOwner::Free);

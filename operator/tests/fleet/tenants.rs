@@ -22,6 +22,47 @@ async fn tenants_survive_restores_older_members_and_operator_downtime() -> Resul
     older_members_postpone_only_rotation(&run).await
 }
 
+#[tokio::test]
+async fn weight_follows_the_spec_the_feature_level_and_the_ceiling() -> Result<()> {
+    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let run = TestRun::with_tenant(&fleet, 0).await?;
+    let stored = || run.state.borrow().stored_tenant("acme").clone();
+    let before = stored();
+    run.state.send_modify(|state| state.rejects_weights = true);
+    edit(&run, json!({ "weight": 5 })).await?;
+    wait_for_reason(&run, "acme", "FeatureLevelTooLow").await?;
+    ensure!(stored() == before, "a postponed weight has added a log entry");
+    edit(
+        &run,
+        json!({ "grants": [{ "name": "web", "serviceAccount": "web", "admin": true }] }),
+    )
+    .await?;
+    wait_for_stored(&run, "acme", "/access/grants/0/name", json!("web")).await?;
+
+    run.state.send_modify(|state| state.rejects_weights = false);
+    wait_for_stored(&run, "acme", "/weight", json!(5)).await?;
+    run.wait_until(&converged).await?;
+
+    // Someone changes the weight on the admin port.
+    run.state.send_modify(|state| {
+        let group = state.groups.get_mut(&0).unwrap();
+        group.revision += 1;
+        let tenant = group.tenants.get_mut("acme").unwrap();
+        (tenant["weight"], tenant["revision"]) = (json!(100), json!(group.revision));
+    });
+    wait_for_stored(&run, "acme", "/weight", json!(5)).await?;
+
+    run.edit_cluster(json!({ "tenancy": { "ceilings": { "weight": 10 } } })).await?;
+    edit(&run, json!({ "weight": 11, "access": "ReadOnly" })).await?;
+    wait_for_reason(&run, "acme", "ExceedsCeiling").await?;
+    wait_for_stored(&run, "acme", "/config/limits/access", json!("ReadOnly")).await?;
+    ensure!(stored()["weight"] == 5, "a rejected Tenant must keep its last accepted weight");
+
+    edit(&run, json!({ "weight": null })).await?;
+    wait_for_stored(&run, "acme", "/weight", Value::Null).await?;
+    run.wait_until(&converged).await
+}
+
 async fn edit_is_applied_after_etcd_restore(run: &TestRun<'_>) -> Result<()> {
     let raise_generation =
         |state: &mut SimState| state.groups.get_mut(&0).unwrap().tenants.get_mut("acme").unwrap()["config"]["generation"] = json!(50);

@@ -127,7 +127,7 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
     }
     let tokens = rotation::desired(tenant, observed.lookup.stored(), Timestamp::now());
     let access = grants::resolve(tenant, &stored_access(own)).access;
-    let rate_limit = validated.limits.rate_limit;
+    let (rate_limit, weight) = (validated.limits.rate_limit, validated.weight);
     let desired = DesiredConfig { validated, tokens, access };
     match store_config(observed.input, &desired, members, stored).await {
         Err(error) => match unsupported::rejection(&error, &desired.validated.limits) {
@@ -147,10 +147,12 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
         }) => {
             let is_rotation_postponed = ValidTokens::of(&status.status) != tokens;
             let is_access_postponed = status.access != desired.access;
+            let postponed_weight = (status.weight != weight).then_some(weight);
             // A 0.2.0 group stores the default rate limit only once it reaches the feature level that enforces it.
-            let requeue = (status.status.config.limits.rate_limit != rate_limit).then_some(UPGRADE_RETRY);
+            let requeue = (status.status.config.limits.rate_limit != rate_limit || postponed_weight.is_some()).then_some(UPGRADE_RETRY);
             let mut outcome = ApplyOutcome::new(Acceptance::Accepted, Some(status), tenant, names);
             outcome.report.requeue = requeue;
+            outcome.report.postponed_weight = postponed_weight;
             outcome.is_rotation_postponed = is_rotation_postponed;
             outcome.is_access_postponed = is_access_postponed;
             outcome.report.shard = members.shard();
@@ -227,8 +229,9 @@ async fn reject(observed: &TenantObservation<'_>, cluster: &KvCluster, mut rejec
     Some(outcome)
 }
 
-/// Returns the configuration of a rejected Tenant, which keeps its last accepted limits. Access, credentials and grants have no ceiling and
-/// follow the spec, so that a leaked token can always be revoked. Without consent, the tenant is suspended and the spec is ignored.
+/// Returns the configuration of a rejected Tenant, which keeps its last accepted limits and weight. Access, credentials and grants have no
+/// ceiling and follow the spec, so that a leaked token can always be revoked. Without consent, the tenant is suspended and the spec is
+/// ignored.
 fn fallback_config(tenant: &Tenant, cluster: &KvCluster, report: &TenantReport, consent: &Consent, now: Timestamp) -> DesiredConfig {
     let own = &report.status;
     let (access, tokens) = match consent {
@@ -239,7 +242,7 @@ fn fallback_config(tenant: &Tenant, cluster: &KvCluster, report: &TenantReport, 
     limits.access = access;
     let validated = ValidatedTenant {
         uid: own.config.uid.clone(),
-        ..with_limits(tenant, cluster, limits)
+        ..with_limits(tenant, cluster, limits, report.weight)
     };
     let access = match consent {
         Ok(()) => grants::resolve(tenant, &report.access).access,
@@ -332,6 +335,7 @@ fn is_up_to_date(report: &TenantReport, desired: &DesiredConfig) -> bool {
         limits,
     } = &stored.config;
     let same = *uid == validated.uid && *owner == validated.owner && *limits == validated.limits && report.access == desired.access;
+    let same = same && report.weight == validated.weight;
     stored.state == TenantState::Active && same && ValidTokens::of(stored) == tokens
 }
 
@@ -350,8 +354,8 @@ fn config(DesiredConfig { validated, tokens, .. }: &DesiredConfig, own: Option<&
     }
 }
 
-/// Stores the configuration without the parts that members of an older release or feature level do not support. Grants are postponed
-/// first. A rotation is postponed if the members accept only one token, because it would lock clients out.
+/// Stores the configuration without the parts that members of an older release or feature level do not support. The weight is postponed
+/// first, then the grants. A rotation is postponed if the members accept only one token, because it would lock clients out.
 async fn put_or_postpone(
     members: &ShardMembers,
     name: &str,
@@ -361,16 +365,24 @@ async fn put_or_postpone(
 ) -> Result<TenantReport, Error> {
     let mut desired = desired.clone();
     let (own_status, own_access) = (own.map(|own| &own.status), stored_access(own));
+    let own_weight = own.map(|own| own.weight).unwrap_or_default();
     // Each part is postponed at most once.
     loop {
         let result = members
-            .put(name, &config(&desired, own_status), &desired.access, confirmation)
+            .put(
+                name,
+                &config(&desired, own_status),
+                &desired.access,
+                desired.validated.weight,
+                confirmation,
+            )
             .await;
         let Err(Error::Member { source, .. }) = &result else {
             return result;
         };
         let rotated = own_status.filter(|own| desired.tokens.previous.is_some() && desired.tokens != ValidTokens::of(own));
         match (source.code(), rotated) {
+            (Some(Code::NotYetSupported), _) if desired.validated.weight != own_weight => desired.validated.weight = own_weight,
             (Some(Code::NotYetSupported), _) if desired.access != own_access => desired.access = own_access.clone(),
             (Some(Code::NotYetSupported | Code::InvalidBody), Some(own)) => desired.tokens = ValidTokens::of(own),
             _ => return result,
@@ -411,7 +423,7 @@ fn falls_below_use(old: &TenantStatus, new: &TenantStatus) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use kvfleet_api::tenant::TenantLimits;
+    use kvfleet_api::tenant::{TenantLimits, Weight};
 
     use super::*;
     use crate::tenant::fixtures::{cluster, stored_tenant, stored_with_grants, tenant};
@@ -420,10 +432,11 @@ mod tests {
 
     #[test]
     fn a_rejected_tenant_keeps_its_limits_and_is_suspended_without_consent() {
-        let stored = stored_with_grants(OPS);
+        let mut stored = stored_with_grants(OPS);
+        stored.weight = Weight::MAX;
         let tenant = tenant(
             "name: acme, uid: u1",
-            "quota: {keys: 7}, access: ReadOnly, credentials: {minGeneration: 5}",
+            "quota: {keys: 7}, weight: 2, access: ReadOnly, credentials: {minGeneration: 5}",
         );
         let denied = Err(TenantRejection {
             reason: Reason::NAMESPACE_NOT_ALLOWED,
@@ -439,6 +452,7 @@ mod tests {
                 }
             );
             assert_eq!((desired.tokens.generation, desired.access.grants.len()), (generation, grants));
+            assert_eq!(desired.validated.weight, Weight::MAX);
         }
     }
 
@@ -463,6 +477,7 @@ mod tests {
             generation: 3,
             cluster_generation: 9,
             limits: TenantLimits::default(),
+            weight: Weight::DEFAULT,
         };
         let desired = DesiredConfig {
             validated,
@@ -489,5 +504,8 @@ mod tests {
             assert!(!is_current(different));
         }
         assert!(!is_up_to_date(&stored_with_grants(OPS), &desired));
+        let mut weighted = TenantReport::from(stored_tenant());
+        weighted.weight = Weight::MAX;
+        assert!(!is_up_to_date(&weighted, &desired));
     }
 }

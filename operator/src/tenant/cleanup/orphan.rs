@@ -51,7 +51,9 @@ pub async fn reconcile(shared: &SharedState, cluster: &KvCluster, members: &Shar
         Step::Suspend => {
             let mut config = stored.config.clone();
             config.limits.access = Access::Suspended;
-            members.put(&stored.name, &config, &report.access, confirmation).await?;
+            members
+                .put(&stored.name, &config, &report.access, report.weight, confirmation)
+                .await?;
             tracing::info!(tenant = config.owner, "suspended: the cluster no longer allows its namespace");
         }
     }

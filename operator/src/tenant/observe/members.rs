@@ -11,7 +11,7 @@ use kvfleet_api::{
     Code,
     access::{TenantAccess, TenantReport},
     admin::MemberReport,
-    tenant::{DeleteMode, TenantConfig, TenantStatus},
+    tenant::{DeleteMode, TenantConfig, TenantStatus, Weight},
 };
 use kvfleet_client::admin::{self, AdminClient};
 use kvfleet_crds::{KvCluster, names::ClusterNames};
@@ -75,9 +75,16 @@ impl ShardMembers {
             .await
     }
 
-    /// Replaces the tenant's configuration and all its grants.
-    pub async fn put(&self, name: &str, config: &TenantConfig, access: &TenantAccess, _: Confirmation) -> Result<TenantReport, Error> {
-        let put = |address| self.client.put_tenant_with_access(address, name, config, access);
+    /// Replaces the tenant's configuration, all its grants and its weight.
+    pub async fn put(
+        &self,
+        name: &str,
+        config: &TenantConfig,
+        access: &TenantAccess,
+        weight: Weight,
+        _: Confirmation,
+    ) -> Result<TenantReport, Error> {
+        let put = |address| self.client.put_tenant_with_weight(address, name, config, access, weight);
         self.try_each("put the tenant", put).await
     }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use kvfleet_api::access::TenantReport;
+use kvfleet_api::{access::TenantReport, tenant::Weight};
 use kvfleet_crds::{
     Tenant,
     conditions::Reason,
@@ -42,6 +42,8 @@ pub struct StatusReport {
     pub token: Option<CredentialsStatus>,
     /// `None` if this reconcile could not compare the grants with the stored ones.
     pub grants: Option<GrantsReport>,
+    /// The desired weight, if the members do not support it yet.
+    pub postponed_weight: Option<Weight>,
     /// The tenant's URL, if this reconcile has seen its cluster.
     pub endpoint: Option<String>,
     /// The hash of the TLS settings in the Secrets.
@@ -129,6 +131,7 @@ impl ApplyOutcome {
                 credentials: previous_credentials(tenant, names),
                 token: None,
                 grants: None,
+                postponed_weight: None,
                 endpoint: None,
                 tls_hash: tenant.status.as_ref().and_then(|status| status.tls_hash.clone()),
                 requeue: None,

@@ -35,6 +35,7 @@ fn ready_report() -> StatusReport {
         token: None,
         shard: 0,
         grants: None,
+        postponed_weight: None,
         endpoint: None,
         tls_hash: None,
         requeue: None,
@@ -210,4 +211,20 @@ fn only_ready_and_actionable_states_emit_events() {
     assert_eq!(reason(&ready, &applying), None);
     assert_eq!(reason(&ready, &over_ceiling).as_deref(), Some("ExceedsCeiling"));
     assert_eq!(reason(&over_ceiling, &over_ceiling), None);
+}
+
+#[test]
+fn postponed_weight_keeps_the_tenant_from_being_ready() {
+    let mut report = ready_report();
+    report.postponed_weight = api::Weight::new(5);
+    let condition = ready(&tenant(None), &report);
+    assert_eq!(
+        (condition.status, condition.reason),
+        (ConditionStatus::False, Reason::FEATURE_LEVEL_TOO_LOW)
+    );
+    assert!(
+        condition.message.starts_with("weight 5 needs feature level 6"),
+        "{}",
+        condition.message
+    );
 }

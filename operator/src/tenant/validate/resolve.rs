@@ -1,8 +1,8 @@
-//! Resolves a Tenant's limits from its own fields, then the cluster's defaults, then the built-in defaults.
+//! Resolves a Tenant's limits and weight from its own fields, then the cluster's defaults, then the built-in defaults.
 //!
 //! A default above its ceiling is clamped to the ceiling. An explicit value above its ceiling is rejected.
 
-use kvfleet_api::tenant::{Access, Eviction, RateLimit, TenantLimits, bounds};
+use kvfleet_api::tenant::{Access, Eviction, RateLimit, TenantLimits, Weight, bounds};
 use kvfleet_crds::{
     TenantSpec,
     cluster::Tenancy,
@@ -41,6 +41,7 @@ pub fn resolve(spec: &TenantSpec, tenancy: &Tenancy) -> Result<TenantLimits, Ten
         limits: spec.limits.clone(),
         ttl: spec.ttl.clone(),
         rate_limit: spec.rate_limit.clone(),
+        weight: spec.weight,
     };
     let policies = [&own, &tenancy.defaults, &tenancy.ceilings];
     let size =
@@ -77,6 +78,24 @@ pub fn resolve(spec: &TenantSpec, tenancy: &Tenancy) -> Result<TenantLimits, Ten
             tenant::Eviction::LeastRecentlyUsed => Eviction::LeastRecentlyUsed,
         },
     })
+}
+
+/// Returns the effective weight of a Tenant.
+///
+/// # Errors
+/// The same as [`resolve`].
+pub fn weight(spec: &TenantSpec, tenancy: &Tenancy) -> Result<Weight, TenantRejection> {
+    let [own, default, ceiling] =
+        [spec.weight, tenancy.defaults.weight, tenancy.ceilings.weight].map(|weight| weight.map(u64::from).map(number));
+    let path = "weight";
+    let resolved = Field {
+        path,
+        own,
+        default,
+        ceiling,
+    }
+    .resolve(Weight::DEFAULT.get().into())?;
+    Weight::new(resolved).ok_or_else(|| invalid(path, &format_args!("it must be {}", Weight::EXPECTED)))
 }
 
 /// Returns the access mode, which has no cluster default or ceiling.
@@ -370,5 +389,35 @@ mod tests {
         )
         .unwrap();
         assert_eq!((limits.quota_storage, limits.ttl_max_ms), (1 << 30, Some(3_600_000)));
+    }
+
+    #[test]
+    fn weight_follows_the_defaults_and_ceilings() {
+        let resolved = |own: &str, cluster: &str| weight(&spec(own), &tenancy(cluster));
+        for (own, cluster, expected) in [
+            ("", "", 1),
+            ("", "ceilings: {weight: 10}", 1),
+            ("", "defaults: {weight: 5}", 5),
+            ("", "defaults: {weight: 50}, ceilings: {weight: 10}", 10),
+            ("weight: 1", "defaults: {weight: 5}", 1),
+            ("weight: 10", "ceilings: {weight: 10}", 10),
+            ("weight: 100", "", 100),
+        ] {
+            assert_eq!(resolved(own, cluster).unwrap().get(), expected, "{own} {cluster}");
+        }
+        for (own, cluster, reason, message) in [
+            (
+                "weight: 11",
+                "ceilings: {weight: 10}",
+                Reason::EXCEEDS_CEILING,
+                "at most 10 (tenancy.ceilings.weight)",
+            ),
+            ("weight: 0", "", Reason::INVALID_SPEC, "from 1 to 100"),
+            ("weight: 101", "", Reason::INVALID_SPEC, "from 1 to 100"),
+        ] {
+            let rejection = resolved(own, cluster).expect_err(own);
+            assert_eq!(rejection.reason, reason, "{own}");
+            assert!(rejection.message.contains(message), "{}", rejection.message);
+        }
     }
 }

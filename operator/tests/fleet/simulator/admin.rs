@@ -72,6 +72,9 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
         ("PUT", ["tenants", _]) if state.rejects_grants && body.get("access").is_some() => {
             reject(Code::NotYetSupported, "grants need feature level 5")
         }
+        ("PUT", ["tenants", _]) if state.rejects_weights && body.get("weight").is_some() => {
+            reject(Code::NotYetSupported, "a weight needs feature level 6")
+        }
         ("PUT", ["tenants", name]) => {
             let result = put_tenant(group, name, body);
             if state.groups.values().filter(|group| group.tenants.contains_key(*name)).count() > 1 {
@@ -192,6 +195,7 @@ fn change_members(group: &mut SimGroup, method: &str, path: &[&str], body: &Valu
 fn put_tenant(group: &mut SimGroup, name: &str, body: &Value) -> AdminResult {
     let mut config = body.clone();
     let access = config.as_object_mut().unwrap().remove("access").unwrap_or_default();
+    let weight = config.as_object_mut().unwrap().remove("weight").unwrap_or_default();
     if !access.is_null() && !serde_json::from_value::<TenantAccess>(access.clone()).is_ok_and(|access| access.validate().is_ok()) {
         return reject(Code::InvalidBody, "`access` is invalid");
     }
@@ -205,7 +209,7 @@ fn put_tenant(group: &mut SimGroup, name: &str, body: &Value) -> AdminResult {
             }
         } else if ["/generation", "/clusterGeneration", "/credentialGeneration"].iter().any(is_lower) {
             return reject(Code::Conflict, "a generation is below the stored one");
-        } else if stored["state"] == "Active" && *old == config && stored["access"] == access {
+        } else if stored["state"] == "Active" && *old == config && stored["access"] == access && stored["weight"] == weight {
             return Ok(stored.clone());
         } else if old["credentialGeneration"] == config["credentialGeneration"] {
             issued = stored["credentialIssuedAt"].clone();
@@ -217,6 +221,9 @@ fn put_tenant(group: &mut SimGroup, name: &str, body: &Value) -> AdminResult {
         "name": name, "id": id, "state": "Active", "revision": group.revision, "config": config, "credentialIssuedAt": issued,
         "usage": { "storage": 0, "keys": 0 },
     });
+    if !weight.is_null() {
+        stored["weight"] = weight;
+    }
     let previous = group.tenants.get(name).filter(|old| old["config"]["uid"] == config["uid"]);
     set_access(&mut stored, previous.unwrap_or(&Value::Null), access);
     group.tenants.insert(name.to_owned(), stored.clone());

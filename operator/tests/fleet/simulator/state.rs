@@ -51,6 +51,8 @@ pub struct SimState {
     pub rejects_token_overlap: bool,
     /// Whether the members act like a group below the feature level for grants.
     pub rejects_grants: bool,
+    /// Whether the members act like a group below the feature level for weights.
+    pub rejects_weights: bool,
     /// Volumes that a release after 0.1.0 has opened.
     pub migrated: HashSet<String>,
     pub violations: BTreeSet<String>,

@@ -32,7 +32,7 @@ pub(crate) use failure::{
     batch_too_large, key_exists, key_not_found, precondition_failed, refusal as refused, sweep_incomplete, unauthenticated, unexpected,
     value_too_large,
 };
-pub use feed::{Feed, FeedPage, FeedStart};
+pub use feed::{EventFormat, Feed, FeedEvent, FeedPage, FeedStart};
 pub use memory::{TenantMemory, UNTRACKED_BYTES};
 pub use operations::{PatchOptions, WriteOutcome};
 pub use principal::Principal;

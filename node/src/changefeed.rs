@@ -25,6 +25,7 @@
 mod cache;
 mod changed_keys;
 mod compactor;
+mod events;
 mod feeds;
 mod files;
 mod footer;
@@ -44,6 +45,7 @@ mod timeline;
 mod writer;
 
 pub use changed_keys::{ChangedKey, KeyHistory, KeyHistoryError};
+pub use events::{EncodedEvent, SharedEvents};
 pub use feeds::{FeedStats, Feeds, Subscriber, TooManyFeeds};
 pub(crate) use frame::{decode_batch, encode_batch};
 pub use page::{CacheRead, ChangePage, Compacted, ReadLimits};

@@ -6,17 +6,25 @@
 //! is checked again every few seconds, and before each page on a view at least as new as its changes. Futures that an idle feed does not
 //! need are boxed to keep it small.
 
+mod pacing;
+mod page;
+
 use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::Code;
 use tokio::time::Instant;
 
+pub use self::page::{EventFormat, FeedEvent, FeedPage};
+use self::{
+    pacing::{Pacer, Progress},
+    page::{INLINE_WORK, PageBuilder},
+};
 use super::{
     action::{Action, Keys, Verb},
     admission::{Admission, Freshness},
     blocking::{acquire_slot, blocking, read_in_slot},
     failure,
-    memory::{TenantMemory, UNTRACKED_BYTES, try_wait_slot},
+    memory::{UNTRACKED_BYTES, try_wait_slot},
     principal::Principal,
     service::App,
 };
@@ -25,7 +33,7 @@ use crate::{
     limits::{fair_share::Share, rate::RateScope},
     protocol::problem::Failure,
     raft::{HistoryQuery, HistoryStart, ReadError},
-    state::{Change, ChangeBatch, Restored, Tenant, ValueLocation},
+    state::{ChangeBatch, Restored, Tenant},
     storage::StoreError,
 };
 
@@ -33,6 +41,8 @@ use crate::{
 const ACCESS_CHECK_INTERVAL: Duration = Duration::from_secs(4);
 /// Timeout for one read of the history or the store, and for acquiring memory.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for encoding a page on a blocking thread.
+const ENCODE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Staleness of the member's state at which a feed without changes ends.
 const MAX_STALENESS: Duration = Duration::from_secs(5);
 /// Lower bound of that limit in election timeouts, so that an ordinary election ends no feed.
@@ -56,18 +66,12 @@ pub struct Feed {
     prefix: Arc<str>,
     subscriber: Subscriber,
     through: u64,
+    pacer: Pacer,
+    /// Number of changes to read for the next page. Events are larger than stored changes, so a lagging feed would otherwise read many
+    /// changes that do not fit.
+    read_ahead: usize,
     /// Counts the feed among the tenant's waiting requests.
     _wait_slot: Share,
-}
-
-/// A page of changes, with the memory reserved for its response.
-pub struct FeedPage {
-    /// Sorted by revision.
-    pub changes: Vec<Change>,
-    /// Upper bound of their encoded size.
-    pub bytes: u64,
-    /// Memory for the response, or `None` if it is small.
-    pub share: Option<Share>,
 }
 
 impl App {
@@ -126,6 +130,8 @@ impl App {
             prefix: prefix.into(),
             subscriber,
             through: through.max(history_start),
+            pacer: Pacer::new(),
+            read_ahead: usize::MAX,
             _wait_slot: wait_slot,
         })
     }
@@ -170,49 +176,89 @@ impl Feed {
         Ok(())
     }
 
-    /// Waits for the next changes, or returns an empty page at `deadline`. `encoded_len` returns the size of one change in the response.
-    /// The page stays within `limits`, unless its first change alone exceeds them.
+    /// Waits for the next changes, or returns an empty page at `deadline`. The page stays within `limits`, unless its first change alone
+    /// exceeds them.
     ///
     /// # Errors
     /// Any error ends the feed: `revision-compacted`, `draining`, `no-leader`, those of [`App::admit`], or `overloaded` when there is no
     /// memory for the response.
-    pub async fn next(&mut self, limits: ReadLimits, deadline: Instant, encoded_len: impl Fn(&Change) -> u64) -> Result<FeedPage, Failure> {
-        let mut share: Option<Share> = None;
+    pub async fn next(&mut self, limits: ReadLimits, deadline: Instant, format: &impl EventFormat) -> Result<FeedPage, Failure> {
+        let read_limits = ReadLimits {
+            changes: limits.changes.min(self.read_ahead),
+            ..limits
+        };
+        let mut share = None;
         loop {
-            let ChangePage { mut changes, through, .. } = self.next_page(limits, deadline).await?;
-            let (mut bytes, mut events) = (0, 0);
-            let fitting = changes.iter().take_while(|change| {
-                let size = encoded_len(change);
-                events += change.event_count();
-                let fits = bytes == 0 || (bytes + size <= limits.bytes && events <= limits.changes);
-                bytes += if fits { size } else { 0 };
-                fits
-            });
-            let fitting = fitting.count();
-            let through = if fitting < changes.len() {
-                changes.truncate(fitting);
-                changes.last().map_or(self.through, |last| last.revision)
-            } else {
-                through
-            };
+            let read = self.next_page(read_limits, deadline).await?;
+            if read.changes.is_empty() {
+                return Ok(FeedPage::default());
+            }
+            if let Some(page) = Box::pin(self.build_page(read, limits, format, &mut share)).await? {
+                return Ok(page);
+            }
+        }
+    }
+
+    /// Encodes changes and marks them as delivered. Returns `None` if it had to wait for `share`: it holds no changes meanwhile, so the
+    /// caller must read them again.
+    async fn build_page(
+        &mut self,
+        read: ChangePage,
+        limits: ReadLimits,
+        format: &impl EventFormat,
+        share: &mut Option<Share>,
+    ) -> Result<Option<FeedPage>, Failure> {
+        let is_last = read.is_last;
+        let mut builder = PageBuilder::new(read, limits, format.clone(), &self.subscriber);
+        builder.fill_values(&self.app, READ_TIMEOUT).await?;
+        builder.encode(INLINE_WORK);
+        let memory = self.app.memory(&self.admission);
+        loop {
+            let bytes = builder.memory();
             if bytes > UNTRACKED_BYTES && !share.as_mut().is_some_and(|share| share.try_grow(bytes)) {
-                let memory = TenantMemory::new(&self.app.memory, &self.app.waiting, self.admission.tenant().id);
-                share = memory.try_acquire(bytes);
+                *share = memory.try_acquire(bytes);
                 if share.is_none() {
-                    // Hold no memory while waiting for it. The changes are read again afterwards.
-                    drop(changes);
-                    share = Some(Box::pin(memory.acquire(bytes, Instant::now() + READ_TIMEOUT)).await?);
-                    continue;
+                    drop(builder);
+                    *share = Some(memory.acquire(bytes, Instant::now() + READ_TIMEOUT).await?);
+                    return Ok(None);
                 }
             }
-            self.through = through;
-            return Ok(FeedPage { changes, bytes, share });
+            if builder.is_complete() {
+                break;
+            }
+            let finish = move || {
+                // Other feeds may have encoded the rest while this one waited for a thread.
+                builder.find_shared();
+                builder.encode(u64::MAX);
+                builder
+            };
+            let deadline = Instant::now() + ENCODE_TIMEOUT;
+            builder = self.app.run_blocking(&self.admission, deadline, finish).await?;
         }
+        self.through = builder.through();
+        let (is_truncated, mut page) = (builder.is_truncated(), builder.page);
+        self.read_ahead = if is_truncated {
+            page.events.len() + page.events.len() / 8 + 1
+        } else {
+            self.read_ahead.saturating_mul(2)
+        };
+        let progress = if is_last && !is_truncated {
+            Progress::CaughtUp
+        } else {
+            Progress::Behind
+        };
+        self.pacer.record(progress, self.subscriber.open_feeds());
+        page.share = share.take();
+        if let Some(share) = &mut page.share {
+            share.shrink(page.bytes);
+        }
+        Ok(Some(page))
     }
 
     /// Waits for the next page of changes, without reserving memory or marking them as delivered.
     async fn next_page(&mut self, limits: ReadLimits, deadline: Instant) -> Result<ChangePage, Failure> {
         loop {
+            self.pacer.wait(deadline).await;
             let page = match self.subscriber.read_cached(&self.prefix, self.through, limits) {
                 CacheRead::Page(page) => page,
                 CacheRead::Behind => Box::pin(self.read_files(limits)).await?,
@@ -221,9 +267,11 @@ impl Feed {
             // Check after the read: a view is published before its changes, so it is at least as new as the page.
             self.check_access().await?;
             if !page.changes.is_empty() {
-                return Box::pin(self.with_values(page, limits)).await;
+                return Ok(page);
             }
             self.through = page.through;
+            let progress = if page.is_last { Progress::Idle } else { Progress::Behind };
+            self.pacer.record(progress, self.subscriber.open_feeds());
             let now = Instant::now();
             if page.is_last || now >= deadline {
                 self.check_staleness()?;
@@ -296,33 +344,6 @@ impl Feed {
             .filter(|page| page.through > self.through);
         remote.ok_or_else(|| compacted(compaction, &format!("the changes after revision {}", self.through)))
     }
-
-    /// Fills in large values that the history omits because a put changed only the metadata or the expiry. The store still has such a
-    /// value, unless it has been overwritten since.
-    async fn with_values(&self, mut page: ChangePage, limits: ReadLimits) -> Result<ChangePage, Failure> {
-        let tenant = self.admission.tenant().id;
-        let mut bytes = 0;
-        let mut filled = 0;
-        for change in &mut page.changes {
-            if let Some(location) = change.unchanged_value() {
-                if filled > 0 && bytes + value_len(&location) > limits.bytes {
-                    break;
-                }
-                let (view, key) = (self.app.latest_view(), Arc::clone(&change.key));
-                // Read as of time 0, so that expired records are returned too.
-                let deadline = Instant::now() + READ_TIMEOUT;
-                let found = blocking(&self.app.pools.points, tenant, deadline, move || view.get(tenant, &key, 0)).await?;
-                change.value = found.filter(|record| record.header.value == location).map(|record| record.value);
-            }
-            bytes += change.bytes();
-            filled += 1;
-        }
-        if filled < page.changes.len() {
-            page.changes.truncate(filled);
-            page.through = page.changes.last().map_or(self.through, |last| last.revision);
-        }
-        Ok(page)
-    }
 }
 
 /// Returns the revision of the tenant's last restore, or 0. Fails if the feed would start before it.
@@ -340,15 +361,6 @@ fn before_restore(restored: Restored) -> Failure {
         restored.revision,
         "a restore has replaced the tenant's records, so the changes before it",
     )
-}
-
-fn value_len(value: &ValueLocation) -> u64 {
-    match value {
-        ValueLocation::Inline(value) => value.len() as u64,
-        ValueLocation::Separate { length: encoded_len, .. } => *encoded_len,
-        // Lists are never filled in.
-        ValueLocation::List(_) => 0,
-    }
 }
 
 fn action<'a>(tenant: &'a str, prefix: &'a str) -> Action<'a> {

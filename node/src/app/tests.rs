@@ -1,6 +1,13 @@
 //! Test fixture for the data port: a single member with a real log, state machine and Raft group in a temporary directory.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 
 use kvfleet_api::{
     admin::{MemberAddress, Settings},
@@ -20,7 +27,7 @@ use crate::{
     log::{Disk, RealDisk, Wal, WalOptions},
     peer::{Transport, TransportSettings},
     raft::{Group, GroupSettings},
-    state::{Command, LevelSupport, Machine, Response, TenantId},
+    state::{Change, Command, LevelSupport, Machine, Response, TenantId},
     storage::FjallStoreManager,
 };
 
@@ -180,5 +187,37 @@ impl App {
     /// Takes every scan slot that the tenant can get.
     pub(crate) fn take_all_scan_slots(&self, tenant: TenantId) -> Vec<Share> {
         std::iter::from_fn(|| self.pools.scans.try_acquire(tenant, 1)).collect()
+    }
+}
+
+/// Encodes a change as its revision in a line of 100 bytes, and counts the encodings.
+#[derive(Clone, Default)]
+pub(crate) struct RevisionFormat(Arc<AtomicUsize>);
+
+impl RevisionFormat {
+    pub(crate) fn encodings(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn revisions(&self, page: &FeedPage) -> Vec<u64> {
+        let mut text = Vec::new();
+        page.events.iter().for_each(|event| event.write(&mut text, self));
+        let text = String::from_utf8(text).unwrap();
+        text.lines().map(|line| line.parse().unwrap()).collect()
+    }
+}
+
+impl EventFormat for RevisionFormat {
+    fn id(&self) -> u8 {
+        u8::MAX
+    }
+
+    fn write(&self, out: &mut Vec<u8>, change: &Change) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        out.extend_from_slice(format!("{:099}\n", change.revision).as_bytes());
+    }
+
+    fn size(&self, _: &Change, _: Option<&[u8]>) -> u64 {
+        100
     }
 }

@@ -105,42 +105,55 @@ impl ChangeCache {
         })
     }
 
-    pub(super) fn add(&mut self, changes: ChangeBatch) {
-        self.end = changes.after;
-        self.timeline.record(&changes);
-        let batch_len = changes.changes.len();
-        let mut woken: Vec<TenantId> = Vec::new();
-        for mut change in changes.changes {
-            let tenant = change.tenant;
-            change.value = change.value.map(detach);
-            self.bytes += cost(&change);
-            self.order.push_back(tenant);
-            let queue = self.queue(tenant);
-            queue.changes.push_back(change);
-            if queue.subscribers > 0 && woken.last() != Some(&tenant) {
-                woken.push(tenant);
+    /// Adds a batch. Returns the channels of the subscribers to wake, which the caller does after it has released the lock.
+    #[must_use]
+    pub(super) fn add(&mut self, batch: ChangeBatch) -> Vec<watch::Sender<()>> {
+        self.end = batch.after;
+        self.timeline.record(&batch);
+        let batch_len = batch.changes.len();
+        self.order.extend(batch.changes.iter().map(|change| change.tenant));
+        let mut woken = Vec::new();
+        let mut changes = batch.changes.into_iter().peekable();
+        while let Some(tenant) = changes.peek().map(|change| change.tenant) {
+            let (queue, mut bytes) = (self.queue(tenant), 0);
+            while let Some(mut change) = changes.next_if(|change| change.tenant == tenant) {
+                change.value = change.value.map(detach);
+                bytes += cost(&change);
+                queue.changes.push_back(change);
             }
+            if queue.subscribers > 0 {
+                woken.push((tenant, queue.notify.clone()));
+            }
+            self.bytes += bytes;
         }
-        while self.bytes > self.max_bytes
-            && self.order.len() > batch_len
-            && let Some(tenant) = self.order.pop_front()
-        {
-            self.evict_oldest(tenant);
-        }
-        for queue in woken.iter().filter_map(|tenant| self.queues.get(tenant)) {
-            queue.notify.send_replace(());
-        }
+        self.evict(batch_len);
+        woken.sort_unstable_by_key(|(tenant, _)| *tenant);
+        woken.dedup_by_key(|(tenant, _)| *tenant);
+        woken.into_iter().map(|(_, notify)| notify).collect()
     }
 
-    fn evict_oldest(&mut self, tenant: TenantId) {
-        let Some(queue) = self.queues.get_mut(&tenant) else { return };
-        if let Some(change) = queue.changes.pop_front() {
-            self.bytes -= cost(&change);
-            queue.complete_after = change.revision;
-            self.complete_after = change.revision;
-            self.evicted.insert(tenant, change.revision);
+    /// Evicts the oldest changes until the cache is within its limit or only `keep` remain. Looks up a tenant once per run of its changes.
+    fn evict(&mut self, keep: usize) {
+        let max_bytes = self.max_bytes;
+        let is_over = |bytes: u64, order: &VecDeque<TenantId>| bytes > max_bytes && order.len() > keep;
+        while is_over(self.bytes, &self.order)
+            && let Some(tenant) = self.order.pop_front()
+        {
+            let Some(queue) = self.queues.get_mut(&tenant) else { continue };
+            while let Some(change) = queue.changes.pop_front() {
+                self.bytes -= cost(&change);
+                queue.complete_after = change.revision;
+                self.complete_after = change.revision;
+                if !is_over(self.bytes, &self.order) || self.order.front() != Some(&tenant) {
+                    break;
+                }
+                self.order.pop_front();
+            }
+            self.evicted.insert(tenant, queue.complete_after);
+            if queue.changes.is_empty() {
+                self.remove_if_unused(tenant);
+            }
         }
-        self.remove_if_unused(tenant);
     }
 
     /// Drops all changes of a deleted tenant.
@@ -277,6 +290,10 @@ impl ChangeCache {
         self.queues.values().map(|queue| queue.subscribers as u64).sum()
     }
 
+    pub(super) fn subscribers_of(&self, tenant: TenantId) -> usize {
+        self.queues.get(&tenant).map_or(0, |queue| queue.subscribers)
+    }
+
     /// Reads a tenant's changes after a revision whose keys start with `prefix`.
     pub(super) fn read(&self, tenant: TenantId, prefix: &str, after: u64, limits: ReadLimits) -> CacheRead {
         if self.closed {
@@ -291,7 +308,7 @@ impl ChangeCache {
             return CacheRead::Page(page);
         };
         let first = queue.changes.partition_point(|change| change.revision <= after);
-        for (scanned, change) in queue.changes.iter().skip(first).enumerate() {
+        for (scanned, change) in queue.changes.range(first..).enumerate() {
             if scanned >= MAX_SCANNED || !page.fits(limits, change.bytes()) {
                 return CacheRead::Page(page);
             }

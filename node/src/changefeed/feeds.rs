@@ -7,6 +7,7 @@ use tokio::sync::watch;
 
 use super::{
     cache::{ChangeCache, HasFiles},
+    events::{EventCache, SharedEvents},
     files::{Query, SegmentFiles},
     footer::Position,
     page::{CacheRead, ChangePage, Compacted, ReadLimits},
@@ -20,6 +21,7 @@ pub struct Feeds(pub(super) Arc<FeedState>);
 /// State shared by the writer and all subscribers.
 pub(super) struct FeedState {
     pub(super) files: SegmentFiles,
+    pub(super) events: EventCache,
     cache: Mutex<ChangeCache>,
 }
 
@@ -46,6 +48,7 @@ impl FeedState {
     pub(super) fn new(start: Position, has_files: HasFiles) -> Arc<Self> {
         Arc::new(FeedState {
             files: SegmentFiles::default(),
+            events: EventCache::default(),
             cache: Mutex::new(ChangeCache::new(start, has_files)),
         })
     }
@@ -63,6 +66,7 @@ impl Feeds {
             shared: Arc::clone(&self.0),
             tenant,
             notify,
+            open_feeds: 1,
         })
     }
 
@@ -111,6 +115,7 @@ pub struct Subscriber {
     shared: Arc<FeedState>,
     tenant: TenantId,
     notify: watch::Receiver<()>,
+    open_feeds: usize,
 }
 
 impl Subscriber {
@@ -122,7 +127,19 @@ impl Subscriber {
     /// Reads cached changes after a revision. [`Subscriber::changed`] signals any that arrive after this call.
     pub fn read_cached(&mut self, prefix: &str, after: u64, limits: ReadLimits) -> CacheRead {
         self.notify.mark_unchanged();
-        self.shared.cache().read(self.tenant, prefix, after, limits)
+        let cache = self.shared.cache();
+        self.open_feeds = cache.subscribers_of(self.tenant);
+        cache.read(self.tenant, prefix, after, limits)
+    }
+
+    /// Returns the number of the tenant's subscribers at the last cached read.
+    pub fn open_feeds(&self) -> usize {
+        self.open_feeds
+    }
+
+    /// Returns the tenant's encoded events in the format with this id.
+    pub fn shared_events(&self, format: u8) -> SharedEvents {
+        self.shared.events.scoped(self.tenant, format)
     }
 
     /// Waits for changes that are newer than the last cached read.

@@ -70,7 +70,8 @@ impl FrameHeader {
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
-        let mut header = Vec::with_capacity(HEADER_BYTES);
+        let mut fields = [0; HEADER_BYTES - size_of::<u32>()];
+        let mut header = fields.as_mut_slice();
         header.put_u32(self.crc);
         header.put_u8(match self.kind {
             None => MARK,
@@ -86,8 +87,8 @@ impl FrameHeader {
         header.put_u32(self.tenant.0);
         header.put_u64(self.revision);
         header.put_u64(self.time_ms);
-        out.put_u32(crc32c::crc32c(&header));
-        out.extend_from_slice(&header);
+        out.put_u32(crc32c::crc32c(&fields));
+        out.extend_from_slice(&fields);
     }
 
     pub(super) fn position(&self) -> Position {

@@ -402,6 +402,27 @@ async fn cache_isolates_tenants_and_reports_lag() {
 }
 
 #[test]
+fn cache_evicts_the_oldest_changes_of_any_tenant() {
+    let mut fixture = Fixture::new(LIMITS);
+    // Four deletes fit.
+    fixture.feeds.set_cache_bytes(700);
+    let tenants = [ACME, ACME, OTHER, ACME, ACME, ACME, OTHER, OTHER];
+    let mut mixed = batch(ACME, 0, 8, 0);
+    mixed
+        .changes
+        .iter_mut()
+        .zip(tenants)
+        .for_each(|(change, tenant)| change.tenant = tenant);
+    fixture.apply(mixed);
+    fixture.apply(batch(ACME, 8, 9, 0));
+    let cache = fixture.feeds.0.cache();
+    let cached = |tenant| Vec::from_iter(cache.changes_after(tenant, 0).map(|change| change.revision));
+    assert_eq!((cached(ACME), cached(OTHER)), (vec![6, 9], vec![7, 8]));
+    assert_eq!((cache.complete_after(ACME), cache.complete_after(OTHER)), (5, 3));
+    assert_eq!([4, 5].map(|revision| cache.covers(ACME, revision)), [false, true]);
+}
+
+#[test]
 fn feed_limit_is_per_tenant() {
     let fixture = Fixture::new(LIMITS);
     let mut open: Vec<_> = (0..100).map(|_| fixture.feeds.subscribe(ACME, 100).unwrap()).collect();

@@ -253,6 +253,7 @@ impl HistoryWriter {
         for tenant in deleted {
             is_in_active |= self.shared.files.index().remove_tenant(*tenant);
             self.shared.cache().remove_tenant(*tenant);
+            self.shared.events.remove_tenant(*tenant);
         }
         // Only sealed segments are rewritten.
         if is_in_active
@@ -314,7 +315,10 @@ impl ChangeSink for HistoryWriter {
             }
         }
         let deleted = changes.deleted_tenants.clone();
-        self.shared.cache().add(changes);
+        let woken = self.shared.cache().add(changes);
+        for notify in woken {
+            notify.send_replace(());
+        }
         self.remove_tenants(&deleted);
     }
 

@@ -33,6 +33,7 @@ mod restores;
 mod scans;
 mod server;
 mod shards;
+mod shared_feeds;
 mod timestamps;
 mod tls_client;
 mod updates;

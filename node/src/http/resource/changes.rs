@@ -18,10 +18,7 @@ use crate::{
     changefeed::ReadLimits,
     http::{
         request::{context::RequestContext, expiry, headers, query::Query, reject, timestamp},
-        response::{
-            body,
-            change::{self, FeedFormat},
-        },
+        response::{body, change::FeedFormat},
     },
     limits::fair_share::Share,
     protocol::{accept, problem::Failure},
@@ -69,7 +66,7 @@ pub(in crate::http) async fn changes(ctx: &mut RequestContext, tenant: String) -
             // The client may want the response sooner.
             until = until.min(deadline);
         }
-        let batch = feed.next(limits, until, change::max_len).await?;
+        let batch = feed.next(limits, until, &format).await?;
         ctx.revision = Some(feed.through());
         let (json, share) = encode(&ctx.port.app, &feed, format, batch).await?;
         body::with_type("application/json", body::from_bytes(json, share))
@@ -84,29 +81,31 @@ pub(in crate::http) async fn changes(ctx: &mut RequestContext, tenant: String) -
     Ok(response)
 }
 
-/// Encodes changes, and returns them with their share of memory. A large batch is encoded on another thread.
+/// Joins the events of a page, and returns them with their share of memory. A large page is written on another thread.
 async fn encode(app: &App, feed: &Feed, format: FeedFormat, batch: FeedPage) -> Result<(Vec<u8>, Option<Share>), Failure> {
-    let FeedPage { changes, bytes, share } = batch;
+    let is_large = batch.is_large();
+    let FeedPage { events, bytes, share } = batch;
     let through = feed.through();
     let write = move || {
         let mut text = Vec::with_capacity(usize::try_from(bytes).unwrap_or_default() + JSON_OVERHEAD);
         if format != FeedFormat::Json {
-            changes.iter().for_each(|event| change::write(&mut text, format, event));
+            events.iter().for_each(|event| event.write(&mut text, &format));
             return text;
         }
         text.extend_from_slice(b"{\"changes\":[");
-        for (index, event) in changes.iter().enumerate() {
+        for (index, event) in events.iter().enumerate() {
             if index > 0 {
                 text.push(b',');
             }
-            change::write(&mut text, format, event);
+            event.write(&mut text, &format);
         }
         text.extend_from_slice(format!("],\"revision\":{through}}}").as_bytes());
         text
     };
-    let text = match share {
-        None => write(),
-        Some(_) => app.run_blocking(feed.admission(), Instant::now() + WORK_TIMEOUT, write).await?,
+    let text = if is_large {
+        app.run_blocking(feed.admission(), Instant::now() + WORK_TIMEOUT, write).await?
+    } else {
+        write()
     };
     Ok((text, share))
 }

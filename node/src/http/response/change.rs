@@ -4,6 +4,7 @@
 use std::io::Write;
 
 use crate::{
+    app::EventFormat,
     protocol::{
         item::{self, ByteCounter, Detail},
         json::OneLine,
@@ -26,13 +27,26 @@ pub(in crate::http) enum FeedFormat {
 /// Marks the events that precede the first bookmark of `initial=true`. A client cannot resume from them.
 const INITIAL_FIELD: &[u8] = b",\"initial\":true";
 
-/// Upper bound on the encoded size of a change. Server-sent events are the longest format.
-pub(in crate::http) fn max_len(change: &Change) -> u64 {
-    ByteCounter::count(|length| write(length, FeedFormat::Sse, change))
+impl EventFormat for FeedFormat {
+    fn id(&self) -> u8 {
+        *self as u8
+    }
+
+    fn write(&self, out: &mut Vec<u8>, change: &Change) {
+        write(out, *self, change);
+    }
+
+    fn size(&self, change: &Change, text: Option<&[u8]>) -> u64 {
+        match (self, text) {
+            (FeedFormat::Ndjson | FeedFormat::Sse, Some(text)) => text.len() as u64,
+            // Server-sent events are the longest format, so this also covers the comma between two changes of a JSON document.
+            _ => ByteCounter::count(|length| write(length, FeedFormat::Sse, change)),
+        }
+    }
 }
 
 /// Writes the events of a change.
-pub(in crate::http) fn write(out: &mut impl Write, format: FeedFormat, change: &Change) {
+fn write(out: &mut impl Write, format: FeedFormat, change: &Change) {
     if change.replaces_expired {
         // The expiry has no revision of its own. A client that resumes from the previous one still gets the put.
         let revision = Some(change.revision.saturating_sub(1));

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::*;
 use crate::{
-    app::{Action, FeedStart, Keys, Principal, Verb},
+    app::{Action, FeedStart, Keys, Principal, Verb, tests::RevisionFormat},
     changefeed::ReadLimits,
     state::{
         Condition, Delete, Operation, Response, TenantId,
@@ -34,7 +34,7 @@ impl Client {
         self.member.app.latest_view().tenant("acme").unwrap()
     }
 
-    fn own_principal(&self) -> Principal {
+    pub(super) fn own_principal(&self) -> Principal {
         let request = self.request("GET", "usage", &[], "");
         Principal::new(&self.member.auth.authenticate(request.headers()).unwrap()).unwrap()
     }
@@ -109,7 +109,8 @@ async fn feeds_end_at_the_commit_and_start_only_after_it() {
         .open_feed(&principal, "acme", "", FeedStart::Now, deadline)
         .await
         .unwrap();
-    let next = feed.next(ReadLimits { changes: 1, bytes: 1 }, deadline, |_| 1);
+    let format = RevisionFormat::default();
+    let next = feed.next(ReadLimits { changes: 1, bytes: 1 }, deadline, &format);
     let (ended, revision) = tokio::join!(next, client.restore("t", [record("restored", "v", 7)]));
     let problem = ended.err().unwrap().0;
     assert_eq!((problem.code, problem.oldest_revision), (Code::RevisionCompacted, Some(revision)));

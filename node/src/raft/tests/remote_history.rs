@@ -6,7 +6,7 @@ use kvfleet_api::{Code, token::Claims};
 
 use super::test_cluster::{CLUSTER, TestCluster, deadline};
 use crate::{
-    app::{App, FeedStart, Principal},
+    app::{App, FeedStart, Principal, tests::RevisionFormat},
     changefeed::{self, HistoryLimits, ReadLimits},
     raft::{Group, HistoryQuery, HistoryStart},
     state::{Change, ChangeBatch, ChangeKind, ChangeSink, TenantId},
@@ -110,10 +110,10 @@ async fn feed_on_replaced_member_has_no_gaps() {
     let app = App::new(cluster.group(0).clone(), views, feeds);
     let follow = async |since| {
         let mut feed = app.open_feed(&principal, "t", "", since, deadline()).await?;
-        let mut found = Vec::new();
+        let (mut found, format) = (Vec::new(), RevisionFormat::default());
         while feed.through() < 9 {
             let page_limits = ReadLimits { changes: 2, ..LIMITS };
-            found.extend(revisions(&feed.next(page_limits, deadline(), Change::bytes).await?.changes));
+            found.extend(format.revisions(&feed.next(page_limits, deadline(), &format).await?));
         }
         Ok::<_, crate::protocol::problem::Failure>(found)
     };

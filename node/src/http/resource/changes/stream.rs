@@ -126,9 +126,9 @@ impl FeedStream {
     async fn changes(&mut self) -> Result<Bytes, Failure> {
         let batch = self
             .feed
-            .next(CHUNK_LIMITS, Instant::now() + BOOKMARK_INTERVAL, change::max_len)
+            .next(CHUNK_LIMITS, Instant::now() + BOOKMARK_INTERVAL, &self.format)
             .await?;
-        if batch.changes.is_empty() {
+        if batch.events.is_empty() {
             return Ok(self.bookmark());
         }
         let (lines, share) = Box::pin(encode(&self.port.app, &self.feed, self.format, batch)).await?;

@@ -18,6 +18,7 @@ const OVERHEAD_BYTES: u64 = 160;
 /// The events of one change in one format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncodedEvent {
+    /// The bytes that a client receives.
     pub text: Arc<[u8]>,
     /// The bytes that it counts against the limit of a page.
     pub size: u64,

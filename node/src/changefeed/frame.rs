@@ -70,7 +70,7 @@ impl FrameHeader {
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
-        let mut fields = [0; HEADER_BYTES - size_of::<u32>()];
+        let mut fields = [0_u8; HEADER_BYTES - size_of::<u32>()];
         let mut header = fields.as_mut_slice();
         header.put_u32(self.crc);
         header.put_u8(match self.kind {

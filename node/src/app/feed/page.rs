@@ -35,6 +35,7 @@ pub trait EventFormat: Clone + Send + Sync + 'static {
 
 /// One change in a page.
 pub enum FeedEvent {
+    /// Ready to be copied into the response.
     Encoded(Arc<[u8]>),
     /// Too large to be encoded in advance.
     Large(Box<Change>),

@@ -76,7 +76,7 @@ class Target(NamedTuple):
 def target(tmp_path_factory):
     directory = tmp_path_factory.mktemp("hostile")
     (metrics,) = members.free_ports(1)
-    with members.alone(directory, "--dev", f"--metrics-listen=127.0.0.1:{metrics}") as member:
+    with members.alone(directory, "--dev", "--memory-limit=512Mi", f"--metrics-listen=127.0.0.1:{metrics}") as member:
         url = httpx.URL(member.url)
         yield Target((url.host, url.port), member.tokens["demo"], f"http://127.0.0.1:{metrics}/metrics")
 

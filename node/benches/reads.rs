@@ -1,8 +1,9 @@
 //! Measures random point reads through the published view, as a GET does, for small and large states. Usage: `cargo bench --bench reads [--
-//! DIRECTORY] [--json FILE] [--keys 10000,10000000]`.
+//! DIRECTORY] [--json FILE] [--keys 10000,10000000] [--memory-limit 1Gi]`.
 //!
-//! The cost should barely depend on the number of keys (covers row 112 of `proof/features.md`). Values are 64 bytes, so that ten million keys fit in the page
-//! cache and the benchmark measures the index, not the disk.
+//! The cost should barely depend on the number of keys (covers row 112 of `proof/features.md`). Values are 64 bytes, so that ten million
+//! keys fit in the page cache and the benchmark measures the index, not the disk. With the default memory limit, the block cache holds the
+//! index of ten million keys. With 8Gi, the row cache holds their rows.
 
 use std::fs;
 use std::io;
@@ -11,12 +12,17 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kvfleet_api::tenant::{TenantConfig, TenantLimits};
+use kvfleet_node::runtime::memory::{self, MemoryBudget};
 use kvfleet_node::state::{
     Command, CommittedEntry, Condition, EntryBody, EntryId, Kind, Machine, OpResponse, Operation, Proposal, Put, Response, TenantId, Ttl,
     Views,
 };
 use kvfleet_node::storage::FjallStore;
+use kvfleet_units::quantity;
 
+const DEFAULT_MEMORY_LIMIT: u64 = 1 << 30;
+/// The number of keys that ratios refer to.
+const BASELINE_KEYS: u64 = 100_000;
 const VALUE_BYTES: usize = 64;
 const BATCH_SIZE: u64 = 1024;
 const NOW_MS: u64 = 1_700_000_000_000;
@@ -26,11 +32,13 @@ const ROUND_DURATION: Duration = Duration::from_millis(500);
 fn main() -> io::Result<()> {
     let mut directory = std::env::temp_dir();
     let mut json = None;
+    let mut memory_limit = DEFAULT_MEMORY_LIMIT;
     let mut counts = vec![10_000, 100_000, 1_000_000, 10_000_000];
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
             "--json" => json = arguments.next(),
+            "--memory-limit" => memory_limit = quantity::parse(&arguments.next().unwrap_or_default()).map_err(io::Error::other)?,
             "--keys" => {
                 let list = arguments.next().unwrap_or_default();
                 counts = list
@@ -45,18 +53,22 @@ fn main() -> io::Result<()> {
     }
     let directory = directory.join(format!("reads-bench-{}", std::process::id()));
     fs::create_dir_all(&directory)?;
-    let outcome = run(&directory, &counts);
+    let outcome = run(&directory, &counts, memory_limit);
     fs::remove_dir_all(&directory)?;
     let report = outcome?;
     json.map_or(Ok(()), |path| fs::write(path, report.to_string()))
 }
 
-fn run(directory: &Path, counts: &[u64]) -> io::Result<serde_json::Value> {
+fn run(directory: &Path, counts: &[u64], memory_limit: u64) -> io::Result<serde_json::Value> {
+    memory::set_limit(Some(memory_limit));
+    let budget = MemoryBudget::current();
+    let [limit, row_cache, block_cache] = [memory_limit, budget.row_cache, budget.block_cache].map(quantity::format);
+    println!("memory limit {limit}: row cache {row_cache}, block cache {block_cache}");
     println!(
         "{:>10} {:>12} {:>14} {:>14} {:>9}",
         "keys", "puts/s", "µs per read", "µs per miss", "MiB"
     );
-    let mut rows = Vec::new();
+    let (mut rows, mut hits) = (Vec::new(), Vec::new());
     for &count in counts {
         let path = directory.join(count.to_string());
         let store = FjallStore::open(&path).map_err(io::Error::other)?;
@@ -69,11 +81,21 @@ fn run(directory: &Path, counts: &[u64]) -> io::Result<serde_json::Value> {
         let miss = micros_per_read(&views, tenant, count, count)?;
         let bytes = machine.disk_bytes().map_err(io::Error::other)? >> 20;
         println!("{count:>10} {puts:>12.0} {hit:>14.2} {miss:>14.2} {bytes:>9}");
+        hits.push((count, hit));
         rows.push(serde_json::json!({
             "keys": count, "puts/s while filling": puts.round(), "µs per read": hit, "µs per absent key": miss, "MiB on disk": bytes,
+            "memory limit": limit,
         }));
         drop((machine, views));
         fs::remove_dir_all(path)?;
+    }
+    if let Some((_, baseline)) = hits.iter().find(|(count, _)| *count == BASELINE_KEYS) {
+        for (count, hit) in hits.iter().filter(|(count, _)| *count > BASELINE_KEYS) {
+            println!(
+                "a read among {count} keys takes {:.1} times as long as among {BASELINE_KEYS}",
+                hit / baseline
+            );
+        }
     }
     Ok(serde_json::json!({"rows": rows}))
 }

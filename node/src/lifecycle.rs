@@ -20,6 +20,7 @@ mod disk_usage;
 mod draining;
 mod error;
 mod joining;
+mod memory_limit;
 mod metrics;
 mod open_member;
 mod plain_ports;

@@ -3,9 +3,11 @@
 //!
 //! The simulation (`raft/tests/simulation`) substitutes an implementation with a single thread, pausable processes and skewed clocks.
 
+pub mod cgroup;
 pub mod descriptors;
 #[cfg(not(all(test, tokio_unstable)))]
 mod machine;
+pub mod memory;
 #[cfg(all(test, tokio_unstable))]
 pub(crate) mod simulated;
 mod threads;

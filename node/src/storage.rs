@@ -29,7 +29,7 @@ pub use error::{StoreError, is_full};
 pub use fjall_store::FjallStore;
 pub use flush_monitor::{FlushMonitor, FlushMonitorGuard, FlushStats};
 pub use format::{FORMAT, FORMAT_KEY, check as check_format};
-pub use free_space::{FsSpace, fs_space};
+pub use free_space::{FsSpace, fs_space, tmpfs_bytes};
 pub use generations::FjallStoreManager;
 pub use io_tracker::{IoTracker, PendingIo};
 pub use keyspace::{Keyspace, PerKeyspace};

@@ -12,13 +12,9 @@ use super::failure;
 use crate::{
     limits::fair_share::{Share, SharePool, ShareTimeout},
     protocol::problem::Failure,
-    runtime::descriptors::FdBudget as Descriptors,
+    runtime::{descriptors::FdBudget as Descriptors, memory::MemoryBudget},
     state::TenantId,
 };
-
-/// Size of the pool. It is fixed, to bound what the data port adds to a member of any size. A body is copied up to four more times (the
-/// proposal, the log's group commit, a frame for each follower), but the log and the peer links bound those copies themselves.
-const POOL_BYTES: u64 = 128 << 20;
 
 /// Bodies and responses up to this size are not tracked and take no lock. The connection limit bounds their total.
 pub const UNTRACKED_BYTES: u64 = 16 << 10;
@@ -26,8 +22,10 @@ pub const UNTRACKED_BYTES: u64 = 16 << 10;
 /// Maximum time that a request waits for memory.
 const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Creates the pool for bodies and responses. A body is copied up to four more times (the proposal, the log's group commit, a frame for
+/// each follower), but the log and the peer links bound those copies themselves.
 pub(super) fn memory_pool() -> Arc<SharePool> {
-    SharePool::new(POOL_BYTES)
+    SharePool::new(MemoryBudget::current().requests)
 }
 
 /// Creates the pool of slots for requests that wait for their client or for a revision, with one slot per connection of the data port. A

@@ -13,12 +13,13 @@ use super::{
     page::{CacheRead, ChangePage, ReadLimits},
     timeline::Timeline,
 };
-use crate::state::{Change, ChangeBatch, TenantId};
+use crate::{
+    runtime::memory::MemoryBudget,
+    state::{Change, ChangeBatch, TenantId},
+};
 
-/// Size limit of the cache. The latest batch is kept even if it exceeds the limit, so that subscribers that keep up can read it.
-const MAX_BYTES: u64 = 8 << 20;
-/// Size limit when evicted changes cannot be read from files.
-const MAX_BYTES_WITHOUT_FILES: u64 = 32 << 20;
+/// Lowest size limit when evicted changes cannot be read from files.
+const MIN_BYTES_WITHOUT_FILES: u64 = 32 << 20;
 /// Approximate memory overhead per change.
 const OVERHEAD_BYTES: u64 = 160;
 /// Maximum number of changes that one read scans while it holds the lock.
@@ -50,6 +51,7 @@ pub(super) struct ChangeCache {
     complete_after: u64,
     end: u64,
     closed: bool,
+    /// The latest batch is kept even if it exceeds this limit, so that subscribers that keep up can read it.
     max_bytes: u64,
     timeline: Timeline,
     /// The revision of each tenant's last evicted change. Unlike a queue, it remains while the tenant is idle.
@@ -83,9 +85,9 @@ impl ChangeCache {
             end: revision,
             closed: false,
             max_bytes: if has_files == HasFiles::Yes {
-                MAX_BYTES
+                MemoryBudget::current().feed_cache
             } else {
-                MAX_BYTES_WITHOUT_FILES
+                MemoryBudget::current().feed_cache.max(MIN_BYTES_WITHOUT_FILES)
             },
         }
     }

@@ -1,5 +1,6 @@
 //! Parses the raw settings into a [`Config`], validating each field and the constraints between fields.
 
+mod memory;
 mod network;
 mod storage;
 mod timing;
@@ -7,6 +8,7 @@ mod timing;
 use kvfleet_api::access::TlsMode;
 
 use self::{
+    memory::parse_memory_limit,
     network::{addresses, check_ports, otlp},
     storage::{data_in_memory, is_memory, single_node_data},
     timing::{parse_disk_timeout, parse_drain_delay, parse_retention, raft_timing},
@@ -44,6 +46,7 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
         election_timeout,
         max_batch,
         compress_above,
+        memory_limit,
         disk_reserve,
         disk_timeout,
         history_bytes,
@@ -155,6 +158,7 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
         addresses: addresses(listeners, single_node, peer),
         raft,
         compress_above,
+        memory_limit: memory_limit.map(|raw| raw.parse(parse_memory_limit)).transpose()?,
         disk_reserve,
         disk_timeout: defaulted("diskTimeout", disk_timeout)?.parse(parse_disk_timeout)?,
         history,

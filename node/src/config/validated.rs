@@ -21,6 +21,8 @@ pub struct Config {
     pub raft: RaftTiming,
     /// Minimum size in bytes at which peer messages are compressed. 0 disables compression.
     pub compress_above: u64,
+    /// Bytes of memory for the process. `None` uses the container's limit.
+    pub memory_limit: Option<u64>,
     /// Bytes to keep free on the disk. `None` derives it from the size of the file system.
     pub disk_reserve: Option<u64>,
     /// Time that a disk operation may hang, while another member leads, before the process exits.

@@ -7,6 +7,7 @@ use crate::{
     admin::AdminContext,
     http::{PortTls, relay::Relay},
     peer::Transport,
+    runtime::memory,
     storage::FlushMonitor,
     telemetry::metrics::{MemberMetrics, MetricSample, components},
 };
@@ -59,5 +60,10 @@ fn state_metrics(quarantined: bool, ready: bool, usage: &DiskUsage) -> Vec<Metri
         ),
         MetricSample::gauge("ready", "1 while /readyz returns 200", ready),
         MetricSample::gauge("storage_bytes", "Size of the data directory in bytes", usage.bytes()),
+        MetricSample::gauge(
+            "memory_limit_bytes",
+            "The memory limit that sizes the member's caches and buffers, or 0 if it has none",
+            memory::limit().unwrap_or(0),
+        ),
     ]
 }

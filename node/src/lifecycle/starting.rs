@@ -13,7 +13,7 @@ use super::{
     disk_usage::DiskUsage,
     error::LifecycleError,
     joining::{self, Joiner},
-    metrics,
+    memory_limit, metrics,
     open_member::OpenMember,
     process::Process,
     provisioning,
@@ -65,6 +65,8 @@ pub(super) async fn open(process: &Process) -> Result<StartOutcome<'_>, Lifecycl
         }
     };
     let lock = data_dir::acquire_lock(&path, LOCK_TIMEOUT).await?;
+    let configured = process.config.memory_limit;
+    tokio::task::spawn_blocking(move || memory_limit::apply(configured, &path)).await?;
     match open_locked(process, lock.clone(), cluster, temp_dir).await {
         Ok(open) => Ok(StartOutcome::Open(Box::new(open))),
         // A single member cannot be replaced, so it exits with the error instead.

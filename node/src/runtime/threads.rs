@@ -65,7 +65,7 @@ impl Runtimes {
             let handle = handle.clone();
             build_named(name, builder.on_thread_start(move || RAFT_HANDLE.set(Some(handle.clone()))))
         };
-        // Uses Tokio's default of one worker per CPU.
+        // Uses Tokio's default of one worker per CPU. That honours the cgroup's CPU quota, rounded down to at least one.
         let tenants = build("tenants", &mut Builder::new_multi_thread())?;
         let member = build("member", Builder::new_multi_thread().worker_threads(MEMBER_WORKERS))?;
         Ok(Runtimes { raft, tenants, member })

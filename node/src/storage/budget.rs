@@ -14,6 +14,7 @@ const MAX_SCALED_RESERVE_BYTES: u64 = 256 * MIB;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VolumeBudget {
     total: u64,
+    max_memtable_bytes: u64,
 }
 
 impl VolumeBudget {
@@ -21,6 +22,15 @@ impl VolumeBudget {
     pub fn new(total: Option<u64>) -> Self {
         VolumeBudget {
             total: total.filter(|total| *total > 0).unwrap_or(u64::MAX),
+            max_memtable_bytes: MEMTABLE_BYTES,
+        }
+    }
+
+    /// Lowers the limit of the memtables to the memory that is available for them.
+    pub(super) fn with_memtable_memory(self, bytes: u64) -> Self {
+        VolumeBudget {
+            max_memtable_bytes: bytes.min(MEMTABLE_BYTES),
+            ..self
         }
     }
 
@@ -36,7 +46,7 @@ impl VolumeBudget {
 
     /// Limit of all memtables together.
     pub fn memtable_bytes(self) -> u64 {
-        (self.total / 16).min(MEMTABLE_BYTES)
+        (self.total / 16).min(self.max_memtable_bytes)
     }
 
     /// Limit of the history files.

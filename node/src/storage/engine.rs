@@ -18,10 +18,8 @@ use super::{
     open_keyspaces::{JOURNAL_BYTES, OpenKeyspaces},
     tree_usage::TreeUsage,
 };
-use crate::runtime::descriptors::FdBudget;
+use crate::runtime::{descriptors::FdBudget, memory::MemoryBudget};
 
-/// Cache misses read from the page cache. With large values, this does not bound resident memory.
-const BLOCK_CACHE_BYTES: u64 = 16 << 20;
 /// Independent of the CPU count, because a single worker deadlocks when it waits for space in the queue that only it drains. With several
 /// workers, the first only flushes, and spins while all others compact; so one flushes and two compact. [`super::flush_monitor`] covers the
 /// remaining risk.
@@ -51,7 +49,7 @@ pub(super) struct Engine {
 impl Engine {
     pub(super) fn open(directory: &Path) -> Result<Self, StoreError> {
         let database = Database::builder(directory)
-            .cache_size(BLOCK_CACHE_BYTES)
+            .cache_size(MemoryBudget::current().block_cache)
             .max_journaling_size(JOURNAL_BYTES)
             .worker_threads(WORKER_THREADS)
             .max_cached_files(Some(FdBudget::current().store))

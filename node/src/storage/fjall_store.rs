@@ -22,6 +22,7 @@ use super::{
     row_cache::RowCache,
     store::{Direction, KeyRange, Reader, ReopeningReader, Row, RowWrite, Rows, Store, StoreManager},
 };
+use crate::runtime::memory::MemoryBudget;
 
 /// A fjall database with the state machine's keyspaces.
 pub struct FjallStore {
@@ -101,7 +102,7 @@ impl OpenDatabase {
         Ok(OpenDatabase {
             snapshot: engine.latest(),
             engine,
-            cache: Arc::new(RowCache::new()),
+            cache: Arc::new(RowCache::new(MemoryBudget::current().row_cache)),
             batch: 0,
         })
     }
@@ -207,6 +208,8 @@ impl Store for FjallStore {
     fn retire(self) {
         if let Some(opened) = &self.opened {
             opened.engine.keyspaces.retire();
+            // A slow reader would otherwise keep this cache in memory while the next store fills its own.
+            opened.cache.close();
         }
     }
 }

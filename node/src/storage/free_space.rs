@@ -20,9 +20,25 @@ pub fn fs_space(path: &Path) -> io::Result<FsSpace> {
     })
 }
 
+/// Returns the size of the file system that contains `path`, if it keeps its files in memory. A tmpfs without a size limit has size 0.
+pub fn tmpfs_bytes(path: &Path) -> Option<u64> {
+    const TMPFS_MAGIC: i128 = 0x0102_1994;
+    // The type of the field differs between platforms.
+    let is_tmpfs = i128::from(rustix::fs::statfs(path).ok()?.f_type) == TMPFS_MAGIC;
+    fs_space(path).ok().filter(|_| is_tmpfs).map(|space| space.total)
+}
+
 #[cfg(test)]
 mod tests {
-    use super::fs_space;
+    use super::*;
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn only_a_tmpfs_counts_as_memory() {
+        let shm = Path::new("/dev/shm");
+        assert_eq!(tmpfs_bytes(shm), Some(fs_space(shm).expect("a file system").total));
+        assert_eq!(tmpfs_bytes(Path::new("/proc")), None);
+    }
 
     #[test]
     fn free_space_does_not_exceed_total() {

@@ -16,11 +16,15 @@ use std::{
 };
 
 use self::{flusher::Flusher, reclaimer::Reclaimer};
-use super::{budget::VolumeBudget, engine::Engine, flush_monitor::FlushMonitor, free_space::fs_space, reclaim::CompactionLimits};
+use super::{
+    budget::VolumeBudget, engine::Engine, flush_monitor::FlushMonitor, free_space::fs_space, keyspace::MEMTABLE_BYTES,
+    reclaim::CompactionLimits,
+};
+use crate::runtime::memory::MemoryBudget;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The flusher's interval on a small volume, which a second of writes can fill.
-const SMALL_VOLUME_INTERVAL: Duration = Duration::from_millis(100);
+/// The flusher's interval with a small volume or small memtables, which a second of writes can fill.
+const SHORT_INTERVAL: Duration = Duration::from_millis(100);
 /// Pause after an error. The apply thread reports a failure of the engine; these threads only log it.
 const ERROR_BACKOFF: Duration = Duration::from_secs(10);
 /// Table bytes that may be rewritten for each freed byte. A leveled compaction writes about ten per level.
@@ -69,8 +73,10 @@ impl Maintenance {
         let mut flusher = Flusher::new(Instant::now());
         self.spawn("store-flusher", &guard, move |engine| {
             let budget = VolumeBudget::new(fs_space(&engine.directory).ok().map(|space| space.total));
+            let budget = budget.with_memtable_memory(MemoryBudget::current().memtables);
             flusher.run(engine, budget, Instant::now())?;
-            Ok(if budget.is_small() { SMALL_VOLUME_INTERVAL } else { INTERVAL })
+            let is_small = budget.is_small() || budget.memtable_bytes() < MEMTABLE_BYTES;
+            Ok(if is_small { SHORT_INTERVAL } else { INTERVAL })
         })?;
         let (this, stopped) = (self.clone(), Arc::clone(&guard.0));
         let mut reclaimer = Reclaimer::new(Instant::now());

@@ -6,7 +6,7 @@ use std::{
     sync::atomic::{AtomicBool, Ordering},
 };
 
-use fjall::{AbstractTree as _, Database, KeyspaceCreateOptions, KvSeparationOptions};
+use fjall::{AbstractTree as _, Database, KeyspaceCreateOptions, KvSeparationOptions, config::PartitioningPolicy};
 
 use super::{
     error::StoreError,
@@ -101,10 +101,46 @@ impl OpenKeyspaces {
 /// Creation options of a keyspace. fjall persists them, so a change here affects only new databases.
 fn options(keyspace: Keyspace) -> KeyspaceCreateOptions {
     let options = keyspace.options();
+    // Below level 0, a table's index and filter have up to 1 MiB each. A read that misses the block cache would load all of that, and the
+    // cache rejects a block that is larger than one of its shards. Partitions have 4 KiB.
+    let partitioned = || PartitioningPolicy::new([false, true]);
     // Most reads find their key, so the last level needs no filter.
     let base = KeyspaceCreateOptions::default()
         .max_memtable_size(options.memtable_bytes)
+        .index_block_partitioning_policy(partitioned())
+        .filter_block_partitioning_policy(partitioned())
         .expect_point_read_hits(true);
     let separated = |from| KvSeparationOptions::default().separation_threshold(from);
     base.with_kv_separation(options.blob_threshold.map(separated))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::{FjallStore, Store as _};
+
+    /// A bulk load writes its tables like a compaction into level 1.
+    #[test]
+    fn rows_are_found_through_partitioned_indexes_and_filters() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = FjallStore::open(directory.path()).unwrap();
+        let mut ingestion = store.tree(Keyspace::Records).unwrap().start_ingestion().unwrap();
+        for number in (0..20_000_u32).step_by(2) {
+            ingestion.write(number.to_be_bytes(), [7; 200]).unwrap();
+        }
+        ingestion.finish().unwrap();
+        drop(store);
+
+        let store = FjallStore::open(directory.path()).unwrap();
+        let version = store.tree(Keyspace::Records).unwrap().tree.current_version();
+        let tables = version
+            .iter_tables()
+            .map(|table| (table.regions.index.is_some(), table.regions.filter_tli.is_some()));
+        assert_eq!(tables.collect::<Vec<_>>(), [(true, true)]);
+        let reader = store.reader();
+        for number in 0..20_000_u32 {
+            let row = reader.get(Keyspace::Records, &number.to_be_bytes()).unwrap();
+            assert_eq!(row.is_some(), number % 2 == 0, "{number}");
+        }
+    }
 }

@@ -14,14 +14,14 @@ use quick_cache::{Equivalent, Weighter, unsync::Cache};
 
 use super::keyspace::Keyspace;
 
-/// Total capacity, including keys and per-row overhead.
-const CAPACITY_BYTES: u64 = 48 << 20;
 /// Larger rows are not cached: they would evict many small ones, and reading them costs more than the thread switch that a hit saves.
 const MAX_ROW_BYTES: usize = 32 << 10;
 /// Memory per row beyond its data: two allocations and a slot in the table.
 const ROW_OVERHEAD_BYTES: u64 = 144;
 /// Enough shards to make lock contention between readers rare.
-const SHARDS: usize = 16;
+const MIN_SHARDS: u64 = 16;
+/// A shard is locked while its hash table grows, so a larger cache gets more shards instead of larger ones.
+const MAX_SHARD_BYTES: u64 = 4 << 20;
 /// Estimate that is used only for the initial allocation.
 const TYPICAL_ROW_BYTES: u64 = 512;
 
@@ -75,14 +75,16 @@ pub(super) struct RowCache {
 }
 
 impl RowCache {
-    pub(super) fn new() -> Self {
-        let share = CAPACITY_BYTES / SHARDS as u64;
+    /// The capacity includes keys and per-row overhead. Memory is allocated as rows are added.
+    pub(super) fn new(capacity_bytes: u64) -> Self {
+        let shards = capacity_bytes.div_ceil(MAX_SHARD_BYTES).max(MIN_SHARDS);
+        let share = capacity_bytes / shards;
         let shard = || Shard {
             rows: Cache::with_weighter(usize::try_from(share / TYPICAL_ROW_BYTES).unwrap_or(1), share, RowWeighter),
             last_write: 0,
         };
         RowCache {
-            shards: std::iter::repeat_with(|| Mutex::new(shard())).take(SHARDS).collect(),
+            shards: (0..shards).map(|_| Mutex::new(shard())).collect(),
             hasher: RandomState::new(),
         }
     }
@@ -116,8 +118,18 @@ impl RowCache {
         update(&mut shard, lookup, row, batch);
     }
 
+    /// Frees all rows, and stops caching the rows that readers load.
+    pub(super) fn close(&self) {
+        for shard in &self.shards {
+            *shard.lock().unwrap_or_else(PoisonError::into_inner) = Shard {
+                rows: Cache::with_weighter(1, 0, RowWeighter),
+                last_write: u64::MAX,
+            };
+        }
+    }
+
     fn shard(&self, lookup: KeyRef<'_>) -> MutexGuard<'_, Shard> {
-        let index = self.hasher.hash_one(lookup) as usize % SHARDS;
+        let index = self.hasher.hash_one(lookup) as usize % self.shards.len();
         let shard = self.shards.get(index).expect("the remainder is below the number of shards");
         shard.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -149,6 +161,7 @@ fn update(shard: &mut Shard, lookup: KeyRef<'_>, row: Option<&Bytes>, since: u64
 mod tests {
     use super::*;
 
+    const CAPACITY_BYTES: u64 = 8 << 20;
     const KEY: &[u8] = b"key";
     const ROWS: Keyspace = Keyspace::Records;
 
@@ -158,7 +171,7 @@ mod tests {
 
     #[test]
     fn reader_never_gets_a_row_of_a_later_batch() {
-        let cache = RowCache::new();
+        let cache = RowCache::new(CAPACITY_BYTES);
         assert_eq!(cache.get(ROWS, KEY, 1), None);
         cache.on_write(ROWS, KEY, Some(&row("new")), 5);
         assert_eq!(cache.get(ROWS, KEY, 4), None, "written later");
@@ -173,7 +186,7 @@ mod tests {
 
     #[test]
     fn slow_reader_does_not_cache_a_stale_row() {
-        let cache = RowCache::new();
+        let cache = RowCache::new(CAPACITY_BYTES);
         cache.on_write(ROWS, KEY, Some(&row("new")), 5);
         cache.on_read(ROWS, KEY, Some(&row("old")), 4);
         assert_eq!(cache.get(ROWS, KEY, 5), Some(Some(row("new"))));
@@ -186,6 +199,16 @@ mod tests {
             Some(Some(row("other"))),
             "a read as of the last write is cached"
         );
+    }
+
+    #[test]
+    fn closed_cache_stays_empty() {
+        let cache = RowCache::new(CAPACITY_BYTES);
+        cache.on_write(ROWS, KEY, Some(&row("new")), 5);
+        cache.close();
+        assert_eq!(cache.get(ROWS, KEY, 5), None);
+        cache.on_read(ROWS, KEY, Some(&row("new")), 5);
+        assert_eq!(cache.get(ROWS, KEY, 5), None);
     }
 
     /// A block of the engine, with many rows in it.
@@ -202,7 +225,7 @@ mod tests {
 
     #[test]
     fn cached_row_does_not_retain_its_source_buffer() {
-        let cache = RowCache::new();
+        let cache = RowCache::new(CAPACITY_BYTES);
         let alive = std::sync::Arc::new(());
         for read in [true, false] {
             let key = [u8::from(read)];
@@ -225,7 +248,7 @@ mod tests {
 
     #[test]
     fn memory_is_bounded_and_large_rows_are_not_cached() {
-        let cache = RowCache::new();
+        let cache = RowCache::new(CAPACITY_BYTES);
         cache.on_write(ROWS, KEY, Some(&row("small")), 1);
         cache.on_write(ROWS, KEY, Some(&Bytes::from(vec![0; MAX_ROW_BYTES])), 2);
         assert_eq!(cache.get(ROWS, KEY, 2), None, "the earlier small row is invalidated");

@@ -20,6 +20,7 @@ mod joining;
 mod levels;
 mod member;
 mod membership;
+mod memory_limit;
 mod migration;
 mod quarantine;
 mod rate_limit;

@@ -9,12 +9,9 @@ use std::sync::Arc;
 
 use crate::{
     limits::fair_share::{Share, SharePool},
+    runtime::memory::MemoryBudget,
     state::{Command, TenantId},
 };
-
-/// Budget for all forwarded commands. One tenant may use half, which is three quarters of a connection's limit, so even the busiest
-/// connection has capacity left for others.
-const BUDGET_BYTES: u64 = 96 << 20;
 
 /// Memory per command in addition to the caller's bytes: its frame, its task and its queue slots.
 const COMMAND_OVERHEAD: u64 = 1 << 10;
@@ -40,11 +37,13 @@ impl ForwardCost {
     }
 }
 
+/// Budget for all forwarded commands. One tenant may use half, which is at most three quarters of a connection's limit, so even the busiest
+/// connection has capacity left for others.
 pub(crate) struct ForwardBudget(Arc<SharePool>);
 
 impl Default for ForwardBudget {
     fn default() -> Self {
-        ForwardBudget(SharePool::new(BUDGET_BYTES))
+        ForwardBudget(SharePool::new(MemoryBudget::current().forwarded))
     }
 }
 

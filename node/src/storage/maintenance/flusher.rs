@@ -1,5 +1,5 @@
-//! Triggers the flushes that fjall does not start by itself: for memtables that are too large for the volume, for memtables that keep a
-//! full journal file alive, and to delete obsolete files.
+//! Triggers the flushes that fjall does not start by itself: for memtables that are too large for the volume or the memory limit, for
+//! memtables that keep a full journal file alive, and to delete obsolete files.
 
 use std::{
     sync::atomic::Ordering,
@@ -85,7 +85,7 @@ impl Flusher {
     }
 }
 
-/// fjall stores a memtable's limit when the keyspace is created, so a lower one would outlast an expansion of the volume.
+/// fjall stores a memtable's limit when the keyspace is created, so a lower one would outlast a larger volume or memory limit.
 fn flush_large_memtables(engine: &Engine, budget: VolumeBudget) -> fjall::Result<()> {
     if budget.memtable_bytes() == MEMTABLE_BYTES {
         return Ok(());

@@ -224,6 +224,20 @@ fn a_full_journal_is_deleted_although_a_keyspace_in_it_was_compacted_to_nothing(
 }
 
 #[test]
+fn memtables_are_flushed_early_with_little_memory_only() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = FjallStore::open(directory.path()).unwrap();
+    write(&mut store, Keyspace::Values, 0..100, Some(30_000));
+    let (engine, now) = (engine(&store), Instant::now());
+    for (limit, is_flushed) in [(512 * MIB, false), (320 * MIB, true)] {
+        let budget = VolumeBudget::new(None).with_memtable_memory(MemoryBudget::for_limit(limit).memtables);
+        Flusher::new(now).run(&engine, budget, now).unwrap();
+        let memtable = engine.keyspaces.get(Keyspace::Values).tree.active_memtable();
+        assert_eq!(memtable.is_empty(), is_flushed, "{limit} bytes");
+    }
+}
+
+#[test]
 fn memtables_are_flushed_early_on_a_small_volume_only() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = FjallStore::open(directory.path()).unwrap();

@@ -1,0 +1,136 @@
+//! Chooses the memory limit of the process from `--memory-limit`, the container's limit and the data directory.
+
+use std::{path::Path, thread::available_parallelism};
+
+use kvfleet_units::quantity::format;
+
+use crate::{
+    runtime::{
+        cgroup::SystemMemory,
+        memory::{self, DEFAULT_LIMIT, MIN_LIMIT, MemoryBudget},
+    },
+    storage,
+};
+
+/// Sets the limit, and logs the sizes that follow from it. Blocks while the disk is stalled.
+pub(super) fn apply(configured: Option<u64>, data_dir: &Path) {
+    let (limit, warnings) = choose(configured, SystemMemory::detect(), storage::tmpfs_bytes(data_dir));
+    memory::set_limit(limit);
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
+    let budget = MemoryBudget::current();
+    tracing::info!(
+        limit = %limit.map_or("none".to_owned(), format),
+        requests = %format(budget.requests),
+        forwarded = %format(budget.forwarded),
+        memtables = %format(budget.memtables),
+        row_cache = %format(budget.row_cache),
+        block_cache = %format(budget.block_cache),
+        log_cache = %format(budget.log_cache),
+        feed_cache = %format(budget.feed_cache),
+        cpus = available_parallelism().map_or(1, usize::from),
+        "sized the member's memory and threads"
+    );
+}
+
+/// Returns the limit in bytes, and the warnings to log. `tmpfs` is the size of the data directory's file system, if that is in memory.
+fn choose(configured: Option<u64>, system: SystemMemory, tmpfs: Option<u64>) -> (Option<u64>, Vec<String>) {
+    let Some(total) = system.container.or(configured.and(system.machine)) else {
+        return (configured, Vec::new());
+    };
+    let mut warnings = Vec::new();
+    let available = match tmpfs {
+        None => total,
+        Some(size) if (1..total).contains(&size) => total - size,
+        // The size of the file system says nothing about how much the data will take.
+        Some(_) if configured.is_some() => total,
+        Some(_) => {
+            warnings.push(format!(
+                "the data directory is in memory and can outgrow the container's limit of {}: use a smaller tmpfs, or set \
+                 --memory-limit to the part that the data leaves free",
+                format(total)
+            ));
+            total.min(DEFAULT_LIMIT)
+        }
+    };
+    let limit = configured.map_or(available, |configured| configured.min(available));
+    if let Some(configured) = configured.filter(|configured| *configured > available) {
+        let owner = if system.container.is_some() { "container" } else { "machine" };
+        warnings.push(format!(
+            "--memory-limit is {}, but the {owner} has only {} for this process, so that limit applies",
+            format(configured),
+            format(available)
+        ));
+    }
+    if limit < MIN_LIMIT {
+        warnings.push(format!(
+            "this process has {} of memory and needs {}: it uses the minimum sizes, and may be killed under load; raise the memory limit \
+             of its container",
+            format(limit),
+            format(MIN_LIMIT)
+        ));
+    }
+    (Some(limit), warnings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Takes and returns MiB, on a machine with 8 GiB.
+    fn chosen(configured: Option<u64>, container: Option<u64>, tmpfs: Option<u64>) -> (Option<u64>, String) {
+        let bytes = |mib: Option<u64>| mib.map(|mib| mib << 20);
+        let system = SystemMemory {
+            machine: Some(8 << 30),
+            container: bytes(container),
+        };
+        let (limit, warnings) = choose(bytes(configured), system, bytes(tmpfs));
+        (limit.map(|bytes| bytes >> 20), warnings.join("\n"))
+    }
+
+    #[test]
+    fn flag_overrides_the_limit_of_the_container() {
+        assert_eq!(chosen(None, None, None), (None, String::new()));
+        assert_eq!(chosen(None, Some(2_048), None), (Some(2_048), String::new()));
+        assert_eq!(chosen(Some(1_024), Some(2_048), None), (Some(1_024), String::new()));
+        assert_eq!(chosen(Some(1_024), None, None), (Some(1_024), String::new()));
+    }
+
+    #[test]
+    fn flag_above_the_available_memory_is_lowered_with_a_warning() {
+        for (container, tmpfs, expected, text) in [
+            (Some(1_024), None, 1_024, "is 16Gi, but the container has only 1Gi"),
+            (Some(4_096), Some(1_024), 3_072, "the container has only 3Gi"),
+            (None, None, 8_192, "the machine has only 8Gi"),
+        ] {
+            let (limit, warnings) = chosen(Some(16_384), container, tmpfs);
+            assert_eq!(limit, Some(expected));
+            assert!(warnings.contains(text), "{warnings}");
+        }
+    }
+
+    #[test]
+    fn small_container_starts_with_a_warning() {
+        let (limit, warnings) = chosen(None, Some(128), None);
+        assert_eq!(limit, Some(128));
+        assert!(warnings.contains("has 128Mi of memory and needs 320Mi"), "{warnings}");
+    }
+
+    #[test]
+    fn data_in_memory_counts_against_the_container() {
+        assert_eq!(chosen(None, Some(2_560), Some(2_048)), (Some(512), String::new()));
+        assert_eq!(chosen(None, None, Some(2_048)), (None, String::new()));
+    }
+
+    #[test]
+    fn caches_do_not_grow_beside_a_tmpfs_that_can_fill_the_container() {
+        // A tmpfs without a size reports 0.
+        for tmpfs in [0, 4_096, 6_000] {
+            let (limit, warnings) = chosen(None, Some(4_096), Some(tmpfs));
+            assert_eq!(limit, Some(512));
+            assert!(warnings.contains("--memory-limit"), "{warnings}");
+            assert_eq!(chosen(Some(1_024), Some(4_096), Some(tmpfs)), (Some(1_024), String::new()));
+        }
+    }
+}

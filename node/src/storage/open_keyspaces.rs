@@ -117,30 +117,28 @@ fn options(keyspace: Keyspace) -> KeyspaceCreateOptions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::{FjallStore, Store as _};
 
-    /// A bulk load writes its tables like a compaction into level 1.
+    /// An ingestion writes its tables like a compaction into level 1, but omits the filters if reads are expected to find their key.
     #[test]
     fn rows_are_found_through_partitioned_indexes_and_filters() {
         let directory = tempfile::tempdir().unwrap();
-        let store = FjallStore::open(directory.path()).unwrap();
-        let mut ingestion = store.tree(Keyspace::Records).unwrap().start_ingestion().unwrap();
+        let database = Database::builder(directory.path()).worker_threads(2).open().unwrap();
+        let with_filters = || options(Keyspace::Records).expect_point_read_hits(false);
+        let records = database.keyspace("records", with_filters).unwrap();
+        let mut ingestion = records.start_ingestion().unwrap();
         for number in (0..20_000_u32).step_by(2) {
-            ingestion.write(number.to_be_bytes(), [7; 200]).unwrap();
+            ingestion.write(number.to_be_bytes(), [7_u8; 200]).unwrap();
         }
         ingestion.finish().unwrap();
-        drop(store);
 
-        let store = FjallStore::open(directory.path()).unwrap();
-        let version = store.tree(Keyspace::Records).unwrap().tree.current_version();
-        let tables = version
+        let version = records.tree.current_version();
+        let is_partitioned = version
             .iter_tables()
-            .map(|table| (table.regions.index.is_some(), table.regions.filter_tli.is_some()));
-        assert_eq!(tables.collect::<Vec<_>>(), [(true, true)]);
-        let reader = store.reader();
+            .map(|table| table.regions.index.is_some() && table.regions.filter_tli.is_some());
+        assert_eq!(is_partitioned.collect::<Vec<_>>(), [true]);
         for number in 0..20_000_u32 {
-            let row = reader.get(Keyspace::Records, &number.to_be_bytes()).unwrap();
-            assert_eq!(row.is_some(), number % 2 == 0, "{number}");
+            let row = records.get(number.to_be_bytes()).unwrap();
+            assert_eq!(row.is_some(), number.is_multiple_of(2), "{number}");
         }
     }
 }

@@ -135,8 +135,8 @@ settings! {
     compress_above: "compress-above", "KVNODE_COMPRESS_ABOVE", "compressAbove", "BYTES", Some("4Ki"), Some("4Ki"),
         "Compress messages between members of at least this size, if that makes them smaller. 0 disables compression";
     memory_limit: "memory-limit", "KVNODE_MEMORY_LIMIT", "memoryLimit", "BYTES", None, None,
-        "Memory that sizes the caches and buffers, at least 320Mi. Also accepts 2g, 512MB or 1GiB. Defaults to the container's limit, minus \
-         the size of a data directory in memory. Without any limit, the sizes are those of 512Mi";
+        "Memory that sizes the caches and buffers, at least 320Mi. Also accepts 2g, 512MB or 1GiB. Defaults to the container's limit, \
+         minus the size of a data directory in memory. Without any limit, the sizes are those of 512Mi";
     disk_reserve: "disk-reserve", "KVNODE_DISK_RESERVE", "diskReserve", "BYTES", None, None,
         "Free disk space below which writes that add data are rejected. Defaults to an eighth of the file system plus the storage \
          engine's working space, capped at 256Mi, or to 5% of the file system if that is more";

@@ -49,7 +49,7 @@ pub use hello::FeatureLevels;
 pub use lane::Lane;
 pub use link::PeerAddress;
 pub use local_member::{PeerInfo, TransportSettings};
-pub use service::{PeerRequest, PeerService, Responder};
+pub use service::{IncomingConnection, PeerRequest, PeerService, Responder};
 pub(crate) use session::LOG_STREAM;
 pub use states::PeerStates;
 pub use transport::{Transport, TransportError};

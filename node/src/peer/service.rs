@@ -46,7 +46,26 @@ pub struct Responder {
     pub(super) _permit: OwnedSemaphorePermit,
 }
 
+/// Observes the end of a connection that a peer has dialed, without keeping it open.
+#[derive(Clone, Debug)]
+pub struct IncomingConnection(mpsc::UnboundedSender<OutgoingFrame>);
+
+impl IncomingConnection {
+    pub fn is_closed(&self) -> bool {
+        self.0.is_closed()
+    }
+
+    pub async fn closed(&self) {
+        self.0.closed().await;
+    }
+}
+
 impl Responder {
+    /// The connection that carried the request.
+    pub fn connection(&self) -> IncomingConnection {
+        IncomingConnection(self.outgoing.clone())
+    }
+
     pub fn send(self, body: Bytes) {
         if body.len() > MAX_FRAME_BYTES - HEADER_BYTES {
             // The request may have taken effect, so this is not a refusal. Dropping `self` reports the response as lost.

@@ -1,6 +1,7 @@
 //! State shared by all components of a member: settings, openraft, the log, the transport, views, leadership and failure status.
 
 pub(super) mod data_faults;
+pub(super) mod follower_lease;
 pub(super) mod leader;
 pub(super) mod rate_limit;
 mod silence;
@@ -20,7 +21,7 @@ use tokio::{
     time::Instant,
 };
 
-use self::{data_faults::DataFaults, leader::Leadership, silence::SilenceCounter};
+use self::{data_faults::DataFaults, follower_lease::FollowerLease, leader::Leadership, silence::SilenceCounter};
 use super::{
     engine::{state_machine::StateMachine, types::Types},
     settings::GroupSettings,
@@ -49,6 +50,7 @@ pub(crate) struct Core {
     pub(super) failure: watch::Sender<Option<String>>,
     pub(super) removed: watch::Sender<bool>,
     pub(super) silence: SilenceCounter,
+    pub(super) follower_lease: FollowerLease,
     started: Instant,
     draining: AtomicBool,
     recovered: AtomicBool,
@@ -68,6 +70,7 @@ impl Core {
     ) -> Self {
         Core {
             silence: SilenceCounter::new(&settings),
+            follower_lease: FollowerLease::default(),
             settings,
             raft,
             wal,

@@ -15,7 +15,7 @@ use super::{
         types::LogId,
     },
     error::{InitializeError, MembershipError, NotFullyApplied, ProposeError, ReadError, StartError, TransferError},
-    leadership::{disk_stall::Stall, heartbeats, status::GroupStatus, transfer::transfer},
+    leadership::{disk_stall::Stall, early_election, heartbeats, status::GroupStatus, transfer::transfer},
     maintenance::{purge_log::LogRetention, sweep::sweep},
     membership::{finish::finish_changes, form::initialize, join::JoinTokenVerifier, removal::detect_removal, report},
     network::RaftNetwork,
@@ -126,6 +126,7 @@ impl Group {
         core.track_tasks([
             runtime::spawn(Arc::clone(&parts.status).watch_metrics()),
             runtime::spawn(heartbeats::run(Arc::clone(core))),
+            runtime::spawn(early_election::run(Arc::clone(core))),
             runtime::spawn(Arc::clone(core).watch_recovery()),
             runtime::spawn(parts.writes.proposer()),
             runtime::spawn(sweep(Arc::clone(core), Arc::clone(&parts.writes), Arc::clone(&parts.evictor))),

@@ -1,6 +1,7 @@
-//! A member's status, its fitness to lead, heartbeats and leadership transfer. Elections are left to openraft.
+//! A member's status, its fitness to lead, heartbeats, leadership transfer and early elections. Other elections are left to openraft.
 
 pub(super) mod disk_stall;
+pub(super) mod early_election;
 pub(super) mod heartbeats;
 pub(super) mod leader_health;
 mod quorum_space;

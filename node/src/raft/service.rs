@@ -16,7 +16,10 @@ use super::{
         },
         types::Types,
     },
-    leadership::status::GroupStatus,
+    leadership::{
+        early_election::{handle_pre_vote, handle_vote},
+        status::GroupStatus,
+    },
     membership::{removal::committed_membership, replacement::release},
     parts::GroupParts,
     read::linearizable::{charge_reads, read_index},
@@ -55,7 +58,7 @@ impl PeerService for RaftService {
         }
         let parts = Arc::clone(&self.parts);
         runtime::spawn(async move {
-            match dispatch(&parts, request).await {
+            match dispatch(&parts, request, &reply).await {
                 Ok(Some(body)) => reply.send(body),
                 // The outcome is unknown: openraft is shutting down, or the vote request is ignored.
                 Ok(None) => drop(reply),
@@ -76,12 +79,16 @@ impl PeerService for RaftService {
     }
 }
 
-async fn dispatch(parts: &Arc<GroupParts>, PeerRequest { sender, method, body }: PeerRequest) -> Result<Option<Bytes>, WireError> {
+async fn dispatch(
+    parts: &Arc<GroupParts>,
+    PeerRequest { sender, method, body }: PeerRequest,
+    reply: &Responder,
+) -> Result<Option<Bytes>, WireError> {
     let core = &parts.core;
     Ok(match method {
         RpcMethod::Append => {
             let rpc = AppendRequest::decode(body)?;
-            record_append(parts, &rpc);
+            record_append(parts, &rpc, reply).await;
             append_one(parts, rpc.request).await.map(|response| response.encode())
         }
         RpcMethod::Vote | RpcMethod::PreVote => {
@@ -91,14 +98,11 @@ async fn dispatch(parts: &Arc<GroupParts>, PeerRequest { sender, method, body }:
             if !request.leadership_transfer && core.may_have_granted_lease() {
                 return Ok(None);
             }
-            if method == RpcMethod::PreVote && !core.silence.allows_pre_vote() {
-                return Ok(None);
-            }
             let result = match method {
-                RpcMethod::Vote => core.raft.vote(request).await,
-                _ => core.raft.pre_vote(request).await,
+                RpcMethod::Vote => handle_vote(core, request).await,
+                _ => handle_pre_vote(core, request).await,
             };
-            result.ok().map(|result| result.encode())
+            result.map(|result| result.encode())
         }
         RpcMethod::TransferLeader => {
             let request = TransferLeaderRequest::<Types>::decode(body)?;
@@ -170,12 +174,13 @@ fn append_response(parts: &GroupParts, result: StreamAppendResult<Types>) -> App
 }
 
 /// Records an append's metadata. It is valid for its time even if the sender is a deposed leader.
-fn record_append(parts: &GroupParts, rpc: &AppendRequest) {
+async fn record_append(parts: &GroupParts, rpc: &AppendRequest, reply: &Responder) {
     parts.retention.advance(rpc.first_needed);
     parts.health.disk.record_append(rpc.request.vote.leader_id.voted_for);
     if let Some(commit) = rpc.commit {
         parts.freshness.record(commit);
     }
+    parts.core.follower_lease.renew(rpc.request.vote, reply).await;
 }
 
 /// An append that was not rejected for its vote came from the current leader.
@@ -202,7 +207,7 @@ async fn receive_appends(parts: Arc<GroupParts>, mut requests: mpsc::Receiver<(P
             reply.refuse(PeerRefusal::Malformed);
             continue;
         };
-        record_append(&parts, &rpc);
+        record_append(&parts, &rpc, &reply).await;
         let stream = match current.take() {
             Some(stream) if stream.id == id => stream,
             _ => AppendStream::start(&parts, id),

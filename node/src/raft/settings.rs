@@ -25,7 +25,8 @@ pub struct GroupSettings {
     /// The `host:port` at which other members reach this member's peer port.
     pub peer_advertise: String,
     pub heartbeat_interval: Duration,
-    /// With a value of E, a lost leader's lease expires after 2E/3, and the next leader is elected E/3 to 2E/3 later.
+    /// With a value of E, a lost leader's lease expires after 2E/3, and the next leader is elected E/3 to 2E/3 later. If its
+    /// connections were closed, the election starts after E/3.
     pub election_timeout: Duration,
     /// Maximum number of entries per log write and per append. Appends are also capped at 1,024.
     pub max_batch: u64,
@@ -35,6 +36,16 @@ impl GroupSettings {
     /// The time for which a follower votes for no other member after acknowledging a leader.
     pub(super) fn lease(&self) -> Duration {
         self.election_timeout * 2 / 3
+    }
+
+    /// The time for which a follower votes for no other member after its connection from the leader has ended.
+    pub(super) fn short_lease(&self) -> Duration {
+        self.lease() / 2
+    }
+
+    /// The time for which a leader serves lease reads after a quorum's acknowledgement. Safe even if other clocks run twice as fast.
+    pub(super) fn read_lease(&self) -> Duration {
+        self.short_lease() / 2
     }
 
     /// The time to keep waiting for an in-flight proposal after its leader is lost. By then the next leader has committed or overwritten

@@ -7,6 +7,7 @@ pub(super) mod assertions;
 pub(super) mod commands;
 mod consistency;
 mod disk_faults;
+mod early_elections;
 mod eviction;
 mod failover;
 mod faulty_disk;

@@ -34,7 +34,7 @@ struct FailoverStats {
 
 #[test]
 fn writes_resume_after_the_leader_is_killed() {
-    measure(LeaderFailure::Killed, Duration::from_millis(1_500));
+    measure(LeaderFailure::Killed, Duration::from_millis(600));
 }
 
 #[test]

@@ -43,7 +43,7 @@ impl SilenceCounter {
     }
 
     /// Whether a pre-vote may be granted. After a pause of the whole machine every lease has expired by the clock; this gives the leader
-    /// time to renew them. It does not delay a failover, which waits for the whole lease.
+    /// time to renew them. It does not delay the election timer, which waits for the whole lease.
     pub(crate) fn allows_pre_vote(&self) -> bool {
         self.elapsed() >= self.lease / 2
     }

@@ -1,8 +1,7 @@
 //! Linearizable reads, which see every write acknowledged before they started.
 //!
-//! The leader either confirms its leadership with a quorum (ReadIndex) or trusts its lease. It trusts the lease for half the time in which
-//! a quorum votes for no other member, which is safe even if the other clocks run twice as fast. A follower requests the read index from
-//! the leader.
+//! The leader either confirms its leadership with a quorum (ReadIndex) or trusts its lease. It trusts the lease for half the shortest time in
+//! which a quorum votes for no other member, and then needs a quorum again. A follower requests the read index from the leader.
 //!
 //! One request per barrier type is in flight at a time. Reads that arrive meanwhile share the next one, so there is one request per round
 //! trip for any number of readers. They cannot share the one in flight, whose index may predate them.
@@ -141,7 +140,7 @@ pub(crate) async fn read_index(core: &Core, barrier: Barrier) -> ReadIndex {
     let stamp_ms = core.transport.clock().timestamp();
     let max_age = match barrier {
         Barrier::Quorum => Duration::ZERO,
-        Barrier::Lease => core.settings.lease() / 2,
+        Barrier::Lease => core.settings.read_lease(),
     };
     let option = LinearizerOption::new(Some(max_age), core.silence.allows_heartbeats());
     match core.raft.get_read_log_id(option).await {

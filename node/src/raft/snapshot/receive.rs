@@ -63,7 +63,10 @@ pub(crate) async fn receive(
             return;
         };
         let response = match SnapshotRequest::decode(request.body) {
-            Ok(step_request) => handle_step(&core, &transfers, &mut current, request.sender, step_request).await,
+            Ok(step_request) => {
+                core.follower_lease.renew(step_request.vote, &reply).await;
+                handle_step(&core, &transfers, &mut current, request.sender, step_request).await
+            }
             Err(error) => SnapshotResponse::Refused(format!("cannot decode a snapshot request: {error}")),
         };
         if let Some(error) = core.faults.level_error() {

@@ -126,8 +126,7 @@ async fn deposed_leader_serves_no_fresh_reads() {
     let replaced = Instant::now();
     // Each read now blocks for 100 ms.
     readers.wait_for_more(5).await;
-    // Lease reads are served for half of the 600 ms lease after the last acknowledgement by a quorum. The rest is a margin for a busy
-    // machine.
+    // Lease reads are served for 150 ms after the last acknowledgement by a quorum. The rest is a margin for a busy machine.
     let max_delay = [600, 300].map(Duration::from_millis);
     for ((reads, barrier), max_delay) in readers.finish().await.into_iter().zip(barriers).zip(max_delay) {
         assert!(

@@ -251,7 +251,8 @@ impl TestCluster {
         (0..self.members.len()).filter(|idx| self.members[*idx].running.is_some()).collect()
     }
 
-    /// Turns off the election timer of these members. They can then become leader only through a leadership transfer.
+    /// Turns off the election timer of these members. They can then become leader only through a leadership transfer or an early
+    /// election.
     pub(super) fn disable_election_timers(&self, members: &[usize]) {
         for idx in members {
             self.group(*idx).parts.core.raft.runtime_config().elect(false);

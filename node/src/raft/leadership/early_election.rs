@@ -88,7 +88,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         let lost_at = core.follower_lease.wait_for_loss(core.settings.heartbeat_interval).await;
         let campaign_once = async {
             campaign(&core, lost_at + core.settings.short_lease()).await;
-            std::future::pending().await
+            std::future::pending::<()>().await;
         };
         tokio::select! {
             biased;
@@ -123,9 +123,12 @@ async fn campaign(core: &Core, start: Instant) {
 
 /// Opens the connections that the election and the first writes need. Followers rarely call each other.
 async fn connect(core: &Core, peers: &[PeerAddress], deadline: Instant) {
-    let ping = |peer, lane| core.transport.call(peer, lane, RpcMethod::Ping, Bytes::new(), deadline);
-    let lanes = [Lane::Control, Lane::Log, Lane::Calls];
-    let pings: Vec<_> = peers.iter().flat_map(|peer| lanes.map(|lane| ping(peer, lane))).collect();
+    let mut pings = Vec::new();
+    for peer in peers {
+        for lane in [Lane::Control, Lane::Log, Lane::Calls] {
+            pings.push(core.transport.call(peer, lane, RpcMethod::Ping, Bytes::new(), deadline));
+        }
+    }
     join_all(pings).await;
 }
 

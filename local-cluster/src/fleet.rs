@@ -8,6 +8,7 @@ mod binary;
 mod cgroup;
 mod cleanup;
 mod clocks;
+mod container;
 mod environment;
 mod membership;
 mod metrics;
@@ -29,6 +30,7 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 pub use binary::Binary;
 pub use cgroup::MemoryCgroup;
+pub use container::Container;
 pub use kvfleet_api::record::Consistency;
 use kvfleet_client::{data::Client, without_trust};
 pub use metrics::MemberMetrics;

@@ -5,6 +5,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
+    process::Command,
     time::{Duration, Instant},
 };
 
@@ -36,9 +37,10 @@ impl MemoryCgroup {
         Ok(cgroup)
     }
 
-    /// A process joins the cgroup by writing its PID to this file.
-    pub(super) fn procs_file(&self) -> PathBuf {
-        self.directory.join("cgroup.procs")
+    /// Appends a shell to `command` that joins the cgroup and then execs the arguments that follow.
+    pub(super) fn join(&self, command: &mut Command) {
+        command.args(["sh", "-c", r#"echo $$ > "$0" && exec "$@""#]);
+        command.arg(self.directory.join("cgroup.procs"));
     }
 
     /// Returns the peak memory usage in bytes.

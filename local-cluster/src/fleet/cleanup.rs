@@ -12,12 +12,16 @@ pub(super) fn remove_orphans(directory: &Path) {
     for namespace in orphans(Path::new("/run/netns")) {
         tool::run_or_warn("ip", &["netns", "delete", &namespace.file_name().to_string_lossy()]);
     }
+    remove_orphan_cgroups();
+    for fleet in orphans(directory) {
+        detach(&fleet.path());
+    }
+}
+
+pub(super) fn remove_orphan_cgroups() {
     for cgroup in orphans(cgroup::root()) {
         // This fails while a process in the cgroup is still exiting. The next test run retries.
         let _ = std::fs::remove_dir(cgroup.path());
-    }
-    for fleet in orphans(directory) {
-        detach(&fleet.path());
     }
 }
 

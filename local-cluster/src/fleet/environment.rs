@@ -13,10 +13,7 @@ impl Fleet {
         let mut command = process::command("setpriv");
         command.args(["--pdeathsig", "KILL"]);
         if let Some(cgroup) = &member.cgroup {
-            // The shell adds its own PID to the cgroup and then execs too.
-            command
-                .args(["sh", "-c", r#"echo $$ > "$0" && exec "$@""#])
-                .arg(cgroup.procs_file());
+            cgroup.join(&mut command);
         }
         command.args(["nsenter", &format!("--net={}", self.network.namespace_path(index))]);
         if let Some(count) = self.spec.max_open_files {

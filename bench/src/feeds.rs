@@ -1,21 +1,25 @@
 //! `kvbench feeds`: measures the overhead of change feeds. It reports the memory of an idle feed, read latency with thousands of idle
-//! feeds, and write throughput with a hundred active ones.
+//! feeds, and write throughput and lag with a hundred active ones.
 //!
 //! All feeds connect to the leader, which is the busiest member. The feeds and the load generator share the machine with the members.
 
+pub(crate) mod reader;
+
 use std::{
-    fmt,
     io::{Read, Write},
     net::{SocketAddr, TcpStream},
     sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
     },
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, anyhow, ensure};
+use kvfleet_local_cluster::process;
+use memchr::memmem::Finder;
+use reader::FeedReader;
 
 use super::{
     cluster::Cluster,
@@ -32,11 +36,24 @@ const FEEDS_PER_TENANT: usize = 500;
 const WRITERS: u64 = 64;
 /// Interval between probes: writes whose value is their send time.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
-const PROBE_KEY: &str = "\"key\":\"probe\"";
-const VALUE_FIELD: &str = "\"value\":\"";
+/// Occurs once in the change of a probe. Its send time follows.
+const PROBE_VALUE: &str = "\"value\":\"@";
+/// Time for the feeds to receive the remaining changes after the last write.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Part {
+    /// Memory of idle feeds, and their effect on gets.
+    Idle,
+    /// Lag of feeds that follow writes, and their effect on the writes.
+    Following,
+}
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct FeedOptions {
+    /// Parts to run.
+    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Idle, Part::Following])]
+    pub parts: Vec<Part>,
     /// Number of idle feeds.
     #[arg(long, default_value_t = 5_000)]
     pub idle: usize,
@@ -60,55 +77,23 @@ pub struct FeedOptions {
     pub members: usize,
 }
 
-#[derive(Clone, Debug)]
-pub struct FeedReport {
-    options: FeedOptions,
-    /// Memory of the leader per idle feed.
-    idle_bytes: u64,
-    /// p99 of gets in milliseconds, without and with idle feeds.
-    gets_p99_ms: [f64; 2],
-    /// Writes per second, without and with active feeds.
-    writes: [f64; 2],
-    /// Maximum delay between sending a probe and receiving it on a feed.
-    max_lag: Duration,
-    /// Minimum number of probes that a feed received.
-    probes: u64,
-}
-
-impl fmt::Display for FeedReport {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let FeedOptions { idle, following, .. } = &self.options;
-        let [baseline, with_feeds] = self.gets_p99_ms;
-        writeln!(
-            formatter,
-            "an idle feed uses {:.1} KB of the leader's memory",
-            self.idle_bytes as f64 / 1e3
-        )?;
-        writeln!(
-            formatter,
-            "p99 of gets: {baseline:.2} ms without feeds, {with_feeds:.2} ms with {idle} idle feeds ({:+.0}%)",
-            (with_feeds / baseline - 1.0) * 100.0
-        )?;
-        let [baseline, with_feeds] = self.writes;
-        writeln!(
-            formatter,
-            "writes: {baseline:.0}/s without feeds, {with_feeds:.0}/s with {following} active feeds ({:.0}%)",
-            with_feeds / baseline * 100.0
-        )?;
-        let (max_lag, probes) = (self.max_lag.as_millis(), self.probes);
-        write!(
-            formatter,
-            "the slowest feed lagged by {max_lag} ms; every feed received at least {probes} probes"
-        )
-    }
-}
-
-/// Runs all measurements on one cluster.
-pub fn run(launcher: &Launcher, options: &FeedOptions) -> Result<FeedReport> {
+/// Runs the parts on one cluster, and returns the report.
+pub fn run(launcher: &Launcher, options: &FeedOptions) -> Result<String> {
     let tenants = options.idle.div_ceil(FEEDS_PER_TENANT);
     let FeedCluster { mut cluster, tokens } = launcher.start_with_followers(options.members, tenants)?;
     workload::fill(&mut cluster, options.keys)?;
-    cluster.wait_idle()?;
+    let reports = options.parts.iter().map(|part| {
+        cluster.wait_idle()?;
+        cluster.refresh_leader()?;
+        match part {
+            Part::Idle => measure_idle(&mut cluster, &tokens, options),
+            Part::Following => measure_following(&cluster, options),
+        }
+    });
+    Ok(reports.collect::<Result<Vec<_>>>()?.join("\n"))
+}
+
+fn measure_idle(cluster: &mut Cluster, tokens: &[(String, String)], options: &FeedOptions) -> Result<String> {
     let gets = Workload {
         operation: Operation::Gets,
         connections: options.connections,
@@ -117,44 +102,51 @@ pub fn run(launcher: &Launcher, options: &FeedOptions) -> Result<FeedReport> {
         warm_up: Duration::from_secs(1),
         duration: Duration::from_secs(options.seconds),
     };
-    let baseline = workload::measure(&mut cluster, &gets)?;
-    let before = leader_rss(&cluster)?;
+    let baseline = workload::measure(cluster, &gets)?.p99_ms;
+    let before = leader_rss(cluster)?;
     let idle = (0..options.idle).map(|number| {
         let (name, token) = tokens.get(number / FEEDS_PER_TENANT).context("a tenant for each idle feed")?;
-        open_feed(cluster.address, name, token).with_context(|| format!("idle feed {number}; `ulimit -n` must exceed the number of feeds"))
+        reader::open(cluster.address, name, token)
+            .with_context(|| format!("idle feed {number}; `ulimit -n` must exceed the number of feeds"))
     });
     let idle = idle.collect::<Result<Vec<_>>>()?;
-    let idle_bytes = leader_rss(&cluster)?.saturating_sub(before) / (options.idle as u64).max(1);
-    let with_feeds = workload::measure(&mut cluster, &gets)?;
-    drop(idle);
+    let idle_bytes = leader_rss(cluster)?.saturating_sub(before) / (options.idle as u64).max(1);
+    let with_feeds = workload::measure(cluster, &gets)?.p99_ms;
+    Ok(format!(
+        "an idle feed uses {:.1} KB of the leader's memory\n\
+         p99 of gets: {baseline:.2} ms without feeds, {with_feeds:.2} ms with {} idle feeds ({:+.0}%)",
+        idle_bytes as f64 / 1e3,
+        idle.len(),
+        (with_feeds / baseline - 1.0) * 100.0
+    ))
+}
 
-    let (base_rate, _) = write_load(&cluster, options, Instant::now())?;
+fn measure_following(cluster: &Cluster, options: &FeedOptions) -> Result<String> {
     let origin = Instant::now();
-    let stop = Arc::new(AtomicBool::new(false));
-    let feeds = (0..options.following).map(|_| {
-        let feed = open_feed(cluster.address, "acme", &cluster.token)?;
-        let stop = Arc::clone(&stop);
-        Ok(thread::spawn(move || follow(feed, origin, &stop)))
+    let (base_rate, _) = write_load(cluster, options, origin)?;
+    let mut reader = FeedReader::open(cluster.address, "acme", &cluster.token, options.following)?;
+    let cpu = || -> Result<(f64, f64)> { Ok((cluster.usage()?.iter().map(|usage| usage.cpu).sum(), process::own_usage()?.cpu)) };
+    let (started, before) = (Instant::now(), cpu()?);
+    let probes_sent = OnceLock::new();
+    let (written, max_lag) = thread::scope(|scope| {
+        let follower = scope.spawn(|| follow(&mut reader, options.following, origin, &probes_sent));
+        let written = write_load(cluster, options, origin);
+        probes_sent.get_or_init(|| written.as_ref().map_or(0, |(_, probes)| *probes));
+        (written, follower.join().map_err(|_| anyhow!("the feed reader panicked")))
     });
-    let feeds = feeds.collect::<Result<Vec<_>>>()?;
-    let (feed_rate, sent) = write_load(&cluster, options, origin)?;
-    stop.store(true, Ordering::Relaxed);
-    // A final probe wakes the readers, so that they see the stop flag.
-    send_probe(&mut connect(cluster.address)?, &cluster.token, origin)?;
-    let (mut max_lag, mut probes) = (Duration::ZERO, sent);
-    for feed in feeds {
-        let result = join(feed)??;
-        max_lag = max_lag.max(result.0);
-        probes = probes.min(result.1);
-    }
-    Ok(FeedReport {
-        options: options.clone(),
-        idle_bytes,
-        gets_p99_ms: [baseline.p99_ms, with_feeds.p99_ms],
-        writes: [base_rate, feed_rate],
-        max_lag,
-        probes,
-    })
+    let ((rate, probes), max_lag) = (written?, max_lag??);
+    let (seconds, after) = (started.elapsed().as_secs_f64(), cpu()?);
+    Ok(format!(
+        "writes: {base_rate:.0}/s without feeds, {rate:.0}/s with {} active feeds ({:.0}%)\n\
+         the slowest feed lagged by {} ms; every feed received all {probes} probes\n\
+         {:.0} events/s; CPUs in use: {:.2} by the members, {:.2} by the writers and the feed reader",
+        options.following,
+        rate / base_rate * 100.0,
+        max_lag.as_millis(),
+        reader.events() as f64 / seconds,
+        (after.0 - before.0) / seconds,
+        (after.1 - before.1) / seconds
+    ))
 }
 
 fn leader_rss(cluster: &Cluster) -> Result<u64> {
@@ -168,52 +160,37 @@ fn connect(address: SocketAddr) -> Result<TcpStream> {
     Ok(stream)
 }
 
-/// Opens a change feed and waits for its first bookmark.
-fn open_feed(address: SocketAddr, tenant: &str, token: &str) -> Result<TcpStream> {
-    let mut stream = connect(address)?;
-    let request = format!(
-        "GET /api/v1/tenants/{tenant}/changes HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\nAccept: application/x-ndjson\r\n\r\n"
-    );
-    stream.write_all(request.as_bytes())?;
-    let mut received = Vec::new();
-    let mut chunk = [0; 4 << 10];
-    while !received.windows(8).any(|bytes| bytes == b"bookmark") {
-        let read = stream.read(&mut chunk)?;
-        ensure!(read > 0, "the feed ended: {}", String::from_utf8_lossy(&received));
-        received.extend_from_slice(chunk.get(..read).unwrap_or_default());
-        let rejected = received.starts_with(b"HTTP/1.1 ") && !received.starts_with(b"HTTP/1.1 200");
-        ensure!(!rejected, "the feed was rejected: {}", String::from_utf8_lossy(&received));
-    }
-    Ok(stream)
-}
-
-/// Reads the feed until `stop` is set. Returns the maximum lag of a probe and the number of probes received.
-fn follow(mut feed: TcpStream, origin: Instant, stop: &AtomicBool) -> Result<(Duration, u64)> {
-    let (mut max_lag, mut probes) = (Duration::ZERO, 0);
-    let mut text = Vec::new();
-    let mut chunk = vec![0; 256 << 10];
+/// Reads until `probes_sent` is set and every feed has received that many probes. Returns the maximum lag of a probe.
+fn follow(reader: &mut FeedReader, feeds: usize, origin: Instant, probes_sent: &OnceLock<u64>) -> Result<Duration> {
+    let finder = Finder::new(PROBE_VALUE);
+    let (mut max_lag, mut received) = (Duration::ZERO, vec![0_u64; feeds]);
+    let mut writes_ended = None;
     loop {
-        let read = feed.read(&mut chunk).context("reading an active feed")?;
-        ensure!(read > 0, "an active feed ended");
-        text.extend_from_slice(chunk.get(..read).unwrap_or_default());
-        let complete = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
-        let lines = String::from_utf8_lossy(text.get(..complete).unwrap_or_default()).into_owned();
-        text.drain(..complete);
-        for sent in lines.split(PROBE_KEY).skip(1).filter_map(sent_at) {
-            max_lag = max_lag.max(origin.elapsed().saturating_sub(sent));
-            probes += 1;
-            if stop.load(Ordering::Relaxed) {
-                return Ok((max_lag, probes));
+        reader.poll(|feed, lines| {
+            for sent in send_times(&finder, lines) {
+                max_lag = max_lag.max(origin.elapsed().saturating_sub(sent));
+                if let Some(count) = received.get_mut(feed) {
+                    *count += 1;
+                }
             }
-        }
+        })?;
+        let Some(sent) = probes_sent.get() else { continue };
+        let Some(count) = received.iter().find(|count| *count < sent) else {
+            return Ok(max_lag);
+        };
+        ensure!(
+            writes_ended.get_or_insert_with(Instant::now).elapsed() < CATCH_UP_TIMEOUT,
+            "a feed has received only {count} of {sent} probes {CATCH_UP_TIMEOUT:?} after the last write"
+        );
     }
 }
 
-/// Parses a probe's send time from the text after its key. A change contains the key twice; only the second is followed by a value.
-fn sent_at(rest: &str) -> Option<Duration> {
-    let (_, value) = rest.split_once(VALUE_FIELD)?;
-    let digits = value.split('"').next()?;
-    digits.parse().ok().map(Duration::from_micros)
+/// Returns the send times of the probes in `lines`.
+fn send_times<'a>(finder: &'a Finder<'_>, lines: &'a [u8]) -> impl Iterator<Item = Duration> + 'a {
+    finder.find_iter(lines).filter_map(move |position| {
+        let digits = lines.get(position + PROBE_VALUE.len()..)?.split(|byte| *byte == b'"').next()?;
+        str::from_utf8(digits).ok()?.parse().ok().map(Duration::from_micros)
+    })
 }
 
 /// Writes at the target rate. Returns the achieved writes per second and the number of probes sent.
@@ -232,7 +209,7 @@ fn write_load(cluster: &Cluster, options: &FeedOptions, origin: Instant) -> Resu
         writers.push(thread::spawn(move || {
             let mut rng = fastrand::Rng::new();
             let mut next = Instant::now() + interval.mul_f64(rng.f64());
-            while next < deadline {
+            while next.max(Instant::now()) < deadline {
                 thread::sleep(next.saturating_duration_since(Instant::now()));
                 next += interval;
                 round_trip(&mut stream, template.fill(rng.usize(..keys), &mut rng))?;
@@ -255,9 +232,9 @@ fn write_load(cluster: &Cluster, options: &FeedOptions, origin: Instant) -> Resu
     Ok((written.load(Ordering::Relaxed) as f64 / duration.as_secs_f64(), probes_sent))
 }
 
-/// Writes a record whose value is its send time, in microseconds since `origin`.
+/// Writes a record whose value is `@` and its send time, in microseconds since `origin`.
 fn send_probe(stream: &mut TcpStream, token: &str, origin: Instant) -> Result<()> {
-    let value = origin.elapsed().as_micros().to_string();
+    let value = format!("@{}", origin.elapsed().as_micros());
     let request = format!(
         "PUT /api/v1/tenants/acme/keys/probe HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {token}\r\nContent-Type: text/plain\r\n\
          Content-Length: {}\r\n\r\n{value}",
@@ -296,9 +273,10 @@ mod tests {
 
     #[test]
     fn probe_carries_its_send_time() {
-        let line =
-            r#"{"type":"put","key":"probe","revision":7,"time":"x","item":{"key":"probe","kind":"string","value":"1500","revision":7}}"#;
-        let times: Vec<_> = line.split(PROBE_KEY).skip(1).filter_map(sent_at).collect();
+        let lines = br#"{"type":"put","key":"k1","revision":6,"item":{"key":"k1","kind":"bytes","value_base64":"MTIz"}}
+{"type":"put","key":"probe","revision":7,"item":{"key":"probe","kind":"string","value":"@1500","revision":7}}
+"#;
+        let times: Vec<_> = send_times(&Finder::new(PROBE_VALUE), lines).collect();
         assert_eq!(times, [Duration::from_micros(1_500)]);
     }
 }

@@ -246,6 +246,11 @@ bench-migration: ## measure the time and peak memory of migrating data of releas
 	[ -n "$${KVNODE_BIN:-}" ] || cargo build --locked --release -p kvfleet-node --bin kvnode
 	@old=$${KVFLEET_KVNODE_0_1_0:-$$(dev/before "$$(awk '$$1 == "0.1.0" {print $$2}' compat/releases)" release)} && \
 	  dev/cargo run kvbench migration --records $(or $(RECORDS),1000000) --directory $(BUILT) "$$old" "$${KVNODE_BIN:-$(BUILT)/release/kvnode}"
+.PHONY: bench-neighbours
+bench-neighbours: ## measure a light tenant's latency beside each kind of busy neighbour (needs root; ARGS='--only counts --seconds 5')
+	cargo build --locked --release -p kvfleet-node --bin kvnode
+	cargo build --locked --release -p kvfleet-bench --bin kvbench
+	$(BUILT)/release/kvbench isolation $(ARGS)
 bench-rollouts: ## measure the time to Ready, and RUNS=20 rolling restarts under load
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run rollouts --runs $(or $(RUNS),20)

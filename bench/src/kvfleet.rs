@@ -11,12 +11,8 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 /// The maximum value size and list length.
 const LIMITS: &str = "limits: {maxValueSize: 8Mi, maxListLength: 100000}";
 
-/// Rate limit of [`GREEDY`] in requests per second.
-pub const GREEDY_RATE: u32 = 1_000;
 /// A second tenant, which runs alongside `acme`.
 pub const OTHER: &str = "other";
-/// A tenant with a rate limit low enough for the load to exceed it.
-pub const GREEDY: &str = "greedy";
 
 /// Quota of the tenant under load. Its rate limit is far above the load, but is still checked on every request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,12 +24,12 @@ pub enum TenantKind {
 }
 
 impl TenantKind {
-    fn to_yaml(self, name: &str, rate: u32) -> String {
+    fn to_yaml(self, name: &str) -> String {
         let quota = match self {
             TenantKind::Store => "quota: {storage: 100Gi, keys: 100000000}",
             TenantKind::FullCache => "quota: {storage: 100Gi, keys: 1000}\n  eviction: LeastRecentlyUsed",
         };
-        format!("- name: {name}\n  {quota}\n  {LIMITS}\n  rateLimit: {{requestsPerSecond: {rate}}}\n")
+        format!("- name: {name}\n  {quota}\n  {LIMITS}\n  rateLimit: {{requestsPerSecond: 1000000}}\n")
     }
 
     /// Returns fragments that the usage response contains once all limits are applied.
@@ -92,8 +88,19 @@ pub fn start_with_followers(binary: &Path, parent: &Path, members: usize, tenant
 
 /// Like [`start`], with the additional tenants in the YAML items `more`. Also returns the members' shared files.
 pub fn start_with_tenants(binary: &Path, parent: &Path, members: usize, tenant: TenantKind, more: &str) -> Result<(Cluster, GroupConfig)> {
-    let others = TenantKind::Store.to_yaml(OTHER, 1_000_000) + &TenantKind::Store.to_yaml(GREEDY, GREEDY_RATE);
-    let tenants = tenant.to_yaml("acme", 1_000_000) + &others + more;
+    start_with_command(binary, parent, members, tenant, more, |_| Ok(Command::new(binary)))
+}
+
+/// Like [`start_with_tenants`]. `command` returns the command that runs `binary` for the member with the given name.
+pub fn start_with_command(
+    binary: &Path,
+    parent: &Path,
+    members: usize,
+    tenant: TenantKind,
+    more: &str,
+    mut command: impl FnMut(&str) -> Result<Command>,
+) -> Result<(Cluster, GroupConfig)> {
+    let tenants = tenant.to_yaml("acme") + &TenantKind::Store.to_yaml(OTHER) + more;
     ensure!(
         binary.exists(),
         "{} does not exist: run cargo build --release --locked -p kvfleet-node --bin kvnode",
@@ -114,15 +121,15 @@ pub fn start_with_tenants(binary: &Path, parent: &Path, members: usize, tenant: 
 
     let mut processes = Vec::new();
     for (number, name) in names.iter().enumerate() {
-        let mut command = Command::new(binary);
+        let mut command = command(name)?;
         command.args(group.arguments(name, &root.join(name), &peers));
         command.args(ports::listen_arguments(port(number, 0)));
         processes.push(Process::start(&mut command, &root.join(format!("{name}.log")))?);
     }
 
     let token = poll_until("kvfleet writes a token", &mut processes, || {
-        // Tokens are written in the order of the tenants, and `GREEDY` is the last of the three.
-        group.token(GREEDY).and_then(|_| group.token("acme")).ok()
+        // Tokens are written in the order of the tenants.
+        group.token(OTHER).and_then(|_| group.token("acme")).ok()
     })?;
     // A new cluster briefly has the default limits: the tenant's own are applied after the last feature level.
     poll_until("the tenant has its limits", &mut processes, || {

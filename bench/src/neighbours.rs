@@ -1,11 +1,11 @@
-//! `kvbench neighbours`: measures interference between tenants, and also a hot key, export and import.
+//! `kvbench neighbours`: measures a hot key, mass expiry, export and import. [`isolation`] measures one tenant beside many kinds of load.
 //!
 //! The measured tenant `acme` sends a light load, because under full load the 99th percentile would only reflect its own queueing. etcd is
 //! not measured, because it has no tenants.
 
 mod expiry;
-mod greedy;
 mod hot;
+pub mod isolation;
 mod transfer;
 
 use std::time::Duration;
@@ -23,7 +23,7 @@ use super::{
 #[derive(Clone, Debug, clap::Args)]
 pub struct NeighbourOptions {
     /// Parts to run.
-    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Hot, Part::Greedy, Part::Expiry, Part::Transfer])]
+    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Hot, Part::Expiry, Part::Transfer])]
     pub parts: Vec<Part>,
     /// Duration of each measurement in seconds.
     #[arg(long, default_value_t = 5)]
@@ -43,8 +43,6 @@ pub struct NeighbourOptions {
 pub enum Part {
     /// Gets of one key under a rate limit that is never reached, compared with the bare handler.
     Hot,
-    /// Gets and puts of one tenant while another exceeds its rate limit.
-    Greedy,
     /// Puts of one tenant while many records of another expire at the same time.
     Expiry,
     /// Speed and memory use of an export and an import.
@@ -62,7 +60,6 @@ pub fn run(launcher: &Launcher, options: &NeighbourOptions) -> Result<()> {
     for part in &options.parts {
         match part {
             Part::Hot => hot::run(launcher, options)?,
-            Part::Greedy => greedy::run(&mut launcher.start(System::Kvfleet, 3)?, options)?,
             Part::Expiry => expiry::run(&mut launcher.start(System::Kvfleet, 3)?, options)?,
             Part::Transfer => transfer::run(&mut launcher.start(System::Kvfleet, 3)?, options)?,
         }

@@ -59,8 +59,10 @@ enum Command {
     ListsOf100000(SingleArgs),
     /// Deletes of existing records, once per record (kvfleet).
     Deletes(SingleArgs),
-    /// Interference between tenants, a hot key, and export and import of a million records.
+    /// A hot key, mass expiry, and export and import of a million records.
     Neighbours(Neighbours),
+    /// Latency of a light tenant beside each kind of busy neighbour, as run by `make bench-neighbours`.
+    Isolation(neighbours::isolation::IsolationOptions),
     /// Cost of TLS, tokens and logins, and the delay of a revocation (kvfleet).
     Access(Access),
     /// Time, memory and side effects of a backup and a restore, and the writes lost with a cluster (kvfleet).
@@ -194,6 +196,7 @@ fn main() -> Result<()> {
         Command::ListsOf100000(args) => run(&args, Operation::ListsOf100000),
         Command::Deletes(args) => run(&args, Operation::Deletes),
         Command::Neighbours(Neighbours { programs, plan }) => neighbours::run(&programs, &plan),
+        Command::Isolation(options) => neighbours::isolation::run(&options),
         Command::Access(Access { programs, plan }) => access::run(&programs, &plan),
         Command::Backup(Backup { programs, plan }) => backup::run(&programs, &plan),
         Command::Beside(beside) => compare(beside),

@@ -1,0 +1,198 @@
+//! `kvbench isolation` (`make bench-neighbours`): measures the latency of a light tenant beside each kind of busy neighbour, and the
+//! effect of tenant weights.
+//!
+//! All scenarios run on one cluster. Between them the light tenant is measured alone, and those phases together are the baseline.
+
+mod busy;
+mod client;
+mod light;
+mod loads;
+mod scheduling;
+mod table;
+mod testbed;
+
+use std::{path::PathBuf, thread, time::Duration};
+
+use anyhow::{Context, Result, ensure};
+use busy::BusyTenant;
+use clap::builder::PossibleValuesParser;
+use light::LightTenant;
+use loads::{LOADS, Load, WEIGHTED_LOADS};
+use table::{Incidents, NeighbourRow, Report, WeightRow};
+use testbed::{LIGHT, Testbed, WEIGHTED};
+
+/// Name of the scenario with two weighted tenants.
+const WEIGHTS: &str = "weights";
+/// Time for a neighbour to use up its burst allowance and fill the queues.
+const WARM_UP: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct IsolationOptions {
+    /// Scenarios to run. Default: all.
+    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(LOADS.iter().map(|load| load.name).chain([WEIGHTS])))]
+    pub only: Vec<String>,
+    /// Scenarios to leave out.
+    #[arg(long, value_delimiter = ',', hide_possible_values = true)]
+    #[arg(value_parser = PossibleValuesParser::new(LOADS.iter().map(|load| load.name).chain([WEIGHTS])))]
+    pub skip: Vec<String>,
+    /// Duration of each measurement in seconds.
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    pub seconds: u64,
+    /// Seed of the light tenant's schedule.
+    #[arg(long, default_value_t = 1)]
+    pub seed: u64,
+    /// Print the members' PIDs, the leader's first, when the measurement of a scenario starts.
+    #[arg(long)]
+    pub pids: bool,
+    /// Path of `kvnode`. Default: next to this binary.
+    #[arg(long, env = "KVNODE")]
+    pub kvnode: Option<PathBuf>,
+    /// Directory on the disk under test. Default: the directory of this binary.
+    #[arg(long)]
+    pub directory: Option<PathBuf>,
+}
+
+impl IsolationOptions {
+    fn selects(&self, scenario: &str) -> bool {
+        let is_in = |names: &[String]| names.iter().any(|name| name == scenario);
+        (self.only.is_empty() || is_in(&self.only)) && !is_in(&self.skip)
+    }
+}
+
+/// Runs the scenarios. Prints progress to stderr, and the tables to stdout even if a scenario fails.
+///
+/// # Errors
+/// Fails after an error response, an election or the exit of a member, and if a neighbour does not get the responses that its load
+/// expects. A high latency is not an error.
+pub fn run(options: &IsolationOptions) -> Result<()> {
+    let loads: Vec<&Load> = LOADS.iter().filter(|load| options.selects(load.name)).collect();
+    let weighted: &[_] = if options.selects(WEIGHTS) { &WEIGHTED } else { &[] };
+    ensure!(!loads.is_empty() || !weighted.is_empty(), "--only and --skip leave no scenario");
+    let exe = std::env::current_exe()?;
+    let exe_dir = exe.parent().context("the executable has no parent directory")?;
+    let binary = options.kvnode.clone().unwrap_or_else(|| exe_dir.join("kvnode"));
+    let mut run = Run {
+        testbed: Testbed::start(&binary, options.directory.as_deref().unwrap_or(exe_dir), weighted)?,
+        options,
+        rng: fastrand::Rng::with_seed(options.seed),
+        report: Report::default(),
+    };
+    let mut result = run.measure_neighbours(&loads);
+    if result.is_ok() && !weighted.is_empty() {
+        result = run.measure_weights();
+    }
+    print!("{}", run.report);
+    result?;
+    let failures = run.report.failures();
+    ensure!(failures.is_empty(), "the run failed:\n{}", failures.join("\n"));
+    Ok(())
+}
+
+struct Run<'a> {
+    testbed: Testbed,
+    options: &'a IsolationOptions,
+    rng: fastrand::Rng,
+    report: Report,
+}
+
+impl Run<'_> {
+    fn duration(&self) -> Duration {
+        Duration::from_secs(self.options.seconds)
+    }
+
+    fn measure_neighbours(&mut self, loads: &[&Load]) -> Result<()> {
+        if loads.is_empty() {
+            return Ok(());
+        }
+        // Together, the phases alone last at least twice as long as one scenario.
+        let alone = (self.duration() * 2 / (loads.len() as u32 + 1)).max(self.duration() / 4);
+        self.measure_alone(alone)?;
+        for load in loads {
+            self.measure_beside(load).with_context(|| load.name)?;
+            self.measure_alone(alone)?;
+        }
+        Ok(())
+    }
+
+    fn measure_alone(&mut self, duration: Duration) -> Result<()> {
+        // The background work that a neighbour leaves behind would raise the baseline, and lower every ratio.
+        if self.testbed.settle() || self.report.alone.requests() == 0 {
+            let stats = self.light_tenant(duration)?.run()?;
+            eprintln!("alone: {stats}");
+            self.report.alone_incidents.add_errors("light tenant", &stats.errors);
+            self.report.alone.merge(&stats);
+        } else {
+            eprintln!("alone: skipped, because the members are still busy");
+        }
+        observe(&mut self.testbed, &mut self.report.alone_incidents)
+    }
+
+    fn measure_beside(&mut self, load: &Load) -> Result<()> {
+        let light = self.light_tenant(self.duration())?;
+        let neighbour = BusyTenant::start(self.testbed.client(load.tenant)?, load)?;
+        self.warm_up();
+        let meter = self.testbed.usage_meter();
+        neighbour.begin_measurement();
+        let light = light.run()?;
+        neighbour.end_measurement();
+        eprintln!("{}: {light}; {}", load.name, self.testbed.describe_usage(&meter));
+        let neighbour = neighbour.join()?;
+        let mut incidents = Incidents::default();
+        incidents.add_errors("light tenant", &light.errors);
+        incidents.add_errors("neighbour", &neighbour.errors);
+        let observed = observe(&mut self.testbed, &mut incidents);
+        self.report.neighbours.push(NeighbourRow {
+            title: load.title,
+            light,
+            neighbour,
+            incidents,
+        });
+        observed
+    }
+
+    fn measure_weights(&mut self) -> Result<()> {
+        for load in WEIGHTED_LOADS {
+            self.testbed.settle();
+            let [low, high] = WEIGHTED.map(|(name, _)| BusyTenant::start(self.testbed.client(name)?, load));
+            let tenants = [low?, high?];
+            self.warm_up();
+            let meter = self.testbed.usage_meter();
+            tenants.iter().for_each(BusyTenant::begin_measurement);
+            thread::sleep(self.duration());
+            tenants.iter().for_each(BusyTenant::end_measurement);
+            eprintln!("{WEIGHTS}, {}: {}", load.name, self.testbed.describe_usage(&meter));
+            let [low, high] = tenants.map(BusyTenant::join);
+            let (low, high) = (low?, high?);
+            let mut incidents = Incidents::default();
+            incidents.add_errors("lower weight", &low.errors);
+            incidents.add_errors("higher weight", &high.errors);
+            let observed = observe(&mut self.testbed, &mut incidents);
+            self.report.weights.push(WeightRow {
+                title: load.title,
+                rates: [low.successful, high.successful],
+                incidents,
+            });
+            observed?;
+        }
+        Ok(())
+    }
+
+    fn light_tenant(&mut self, duration: Duration) -> Result<LightTenant> {
+        LightTenant::connect(&self.testbed.client(LIGHT)?, duration, &mut self.rng)
+    }
+
+    fn warm_up(&self) {
+        thread::sleep(WARM_UP);
+        if self.options.pids {
+            eprintln!("pids: {}", self.testbed.pids());
+        }
+    }
+}
+
+/// Adds the elections and exits since the last call to `incidents`. Fails after an exit, because later results would be meaningless.
+fn observe(testbed: &mut Testbed, incidents: &mut Incidents) -> Result<()> {
+    let disruptions = testbed.observe()?;
+    incidents.add_disruptions(disruptions);
+    ensure!(disruptions.exits == 0, "a member exited");
+    Ok(())
+}

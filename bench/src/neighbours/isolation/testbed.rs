@@ -1,0 +1,193 @@
+//! The cluster under test: three members that share one CPU and have a memory limit each, with their tenants and records.
+
+use std::{
+    path::Path,
+    thread,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result};
+use kvfleet_local_cluster::{fleet::Container, group::GroupConfig, process};
+
+use super::{
+    client::{Connection, TenantClient},
+    light,
+    loads::{self, BUSY, LIMITED, RATE_LIMIT},
+    scheduling,
+};
+use crate::{
+    cluster::{Cluster, poll_until, send_request},
+    kvfleet::{self, TenantKind},
+};
+
+/// The light tenant.
+pub(super) const LIGHT: &str = "acme";
+/// Names and weights of the weighted tenants.
+pub(super) const WEIGHTED: [(&str, u32); 2] = [("weight-1", 1), ("weight-3", 3)];
+
+const MEMORY_LIMIT: u64 = 512 << 20;
+/// Offset of a member's metrics port from its data port.
+const METRICS_OFFSET: u16 = 2;
+/// The members are idle if they use less than [`IDLE_CPU_SHARE`] of their CPU for this long.
+const IDLE_WINDOW: Duration = Duration::from_millis(400);
+const IDLE_CPU_SHARE: f64 = 0.1;
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The elections and member exits since the previous observation.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Disruptions {
+    pub elections: u64,
+    pub exits: usize,
+}
+
+/// CPU times in seconds at one instant.
+pub(super) struct UsageMeter {
+    at: Instant,
+    members: f64,
+    clients: f64,
+}
+
+pub(super) struct Testbed {
+    cluster: Cluster,
+    group: GroupConfig,
+    /// The highest Raft term at the last observation.
+    term: u64,
+    /// Declared after `cluster`, because only an empty cgroup can be removed.
+    _containers: Vec<Container>,
+}
+
+impl Testbed {
+    /// Starts the members and writes the records. Without `weighted` tenants, `binary` need not support weights.
+    pub(super) fn start(binary: &Path, directory: &Path, weighted: &[(&'static str, u32)]) -> Result<Self> {
+        let rate_limit = format!("  rateLimit: {{requestsPerSecond: {RATE_LIMIT}, burst: {RATE_LIMIT}}}\n");
+        let mut tenants = vec![(BUSY, String::new(), loads::RECORDS), (LIMITED, rate_limit, light::RECORDS)];
+        tenants.extend(
+            weighted
+                .iter()
+                .map(|(name, weight)| (*name, format!("  weight: {weight}\n"), loads::RECORDS)),
+        );
+        let yaml = tenants
+            .iter()
+            .map(|(name, fields, _)| format!("- name: {name}\n  limits: {{maxFeeds: 1000}}\n{fields}"));
+
+        let cpu = scheduling::pin_clients()?;
+        let mut containers = Vec::new();
+        let started = kvfleet::start_with_command(binary, directory, 3, TenantKind::Store, &yaml.collect::<String>(), |member| {
+            let container = Container::new(member, MEMORY_LIMIT, cpu)?;
+            let command = container.command(binary);
+            containers.push(container);
+            Ok(command)
+        });
+        let (cluster, group) = started.with_context(|| match weighted {
+            [] => "cannot start the members",
+            _ => "cannot start the members; for a kvnode that does not support weights, pass --skip weights",
+        })?;
+        let mut testbed = Testbed {
+            cluster,
+            group,
+            term: 0,
+            _containers: containers,
+        };
+        for (name, _, records) in tenants {
+            testbed.wait_for_tenant(name)?;
+            let client = testbed.client(name)?;
+            write(&client, loads::small_records(&client, records))?;
+        }
+        let (light, busy) = (testbed.client(LIGHT)?, testbed.client(BUSY)?);
+        write(&light, loads::small_records(&light, light::RECORDS))?;
+        write(&busy, loads::large_records(&busy))?;
+        testbed.observe()?;
+        Ok(testbed)
+    }
+
+    /// Waits until the tenant has its token and its own limits, which a new cluster applies only after the last feature level.
+    fn wait_for_tenant(&mut self, name: &'static str) -> Result<()> {
+        let (address, group) = (self.cluster.address, &self.group);
+        poll_until(&format!("the tenant {name} has its limits"), &mut self.cluster.members, || {
+            let token = group.token(name).ok()?;
+            let usage = send_request(address.port(), &TenantClient { address, name, token }.get("usage")).ok()?;
+            String::from_utf8_lossy(&usage).contains("\"maxFeeds\":1000").then_some(())
+        })
+    }
+
+    /// Returns a client that sends to the leader.
+    pub(super) fn client(&self, name: &'static str) -> Result<TenantClient> {
+        Ok(TenantClient {
+            address: self.cluster.address,
+            name,
+            token: self.group.token(name)?,
+        })
+    }
+
+    /// Returns the members' PIDs, separated by commas. The leader's is first.
+    pub(super) fn pids(&self) -> String {
+        let mut pids: Vec<_> = self.cluster.members.iter().map(|member| member.id().to_string()).collect();
+        pids.rotate_left(self.cluster.leader);
+        pids.join(",")
+    }
+
+    /// Waits up to [`SETTLE_TIMEOUT`] for the members to finish their background work. Returns whether they did.
+    pub(super) fn settle(&self) -> bool {
+        let started = Instant::now();
+        while started.elapsed() < SETTLE_TIMEOUT {
+            let before = self.usage_meter();
+            thread::sleep(IDLE_WINDOW);
+            if self.usage_meter().members - before.members < IDLE_CPU_SHARE * IDLE_WINDOW.as_secs_f64() {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Omits members that have exited, which [`Testbed::observe`] reports.
+    pub(super) fn usage_meter(&self) -> UsageMeter {
+        let members = self.cluster.members.iter().filter_map(|member| member.usage().ok());
+        UsageMeter {
+            at: Instant::now(),
+            members: members.map(|usage| usage.cpu).sum(),
+            clients: process::own_usage().unwrap_or_default().cpu,
+        }
+    }
+
+    /// Describes the use of both CPUs since `before`, and the current memory of the largest member.
+    pub(super) fn describe_usage(&self, before: &UsageMeter) -> String {
+        let now = self.usage_meter();
+        let percent = |cpu: f64| 100.0 * cpu / (now.at - before.at).as_secs_f64();
+        let members = self.cluster.members.iter().filter_map(|member| member.usage().ok());
+        format!(
+            "CPU of the members {:.0}%, of the clients {:.0}%; largest member {} MiB",
+            percent(now.members - before.members),
+            percent(now.clients - before.clients),
+            members.map(|usage| usage.resident >> 20).max().unwrap_or_default()
+        )
+    }
+
+    /// Counts exits and term changes, and finds the current leader. Prints the end of the log of a member that has exited.
+    pub(super) fn observe(&mut self) -> Result<Disruptions> {
+        let mut disruptions = Disruptions::default();
+        let previous = self.term;
+        let ports = kvfleet::data_ports(&self.cluster);
+        for (member, port) in self.cluster.members.iter_mut().zip(ports) {
+            if let Some(status) = member.try_wait()? {
+                eprintln!("a member exited with {status}; its log ends with\n{}", member.log_tail());
+                disruptions.exits += 1;
+                continue;
+            }
+            let metrics = send_request(port + METRICS_OFFSET, b"GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")?;
+            let metrics = String::from_utf8_lossy(&metrics);
+            let term = metrics.lines().find_map(|line| line.strip_prefix("kvfleet_raft_term "));
+            self.term = self.term.max(term.context("a member has no metric kvfleet_raft_term")?.parse()?);
+        }
+        disruptions.elections = self.term - previous;
+        if disruptions.exits == 0 {
+            self.cluster.refresh_leader()?;
+        }
+        Ok(disruptions)
+    }
+}
+
+fn write(client: &TenantClient, mut requests: impl Iterator<Item = Vec<u8>>) -> Result<()> {
+    let mut connection = Connection::new(client.address);
+    let written = requests.try_for_each(|request| connection.send(&request).map(drop));
+    written.with_context(|| format!("cannot write the records of {}", client.name))
+}

@@ -25,6 +25,7 @@ pub struct Replication {
     /// The time without a heartbeat before a member starts an election, from 100ms to 60s. Default 900ms.
     ///
     /// It must be at least six heartbeats. A shorter time means faster failover, and more needless elections on a slow network.
+    /// If the leader's connections close, the election starts after a third of this time.
     #[schemars(extend("x-kubernetes-validations" = rules::duration("replication.electionTimeout", "100ms", "60s")))]
     pub election_timeout: Duration,
 

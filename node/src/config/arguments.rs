@@ -129,7 +129,7 @@ settings! {
     heartbeat_interval: "heartbeat-interval", "KVNODE_HEARTBEAT_INTERVAL", "heartbeatInterval", "DURATION", Some("75ms"), Some("75ms"),
         "Interval between the leader's heartbeats, at least 10ms";
     election_timeout: "election-timeout", "KVNODE_ELECTION_TIMEOUT", "electionTimeout", "DURATION", Some("900ms"), Some("900ms"),
-        "Minimum time without a heartbeat before an election starts. At least 6 heartbeat intervals, at most 60s";
+        "Minimum time without a heartbeat before an election starts, or a third of it if the leader's connections close. At least 6 heartbeat intervals, at most 60s";
     max_batch: "max-batch", "KVNODE_MAX_BATCH", "maxBatch", "COUNT", Some("4096"), Some("4096"),
         "Maximum log entries per disk write or replication message, from 1 to 65536. A message never has more than 1024";
     compress_above: "compress-above", "KVNODE_COMPRESS_ABOVE", "compressAbove", "BYTES", Some("4Ki"), Some("4Ki"),

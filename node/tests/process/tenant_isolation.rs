@@ -36,7 +36,7 @@ impl Shard {
         let group = new_group(directory.path(), tenants);
         let base_port = ports::find_free(5).unwrap();
         let mut extra_args = group.founder_arguments("a", &format!("a=127.0.0.1:{}", base_port + 4));
-        extra_args.push("--log-level=debug".to_owned());
+        extra_args.extend(["--log-level=debug", "--memory-limit=512Mi"].map(str::to_owned));
         Shard {
             member: Member::in_group(&group, ["a", "a"], base_port, &extra_args),
             data: ([127, 0, 0, 1], base_port).into(),

@@ -79,6 +79,14 @@ impl Decoder {
         Ok(Some(chunk.into()))
     }
 
+    /// Returns the resident part of the zstd window after `decoded` bytes of output, or 0 for gzip.
+    pub(super) fn window_bytes(&self, decoded: u64) -> u64 {
+        match &self.engine {
+            Engine::Gzip(_) => 0,
+            Engine::Zstd(context) => decoded.min(context.sizeof() as u64).min(1 << ZSTD_WINDOW_LOG),
+        }
+    }
+
     /// Checks at the end of the input that the last stream is complete.
     pub(in crate::http) fn finish(&self) -> Result<(), Failure> {
         if self.in_stream || self.streams == 0 {

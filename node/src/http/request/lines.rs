@@ -34,6 +34,8 @@ pub(in crate::http) struct LineReader<'u> {
     /// The buffer has no line break before this offset.
     searched: usize,
     is_eof: bool,
+    /// Decoded bytes received in total.
+    decoded: u64,
     /// Decoded bytes received since the last `take_uncharged`.
     uncharged: u64,
     share: Option<Share>,
@@ -58,6 +60,7 @@ impl<'u> LineReader<'u> {
             buffer: BytesMut::new(),
             searched: 0,
             is_eof: false,
+            decoded: 0,
             uncharged: 0,
             share: None,
             wait_slot: Some(memory.wait_slot()?),
@@ -133,11 +136,45 @@ impl<'u> LineReader<'u> {
 
     async fn push(&mut self, chunk: &[u8]) -> Result<(), Failure> {
         self.uncharged += chunk.len() as u64;
+        self.decoded += chunk.len() as u64;
+        let window = self.decoder.as_ref().map_or(0, |decoder| decoder.window_bytes(self.decoded));
         let chunk = self.transcoder.push(chunk)?;
         // Returned lines keep their allocation alive until they are dropped, so charge twice the size.
-        let needed = 2 * (self.buffer.len() + chunk.len()) as u64 + Coding::Zstd.decoder_bytes(0);
+        let needed = 2 * (self.buffer.len() + chunk.len()) as u64 + Coding::Zstd.decoder_bytes(0) + window;
         self.memory.reserve(&mut self.share, needed).await?;
         self.buffer.extend_from_slice(&chunk);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::{HeaderValue, header};
+    use zstd_safe::{CCtx, CParameter};
+
+    use super::*;
+    use crate::{limits::fair_share::SharePool, state::TenantId};
+
+    #[tokio::test]
+    async fn zstd_window_is_charged_to_the_tenant() {
+        let text = ("x".repeat(1_023) + "\n").repeat(10 << 10);
+        for window_log in [20, 23] {
+            let (mut encoder, mut encoded) = (CCtx::create(), Vec::with_capacity(1 << 20));
+            encoder.set_parameter(CParameter::WindowLog(window_log)).unwrap();
+            encoder.compress2(&mut encoded, text.as_bytes()).unwrap();
+            let headers = [(header::CONTENT_ENCODING, HeaderValue::from_static("zstd"))];
+            let mut body = RequestBody::new(encoded.into(), &headers.into_iter().collect());
+            let (memory, waiting) = (SharePool::new(64 << 20), SharePool::new(2));
+            let mut lines = LineReader::new(&mut body, TenantMemory::new(&memory, &waiting, TenantId(1)), 1_024).unwrap();
+            let mut held = Vec::new();
+            while lines.next(|_| panic!("too long")).await.unwrap().is_some() {
+                held.push(memory.held());
+            }
+            let (window, first, last) = (1_u64 << window_log, held[0], held[held.len() - 1]);
+            assert!(first < 1 << 20, "only the written part counts: {first}");
+            assert!((window..window + (2 << 20)).contains(&last), "{last} for a window of {window}");
+            drop(lines);
+            assert_eq!(memory.held(), 0);
+        }
     }
 }

@@ -10,6 +10,7 @@ mod files;
 pub(crate) mod fuzzing;
 mod issued;
 mod password;
+mod rejected;
 #[cfg(test)]
 pub(crate) mod tests;
 mod trust;
@@ -142,7 +143,8 @@ impl Authenticator {
             // A removed key may have been added again.
             Some(credential) if !credential.key.is_removed() => credential,
             _ => {
-                let credential = Arc::new(self.inner.trust.load().verify(token)?);
+                let trust = self.inner.trust.load();
+                let credential = Arc::new(trust.rejected.check(hash, || trust.verify(token))?);
                 self.inner.verified.insert(hash, Arc::clone(&credential));
                 credential
             }

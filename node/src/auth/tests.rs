@@ -243,6 +243,17 @@ async fn keys_are_reloaded_without_restart() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn rejected_token_is_accepted_as_soon_as_its_key_is_added() {
+    let (fixture, next) = (Fixture::new(), Signer::new("two"));
+    let token = next.token(&claims());
+    let error = fixture.check(&token).unwrap_err();
+    assert_eq!(fixture.auth.trust().rejected.check(hash_token(&token), || Ok(())), Err(error));
+    write_keys(&fixture.directory.path().join("jwks.json"), &[&fixture.signer, &next]);
+    assert_eq!(fixture.auth.report().signing_keys.len(), 2);
+    assert_eq!(fixture.check(&token), Ok(claims()));
+}
+
 #[test]
 fn unusable_key_set_reports_the_cause() {
     let directory = tempfile::tempdir().unwrap();

@@ -18,6 +18,7 @@ use super::{
     credential::{AuthError, Credential, CredentialKind, ExternalIdentity, KeyStatus, Purpose, unix_seconds},
     files::{ClusterKeys, ExternalIssuer, Files, Settings},
     issued::{self, TokenSigner},
+    rejected::RejectedTokens,
 };
 
 const WRONG_CLUSTER: &str = "it belongs to another cluster";
@@ -30,6 +31,8 @@ pub struct Trust {
     pub(super) cluster_keys: Arc<ClusterKeys>,
     pub(super) token_key: Arc<Option<Signer>>,
     pub(super) settings: Arc<Settings>,
+    /// Part of the snapshot, so that no rejection outlives the keys that caused it.
+    pub(super) rejected: RejectedTokens,
     token_keys: Option<KeySet>,
     /// By a description of the key and its use, so that an unchanged key keeps its status across reloads.
     statuses: HashMap<String, KeyStatus>,
@@ -60,6 +63,7 @@ impl Trust {
             token_key: Arc::clone(&files.token_key.content),
             settings: Arc::clone(&files.settings.content),
             token_keys: files.token_key.content.as_ref().as_ref().map(Signer::key_set),
+            rejected: RejectedTokens::new(),
             statuses: HashMap::new(),
         };
         let mut old = previous.map(|previous| previous.statuses.clone()).unwrap_or_default();

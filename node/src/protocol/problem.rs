@@ -4,7 +4,7 @@
 //! they occur.
 
 use axum::{
-    http::{HeaderValue, Method, StatusCode, Uri, header},
+    http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
 use kvfleet_api::{
@@ -121,14 +121,15 @@ pub fn to_response(mut problem: Problem) -> Response {
     if problem.trace_id.is_empty() {
         problem.trace_id = new_trace_id();
     }
-    let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let body = serde_json::to_vec(&problem).unwrap_or_default();
-    (
-        status,
-        [(header::CONTENT_TYPE, HeaderValue::from_static("application/problem+json"))],
-        body,
-    )
-        .into_response()
+    // Both capacities suffice for a typical refusal, so that it needs no reallocation.
+    let (mut body, mut headers) = (Vec::with_capacity(512), HeaderMap::with_capacity(12));
+    // Writing strings and numbers to a vector cannot fail.
+    let _ = serde_json::to_writer(&mut body, &problem);
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
+    let mut response = Response::new(body.into());
+    *response.status_mut() = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    *response.headers_mut() = headers;
+    response
 }
 
 /// Fallback handler for an unknown path.

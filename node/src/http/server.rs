@@ -8,9 +8,12 @@ mod head;
 mod http2;
 mod idle;
 mod plain;
+mod refusal;
 mod request_body;
 mod shutdown;
 mod socket;
+#[cfg(test)]
+mod tests;
 mod tls;
 
 use std::{
@@ -45,7 +48,7 @@ use head::{HEAD_TIMEOUT, MAX_HEAD_BYTES};
 use idle::IdleTimer;
 pub(crate) use idle::watchdog;
 pub(super) use plain::check_tls;
-use request_body::BodyState;
+use request_body::{BodyReturn, BodyState};
 use shutdown::Shutdown;
 use socket::Socket;
 pub use tls::PortTls;
@@ -53,7 +56,7 @@ use tls::{Peer, Protocols};
 
 use crate::{
     http::relay::Forwarded,
-    net::connections::{ConnectionActivity, ConnectionLimiter, ConnectionSlot, StreamedBody, TrackedStream},
+    net::connections::{Allowance, ConnectionActivity, ConnectionLimiter, ConnectionSlot, RefusalThrottle, StreamedBody, TrackedStream},
     protocol::problem::Failure,
 };
 
@@ -155,6 +158,15 @@ struct ConnectionState {
     activity: Arc<ConnectionActivity>,
     closing: Arc<AtomicBool>,
     body: Arc<BodyState>,
+    throttle: Option<RefusalThrottle>,
+}
+
+/// The other end of an HTTP/1 connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Caller {
+    Client,
+    /// Relays the requests of many tenants, and delays their refusals itself.
+    Member,
 }
 
 /// The HTTP version of a request, as far as it decides whether the connection can be reused.
@@ -168,7 +180,7 @@ enum Persistence {
 impl Persistence {
     fn for_request<B>(request: &Request<B>) -> Self {
         match request.version() {
-            Version::HTTP_10 if head::requests_keep_alive(request.headers()) => Persistence::Http10KeepAlive,
+            Version::HTTP_10 if head::has_connection_option(request.headers(), "keep-alive") => Persistence::Http10KeepAlive,
             Version::HTTP_10 => Persistence::Http10,
             _ => Persistence::Http11,
         }
@@ -176,6 +188,28 @@ impl Persistence {
 }
 
 impl ConnectionState {
+    /// Returns the steps that precede a rejection, if any: discarding the request body, and the delay. Boxed, because they are rare.
+    fn before_response<'r>(&self, response: &'r mut Response, body: Option<BodyReturn>, body_bytes: u64) -> Option<BoxFuture<'r, ()>> {
+        let status = response.status();
+        let discard = body.and_then(|body| body.discard(status));
+        let delay = self
+            .throttle
+            .as_ref()
+            .and_then(|throttle| refusal::delay_for(throttle, status, body_bytes));
+        if discard.is_none() && delay.is_none() {
+            return None;
+        }
+        self.activity.refusal_waits();
+        Some(Box::pin(async move {
+            if let Some(discard) = discard {
+                discard.await;
+            }
+            if let Some(delay) = delay {
+                refusal::hold(response, delay).await;
+            }
+        }))
+    }
+
     /// Adds `Connection: close` if the connection ends after this response. hyper adds it if the client has requested that.
     fn announce_close(&self, persistence: Persistence, response: &mut Response) {
         let is_persistent = match persistence {
@@ -233,7 +267,7 @@ async fn serve_connection<A, F>(
         (Ok(()), None) => Either::Left(handler(request)),
         (Err(failure), _) => Either::Right(reject(failure)),
     };
-    serve_requests(stream, checked, closing, stopped, slot).await;
+    serve_requests(stream, Caller::Client, checked, closing, stopped, slot).await;
 }
 
 async fn serve_tls<A, F>(
@@ -257,14 +291,17 @@ async fn serve_tls<A, F>(
         accepted = tls.accept(stream, protocols) => accepted,
         () = Shutdown::Graceful.reached(&mut stopped) => return,
     };
-    let (stream, is_member) = match accepted {
+    let (stream, caller) = match accepted {
         None => return,
-        Some((stream, Peer::Http2Client(_permit))) => return http2::serve(stream, handler, stopped, Arc::clone(slot.activity())).await,
-        Some((stream, Peer::Http1Client)) => (stream, false),
-        Some((stream, Peer::Member)) => (stream, true),
+        Some((stream, Peer::Http2Client(_permit))) => {
+            let throttle = slot.throttle(Allowance::MULTIPLEXED);
+            return http2::serve(stream, handler, stopped, Arc::clone(slot.activity()), throttle).await;
+        }
+        Some((stream, Peer::Http1Client)) => (stream, Caller::Client),
+        Some((stream, Peer::Member)) => (stream, Caller::Member),
     };
     let checked = move |mut request: Request<Body>| {
-        if is_member {
+        if caller == Caller::Member {
             // The member that received the request has checked its head.
             request.extensions_mut().insert(Forwarded);
         } else if let Err(failure) = head::check(&request) {
@@ -272,7 +309,7 @@ async fn serve_tls<A, F>(
         }
         Either::Left(handler(request))
     };
-    serve_requests(stream, checked, closing, stopped, slot).await;
+    serve_requests(stream, caller, checked, closing, stopped, slot).await;
 }
 
 fn reject(failure: Failure) -> BoxFuture<'static, Response> {
@@ -281,6 +318,7 @@ fn reject(failure: Failure) -> BoxFuture<'static, Response> {
 
 async fn serve_requests<S, A, F>(
     stream: S,
+    caller: Caller,
     handler: A,
     closing: Arc<AtomicBool>,
     mut stopped: watch::Receiver<Shutdown>,
@@ -292,13 +330,19 @@ async fn serve_requests<S, A, F>(
 {
     let (activity, body) = (Arc::clone(slot.activity()), Arc::<BodyState>::default());
     let socket = Socket::new(stream, Arc::clone(&activity), Arc::clone(&body));
-    let shared = Arc::new(ConnectionState { activity, closing, body });
+    let throttle = (caller == Caller::Client).then(|| slot.throttle(Allowance::SEQUENTIAL));
+    let shared = Arc::new(ConnectionState {
+        activity,
+        closing,
+        body,
+        throttle,
+    });
     let service = service_fn(move |request: Request<Incoming>| {
         let persistence = Persistence::for_request(&request);
-        let responding = shared
-            .activity
-            .begin_request()
-            .then(|| handler(request.map(|body| shared.body.track(body))));
+        let body_bytes = request.body().size_hint().lower();
+        let (request, body) = shared.body.track(request);
+        let body = body.filter(|_| persistence != Persistence::Http10);
+        let responding = shared.activity.begin_request().then(|| handler(request));
         let shared = Arc::clone(&shared);
         async move {
             let Some(responding) = responding else {
@@ -306,6 +350,9 @@ async fn serve_requests<S, A, F>(
                 return std::future::pending().await;
             };
             let mut response = responding.await;
+            if let Some(steps) = shared.before_response(&mut response, body, body_bytes) {
+                steps.await;
+            }
             shared.announce_close(persistence, &mut response);
             if response.body().size_hint().exact().is_none() {
                 return Ok(response.map(|body| Body::new(StreamedBody::new(body, Arc::clone(&shared.activity)))));

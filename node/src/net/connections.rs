@@ -5,12 +5,13 @@
 //!
 //! A port's connections are limited by its share of the file descriptors ([`descriptors`](crate::runtime::descriptors)), and any client
 //! that reaches the port can open one. A full port therefore keeps accepting, and closes its least useful connection instead (see
-//! `activity`). A request only updates two atomics of its own connection. All connections are scanned only when the port is full.
+//! `activity`). A request only updates a few atomics. All connections are scanned only when the port is full.
 
 mod activity;
 mod bind;
 mod limiter;
 mod streamed_body;
+mod throttle;
 mod tracked_stream;
 
 use std::{io, os::fd::AsFd, time::Duration};
@@ -20,6 +21,7 @@ pub(crate) use activity::WRITE_TIMEOUT;
 pub(crate) use bind::bind;
 pub use limiter::{ConnectionLimiter, ConnectionSlot, ConnectionStats};
 pub(crate) use streamed_body::StreamedBody;
+pub(crate) use throttle::{Allowance, RefusalThrottle};
 pub(crate) use tracked_stream::TrackedStream;
 
 /// Idle time before TCP keepalive starts probing for a dead client (power loss, unplugged cable).

@@ -95,14 +95,14 @@ fn is_host(text: &str) -> bool {
     host.bytes().all(is_allowed) && port.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Tests whether the client requests keep-alive on an HTTP/1.0 connection.
-pub(super) fn requests_keep_alive(headers: &HeaderMap) -> bool {
+/// Tests whether the `Connection` header lists `wanted`, such as `keep-alive`.
+pub(super) fn has_connection_option(headers: &HeaderMap, wanted: &str) -> bool {
     let lines = headers
         .get_all(header::CONNECTION)
         .into_iter()
         .filter_map(|line| line.to_str().ok());
     let mut options = lines.flat_map(|line| line.split(','));
-    options.any(|option| option.trim().eq_ignore_ascii_case("keep-alive"))
+    options.any(|option| option.trim().eq_ignore_ascii_case(wanted))
 }
 
 /// Builds the complete response to a head that hyper has rejected with `status`. `unparsed` is hyper's read buffer.

@@ -11,7 +11,11 @@ use axum::{
     http::{Request, header},
     response::Response,
 };
-use hyper::{body::Incoming, server::conn::http2::Builder, service::service_fn};
+use hyper::{
+    body::{Body as _, Incoming},
+    server::conn::http2::Builder,
+    service::service_fn,
+};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -22,9 +26,10 @@ use tokio::{
 use self::streams::Streams;
 use super::{
     head::{HEAD_TIMEOUT, MAX_HEAD_BYTES},
+    refusal,
     shutdown::Shutdown,
 };
-use crate::net::connections::{ConnectionActivity, WRITE_TIMEOUT};
+use crate::net::connections::{ConnectionActivity, RefusalThrottle, WRITE_TIMEOUT};
 
 const MAX_STREAMS: u32 = 100;
 /// Limit on the request bodies that one connection has sent and the handlers have not read.
@@ -38,20 +43,31 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const GOAWAY_GRACE: Duration = Duration::from_secs(2);
 
 /// Serves `stream` until either side closes it.
-pub(super) async fn serve<S, A, F>(stream: S, handler: A, mut stopped: watch::Receiver<Shutdown>, activity: Arc<ConnectionActivity>)
-where
+pub(super) async fn serve<S, A, F>(
+    stream: S,
+    handler: A,
+    mut stopped: watch::Receiver<Shutdown>,
+    activity: Arc<ConnectionActivity>,
+    throttle: RefusalThrottle,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     A: Fn(Request<Body>) -> F + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
     let (streams, reconnect) = (Streams::new(Arc::clone(&activity)), Arc::new(Notify::new()));
+    let throttle = Arc::new(throttle);
     let service = service_fn(|request: Request<Incoming>| {
+        let body_bytes = request.body().size_hint().lower();
         let started = streams.open().map(|stream| (stream, handler(request.map(request_body::wrap))));
-        let reconnect = Arc::clone(&reconnect);
+        let (reconnect, throttle) = (Arc::clone(&reconnect), Arc::clone(&throttle));
         async move {
             // The connection was shed while this head arrived, and the request has not started.
             let Some((stream, responding)) = started else { return Err(Shed) };
             let mut response = responding.await;
+            if let Some(delay) = refusal::delay_for(&throttle, response.status(), body_bytes) {
+                stream.set_refused();
+                Box::pin(refusal::hold(&mut response, delay)).await;
+            }
             if response.headers_mut().remove(header::CONNECTION).is_some() {
                 reconnect.notify_one();
             }

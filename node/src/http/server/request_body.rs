@@ -1,4 +1,5 @@
-//! Tracks whether the body of a connection's current request was read to its end. If it was not, the connection cannot be reused.
+//! Tracks whether the body of a connection's current request was read to its end. If it was not, the connection cannot be reused,
+//! so the rest of a rejected body is discarded before the response is sent, if that is cheap. Otherwise `socket` drains it afterwards.
 
 use std::{
     pin::Pin,
@@ -7,11 +8,24 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
-use axum::body::Body;
+use axum::{
+    body::Body,
+    http::{Request, StatusCode, header},
+};
 use bytes::Bytes;
+use http_body_util::BodyExt;
 use hyper::body::{Body as _, Frame, Incoming, SizeHint};
+use tokio::{sync::oneshot, time::timeout};
+
+use super::head;
+
+/// Limit on the bytes that are discarded to keep a connection: the default limit on a value.
+const MAX_DISCARD_BYTES: u64 = 1 << 20;
+/// Time for which a rejection waits for the rest of its request body.
+const DISCARD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Per-connection state of the current request body.
 #[derive(Debug, Default)]
@@ -22,14 +36,25 @@ pub(super) struct BodyState {
 }
 
 impl BodyState {
-    /// Wraps the body of a new request.
-    pub(super) fn track(self: &Arc<Self>, body: Incoming) -> Body {
-        if body.is_end_stream() {
-            return Body::new(body);
+    /// Wraps the body of a new request. Also returns a [`BodyReturn`], unless discarding the body could not keep the connection.
+    pub(super) fn track(self: &Arc<Self>, request: Request<Incoming>) -> (Request<Body>, Option<BodyReturn>) {
+        if request.body().is_end_stream() {
+            return (request.map(Body::new), None);
         }
         self.is_unread.store(true, Ordering::Release);
+        // With `Expect: 100-continue`, reading the body would ask the client to send it.
+        let can_discard = request.body().size_hint().lower() <= MAX_DISCARD_BYTES
+            && !request.headers().contains_key(header::EXPECT)
+            && !head::has_connection_option(request.headers(), "close");
+        let (return_to, returned) = can_discard.then(oneshot::channel).unzip();
         let state = Some(Arc::clone(self));
-        Body::new(TrackedBody { body, state })
+        let request = request.map(|body| {
+            Body::new(HandlerBody {
+                body: Some(TrackedBody { body, state }),
+                return_to,
+            })
+        });
+        (request, returned.map(BodyReturn))
     }
 
     /// Tests whether a part of the body has not been read.
@@ -49,6 +74,71 @@ impl BodyState {
 
     pub(super) fn is_rate_limited(&self) -> bool {
         self.is_rate_limited.load(Ordering::Relaxed)
+    }
+}
+
+/// Receives the body if the handler drops it before its end.
+pub(super) struct BodyReturn(oneshot::Receiver<TrackedBody>);
+
+impl BodyReturn {
+    /// Returns a future that discards the rest of the body, if the handler has dropped it and responded with the failure `status`. A body
+    /// that is still unread after that is abandoned.
+    pub(super) fn discard(mut self, status: StatusCode) -> Option<impl Future<Output = ()>> {
+        // After 408 the client is known to be slow, and after 501 the framing may be unknown.
+        if matches!(status.as_u16(), ..400 | 408 | 501) {
+            return None;
+        }
+        let mut body = self.0.try_recv().ok()?;
+        let discard = async move {
+            let mut discarded = 0;
+            while discarded <= MAX_DISCARD_BYTES
+                && let Some(Ok(frame)) = body.frame().await
+            {
+                discarded += frame.data_ref().map_or(0, |data| data.len() as u64);
+            }
+        };
+        Some(async {
+            let _ = timeout(DISCARD_TIMEOUT, discard).await;
+        })
+    }
+}
+
+/// The body as the handler gets it. hyper stops reading a connection whose body is dropped, so this passes it to the [`BodyReturn`].
+struct HandlerBody {
+    /// `None` only while it is dropped.
+    body: Option<TrackedBody>,
+    return_to: Option<oneshot::Sender<TrackedBody>>,
+}
+
+impl hyper::body::Body for HandlerBody {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<hyper::Result<Frame<Bytes>>>> {
+        let Some(body) = &mut self.body else { return Poll::Ready(None) };
+        let frame = ready!(Pin::new(body).poll_frame(context));
+        if let Some(Err(_)) = frame {
+            // A broken body would appear to end at the next read.
+            self.return_to = None;
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.as_ref().is_none_or(TrackedBody::is_end_stream)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.as_ref().map(TrackedBody::size_hint).unwrap_or_default()
+    }
+}
+
+impl Drop for HandlerBody {
+    fn drop(&mut self) {
+        if let Some((body, return_to)) = self.body.take().filter(|body| body.state.is_some()).zip(self.return_to.take()) {
+            // If the response has started, the body is dropped here.
+            let _ = return_to.send(body);
+        }
     }
 }
 

@@ -177,6 +177,27 @@ async fn connection_stays_open_after_a_fully_read_body() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connection_stays_open_after_a_refused_write() {
+    let mut server = TestServer::start().await;
+    let mut stream = server.connect().await;
+    for (token, status) in [("forged".to_owned(), 401), (server.client.token.clone(), 201)] {
+        server.client.token = token;
+        // One write, so that the body cannot be late on a busy machine.
+        let head = format!(
+            "PUT /api/v1/tenants/acme/keys/a HTTP/1.1\r\nhost: t\r\nauthorization: Bearer {}",
+            server.client.token
+        );
+        stream
+            .write_all(format!("{head}\r\ncontent-length: 1\r\n\r\nx").as_bytes())
+            .await
+            .unwrap();
+        let response = read_response(&mut stream).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{response}");
+        assert!(!response.contains("connection: close"), "{response}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn http_1_0_response_announces_the_close() {
     let server = TestServer::start().await;
     let token = &server.client.token;

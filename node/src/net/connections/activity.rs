@@ -34,6 +34,8 @@ const RESPONDING: u64 = 2;
 const IDLE: u64 = 3;
 /// The connection was shed.
 const SHED: u64 = 4;
+/// A request has failed, and its response waits for a delay or for the rest of the request body.
+const REFUSING: u64 = 5;
 
 /// Shedding priority: earlier variants are closed first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +46,7 @@ pub(super) enum ShedClass {
     Stuck,
     /// Between two requests.
     Idle,
-    /// The client reads its responses slowly.
+    /// The client reads its responses slowly, or waits for a refusal.
     Slow,
     /// The client has just connected.
     New,
@@ -88,13 +90,19 @@ impl ConnectionActivity {
 
     /// Records that the response was passed to the connection.
     pub fn response_ready(&self) {
-        self.transition(|phase| (phase == BUSY).then_some(RESPONDING));
+        self.transition(|phase| matches!(phase, BUSY | REFUSING).then_some(RESPONDING));
+    }
+
+    /// Records that only refusals are left to send, and that they have to wait. They need no token, so they must not prevent shedding.
+    pub(crate) fn refusal_waits(&self) {
+        let refusing = self.now() << PHASE_BITS | REFUSING;
+        self.transition(|phase| (phase == BUSY).then_some(refusing));
     }
 
     /// Records that the last of the concurrent requests of an HTTP/2 connection has ended. The caller counts them.
     pub(crate) fn all_responses_sent(&self) {
         let idle = self.now() << PHASE_BITS | IDLE;
-        self.transition(|phase| (phase == BUSY).then_some(idle));
+        self.transition(|phase| matches!(phase, BUSY | REFUSING).then_some(idle));
         self.set_stalled(None);
     }
 
@@ -176,6 +184,7 @@ impl ConnectionActivity {
             NEW if now.saturating_sub(since) >= SILENT_AFTER.as_millis().try_into().unwrap_or(u64::MAX) => Some((ShedClass::Silent, since)),
             NEW => Some((ShedClass::New, since)),
             IDLE => Some((ShedClass::Idle, since)),
+            REFUSING => Some((ShedClass::Slow, since)),
             _ => None,
         }
     }
@@ -186,7 +195,7 @@ impl ConnectionActivity {
         if self.shed_rank().is_none_or(|shed_rank| shed_rank > (class, since)) {
             return false;
         }
-        // This may abort a request in progress, but only of a client that would not read the response.
+        // This may abort a request in progress, but only one that has failed, or whose client would not read the response.
         let shed = self.state.compare_exchange(state, SHED, Ordering::Relaxed, Ordering::Relaxed);
         shed.is_ok()
     }

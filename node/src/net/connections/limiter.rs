@@ -22,7 +22,10 @@ use tokio::{
     time::Instant,
 };
 
-use super::activity::{ConnectionActivity, ShedClass};
+use super::{
+    activity::{ConnectionActivity, ShedClass},
+    throttle::{Allowance, PortRefusals, RefusalThrottle},
+};
 use crate::{logging::LogSampler, runtime::descriptors};
 
 /// Number of connections that one scan selects for shedding.
@@ -47,6 +50,7 @@ pub struct ConnectionLimiter {
     epoch: Instant,
     state: Mutex<State>,
     shed: AtomicU64,
+    refusals: Arc<PortRefusals>,
     error_log: LogSampler,
 }
 
@@ -79,6 +83,8 @@ pub struct ConnectionStats {
     pub limit: u64,
     /// Connections shed since startup.
     pub shed: u64,
+    /// Delays of connections that keep being refused, since startup.
+    pub delayed: u64,
 }
 
 /// A connection's slot in its port, released on drop.
@@ -86,6 +92,7 @@ pub struct ConnectionStats {
 pub struct ConnectionSlot {
     limiter: Arc<ConnectionLimiter>,
     id: u64,
+    address: IpAddr,
     activity: Arc<ConnectionActivity>,
     // Released only after the entry is removed, because fields are dropped after `drop` runs.
     _permit: OwnedSemaphorePermit,
@@ -94,6 +101,11 @@ pub struct ConnectionSlot {
 impl ConnectionSlot {
     pub fn activity(&self) -> &Arc<ConnectionActivity> {
         &self.activity
+    }
+
+    /// Creates the throttle for this connection's refusals.
+    pub(crate) fn throttle(&self, allowance: Allowance) -> RefusalThrottle {
+        self.limiter.refusals.throttle(self.address, allowance)
     }
 
     /// Returns the id to pass to [`ConnectionLimiter::set_task`].
@@ -118,6 +130,7 @@ impl ConnectionLimiter {
             epoch: Instant::now(),
             state: Mutex::default(),
             shed: AtomicU64::new(0),
+            refusals: PortRefusals::new(),
             error_log: LogSampler::new(),
         })
     }
@@ -128,6 +141,7 @@ impl ConnectionLimiter {
             open: self.limit.saturating_sub(self.permits.available_permits()) as u64,
             limit: self.limit as u64,
             shed: self.shed.load(Ordering::Relaxed),
+            delayed: self.refusals.delays(),
         }
     }
 
@@ -153,7 +167,7 @@ impl ConnectionLimiter {
     }
 
     /// Acquires a slot for a connection from `address`, shedding another connection if necessary.
-    async fn acquire_slot(self: &Arc<Self>, address: IpAddr) -> ConnectionSlot {
+    pub(crate) async fn acquire_slot(self: &Arc<Self>, address: IpAddr) -> ConnectionSlot {
         let permit = loop {
             if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
                 break permit;
@@ -164,10 +178,12 @@ impl ConnectionLimiter {
             }
         };
         let activity = Arc::new(ConnectionActivity::new(self.epoch));
-        let id = self.state().insert(Arc::clone(&activity), network(address));
+        let address = network(address);
+        let id = self.state().insert(Arc::clone(&activity), address);
         ConnectionSlot {
             limiter: Arc::clone(self),
             id,
+            address,
             activity,
             _permit: permit,
         }

@@ -25,6 +25,12 @@ pub(super) fn metrics(ports: &[Arc<ConnectionLimiter>]) -> Vec<MetricSample> {
             "port",
             per_port(|port| port.shed),
         ),
+        MetricSample::counters(
+            "connections_delayed",
+            "Times that a connection was delayed because its requests keep being refused",
+            "port",
+            per_port(|port| port.delayed),
+        ),
         MetricSample::counter(
             "logging_lost_lines",
             "Log lines dropped because standard error was not read fast enough",

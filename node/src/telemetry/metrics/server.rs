@@ -176,6 +176,7 @@ mod tests {
             r#"kvfleet_connections{port="data"} 0"#,
             r#"kvfleet_connections_limit{port="data"} 7"#,
             r#"kvfleet_connections_shed_total{port="data"} 0"#,
+            r#"kvfleet_connections_delayed_total{port="data"} 0"#,
             "kvfleet_logging_lost_lines_total 0",
             "# EOF",
         ] {

@@ -34,6 +34,8 @@ struct Progress {
     unsent_chunks: usize,
     /// The time of the last write, or at which unsent data appeared.
     since: Instant,
+    /// The response is a delayed refusal.
+    is_refused: bool,
 }
 
 /// A request in progress. It ends when its handler, its response body and all chunks are dropped.
@@ -60,7 +62,14 @@ impl Streams {
         }
         state.last_id += 1;
         let (id, since) = (state.last_id, Instant::now());
-        state.open.insert(id, Progress { unsent_chunks: 0, since });
+        state.open.insert(
+            id,
+            Progress {
+                unsent_chunks: 0,
+                since,
+                is_refused: false,
+            },
+        );
         let streams = Arc::clone(self);
         Some(Stream { streams, id })
     }
@@ -78,6 +87,13 @@ impl Streams {
         waiting.map(|progress| progress.since.elapsed()).max()
     }
 
+    /// Allows the connection to be shed if all its streams are delayed refusals.
+    fn report_refusals(&self, state: &State) {
+        if state.open.values().all(|progress| progress.is_refused) {
+            self.activity.refusal_waits();
+        }
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -88,6 +104,12 @@ impl Stream {
     pub(super) fn track(self, body: Body) -> TrackedBody {
         let stream = Arc::new(self);
         TrackedBody { body, stream }
+    }
+
+    /// Records that the response is a delayed refusal.
+    pub(super) fn set_refused(&self) {
+        self.update(|progress| progress.is_refused = true);
+        self.streams.report_refusals(&self.streams.state());
     }
 
     fn update(&self, change: impl FnOnce(&mut Progress)) {
@@ -104,6 +126,8 @@ impl Drop for Stream {
         if state.open.is_empty() {
             state.last_end = Instant::now();
             self.streams.activity.all_responses_sent();
+        } else {
+            self.streams.report_refusals(&state);
         }
     }
 }

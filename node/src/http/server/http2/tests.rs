@@ -11,6 +11,7 @@ use tokio::{
 };
 
 use super::*;
+use crate::net::connections::{Allowance, ConnectionLimiter};
 
 const WINDOW_BYTES: u32 = 64 << 10;
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -27,7 +28,8 @@ where
 {
     let ((stream, client), (stop, stopped)) = (tokio::io::duplex(1 << 20), watch::channel(Shutdown::None));
     let activity = Arc::new(ConnectionActivity::new(Instant::now()));
-    let task = tokio::spawn(serve(stream, handler, stopped, Arc::clone(&activity)));
+    let throttle = RefusalThrottle::isolated(Allowance::MULTIPLEXED);
+    let task = tokio::spawn(serve(stream, handler, stopped, Arc::clone(&activity), throttle));
     (TestConnection { task, activity, stop }, client)
 }
 
@@ -181,4 +183,36 @@ async fn rejected_body_is_discarded_up_to_a_limit() {
     }
     assert!((64..70).contains(&mebibytes), "{mebibytes}");
     assert!(get(&mut sender, "/").await.is_ok(), "the connection stays open");
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_streams_are_delayed_and_only_they_can_be_shed() {
+    let ((stream, client), (_stop, stopped)) = (tokio::io::duplex(1 << 20), watch::channel(Shutdown::None));
+    let (limiter, address) = (ConnectionLimiter::new("data", 1), std::net::Ipv4Addr::LOCALHOST.into());
+    let slot = limiter.acquire_slot(address).await;
+    let (id, throttle) = (slot.id(), slot.throttle(Allowance::MULTIPLEXED));
+    let handler = |request: Request<Body>| {
+        std::future::ready(match request.uri().path() {
+            "/feed" => Response::new(Body::from_stream(futures::stream::pending::<std::io::Result<Bytes>>())),
+            _ => Response::builder().status(429).body(Body::empty()).unwrap(),
+        })
+    };
+    let task = tokio::spawn(async move { serve(stream, handler, stopped, Arc::clone(slot.activity()), throttle).await });
+    limiter.set_task(id, task.abort_handle());
+    let (mut sender, start) = (connect(client).await, Instant::now());
+    for count in 1..=160 {
+        assert_eq!(get(&mut sender, "/").await.unwrap().status(), 429);
+        assert_eq!(start.elapsed().is_zero(), count <= 128, "{count}");
+    }
+
+    let (mut flooder, start) = (sender.clone(), Instant::now());
+    let refused = tokio::spawn(async move { get(&mut flooder, "/").await });
+    let feed = get(&mut sender, "/feed").await.unwrap();
+    assert!(start.elapsed().is_zero(), "other streams do not wait");
+    let moment = Duration::from_millis(5);
+    assert!(timeout(moment, limiter.acquire_slot(address)).await.is_err(), "the feed is open");
+    drop(feed);
+    sleep(moment).await;
+    timeout(moment, limiter.acquire_slot(address)).await.unwrap();
+    assert!(refused.await.unwrap().is_err());
 }

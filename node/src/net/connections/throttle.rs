@@ -1,0 +1,152 @@
+//! Computes the delay for a connection whose requests keep being refused (docs/adr/0057).
+//!
+//! Each refusal adds to the connection's backlog. Time and served requests reduce it. Beyond an allowance, each further refusal in the
+//! backlog doubles the delay. The first requests of a connection also count for its client address, so reconnecting gains nothing.
+
+use std::{
+    hash::{BuildHasher, RandomState},
+    net::IpAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+/// The delay doubles from 1 ms up to 256 ms.
+const DOUBLINGS: u64 = 8;
+/// Each multiple of this in the request body adds the delay once more, because the body has to be discarded.
+const BODY_STEP_BYTES: u64 = 256 << 10;
+/// No longer than the shortest `Retry-After`.
+const MAX_DELAY: Duration = Duration::from_secs(1);
+/// Addresses are hashed into a table of this size. Those that collide share a backlog, like clients behind NAT.
+const ADDRESS_SLOTS: usize = 1_024;
+
+/// The refusals that cause no delay.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Allowance {
+    burst: u64,
+    /// Milliseconds after which one refusal leaves the backlog.
+    interval_ms: u64,
+}
+
+impl Allowance {
+    /// For a connection that serves one request at a time.
+    pub(crate) const SEQUENTIAL: Self = Allowance {
+        burst: 16,
+        interval_ms: 250,
+    };
+    /// For a connection whose concurrent requests may all be refused before the client sees the first refusal.
+    pub(crate) const MULTIPLEXED: Self = Allowance {
+        burst: 128,
+        interval_ms: 250,
+    };
+    const ADDRESS: Self = Allowance {
+        burst: 256,
+        interval_ms: 10,
+    };
+}
+
+/// Recent refusals, stored as the time in milliseconds at which none will be left.
+#[derive(Debug, Default)]
+struct Backlog(AtomicU64);
+
+impl Backlog {
+    /// Adds a refusal, and returns the number of refusals beyond the allowance: at most `DOUBLINGS + 1`.
+    fn add(&self, Allowance { burst, interval_ms }: Allowance, now: u64) -> u64 {
+        let next = |empty_at: u64| (empty_at.max(now) + interval_ms).min(now + (burst + DOUBLINGS + 1) * interval_ms);
+        let (Ok(previous) | Err(previous)) = self.0.fetch_update(Relaxed, Relaxed, |empty_at| Some(next(empty_at)));
+        (next(previous) - now).div_ceil(interval_ms).saturating_sub(burst)
+    }
+
+    /// Removes a refusal. `add` ignores a time in the past, so served requests build up no credit.
+    fn remove(&self, allowance: Allowance) {
+        let _ = self
+            .0
+            .fetch_update(Relaxed, Relaxed, |empty_at| empty_at.checked_sub(allowance.interval_ms));
+    }
+}
+
+/// The state that the throttles of one port share.
+#[derive(Debug)]
+pub(super) struct PortRefusals {
+    epoch: Instant,
+    hasher: RandomState,
+    addresses: Box<[Backlog]>,
+    delays: AtomicU64,
+}
+
+impl PortRefusals {
+    pub(super) fn new() -> Arc<Self> {
+        Arc::new(PortRefusals {
+            epoch: Instant::now(),
+            hasher: RandomState::new(),
+            addresses: std::iter::repeat_with(Backlog::default).take(ADDRESS_SLOTS).collect(),
+            delays: AtomicU64::new(0),
+        })
+    }
+
+    /// Returns the number of delays since startup.
+    pub(super) fn delays(&self) -> u64 {
+        self.delays.load(Relaxed)
+    }
+
+    pub(super) fn throttle(self: &Arc<Self>, address: IpAddr, allowance: Allowance) -> RefusalThrottle {
+        RefusalThrottle {
+            port: Arc::clone(self),
+            address_slot: self.hasher.hash_one(address) as usize % ADDRESS_SLOTS,
+            allowance,
+            backlog: Backlog::default(),
+            requests: AtomicU64::new(0),
+        }
+    }
+}
+
+/// Tracks the refusals of one connection, without a lock.
+#[derive(Debug)]
+pub(crate) struct RefusalThrottle {
+    port: Arc<PortRefusals>,
+    address_slot: usize,
+    allowance: Allowance,
+    backlog: Backlog,
+    requests: AtomicU64,
+}
+
+impl RefusalThrottle {
+    /// Creates the throttle of the only connection of a port.
+    #[cfg(test)]
+    pub(crate) fn isolated(allowance: Allowance) -> Self {
+        PortRefusals::new().throttle(IpAddr::from([127, 0, 0, 1]), allowance)
+    }
+
+    /// Records a request that was served. It cancels one refusal.
+    pub(crate) fn on_served(&self) {
+        self.backlog.remove(self.allowance);
+        if let Some(address) = self.count_request() {
+            address.remove(Allowance::ADDRESS);
+        }
+    }
+
+    /// Records the refusal of a request that declared a body of `body_bytes`. Returns the delay, if the allowance is used up.
+    pub(crate) fn on_refused(&self, body_bytes: u64) -> Option<Duration> {
+        let now = u64::try_from(self.port.epoch.elapsed().as_millis()).ok()?;
+        let of_address = self.count_request().map_or(0, |address| address.add(Allowance::ADDRESS, now));
+        let doublings = self.backlog.add(self.allowance, now).max(of_address).checked_sub(1)?;
+        let weight = u32::try_from(1 + body_bytes / BODY_STEP_BYTES).unwrap_or(u32::MAX);
+        let longest = Duration::from_millis(1 << doublings).saturating_mul(weight).min(MAX_DELAY);
+        // Jitter of up to half, so that connections that were refused together do not return together.
+        let random = self.port.hasher.hash_one(self.port.delays.fetch_add(1, Relaxed));
+        Some(longest - longest / 512 * (random % 256) as u32)
+    }
+
+    /// Counts a request. Returns the backlog of the client address while the connection is within its first burst.
+    fn count_request(&self) -> Option<&Backlog> {
+        let is_new = self.requests.fetch_add(1, Relaxed) < self.allowance.burst;
+        self.port.addresses.get(self.address_slot).filter(|_| is_new)
+    }
+}
+
+#[cfg(test)]
+mod tests;

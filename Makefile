@@ -226,7 +226,8 @@ test-mutations: ## apply each mutant in proof/mutations and expect its test to f
 # Any other load on the machine affects the results. The cargo benches run first, because they need an idle disk.
 BUILT = $(or $(CARGO_TARGET_DIR),target)
 .PHONY: bench bench-backup bench-beside bench-migration bench-failover bench-rollouts
-bench: ## compare kvfleet with etcd, and measure the log, point reads and access control; prints tables and writes target/bench.json
+bench: ## compare kvfleet with etcd and Redis, and measure the log, point reads and access control; prints tables and writes target/bench.json
+	@dev/redis > /dev/null
 	@dev/cluster/build etcd
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	cargo build --locked --release -p kvfleet-bench --bin kvbench

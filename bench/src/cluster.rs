@@ -14,6 +14,7 @@ use anyhow::{Context, Result, bail};
 use kvfleet_local_cluster::process::{Process, ResourceUsage};
 
 use super::{
+    load,
     request::{Operation, Template, TenantAuth},
     response,
 };
@@ -29,8 +30,10 @@ const IDLE_CPU_SHARE: f64 = 0.08;
 pub enum System {
     /// kvfleet.
     Kvfleet,
-    /// etcd, 3.6 or newer.
+    /// etcd, 3.6 or newer, over gRPC.
     Etcd,
+    /// Redis, with `appendfsync always` and a `WAIT` for one replica after each put.
+    Redis,
     /// An HTTP server that only responds with 256 bytes: an upper bound for the other systems.
     Bare,
 }
@@ -41,7 +44,18 @@ impl System {
         match self {
             System::Kvfleet => "kvfleet",
             System::Etcd => "etcd",
+            System::Redis => "redis",
             System::Bare => "bare",
+        }
+    }
+
+    pub fn supports(self, operation: Operation) -> bool {
+        match self {
+            System::Kvfleet => true,
+            System::Etcd => matches!(operation, Operation::Puts | Operation::Gets | Operation::Any | Operation::Batches),
+            // A Redis primary does not confirm its role before a read, so it has no linearizable get.
+            System::Redis => matches!(operation, Operation::Puts | Operation::Any),
+            System::Bare => !operation.is_write(),
         }
     }
 }
@@ -49,6 +63,8 @@ impl System {
 /// A running system. Dropping it kills its processes and removes its files.
 pub struct Cluster {
     pub system: System,
+    /// Version that etcd or Redis reports.
+    pub version: Option<String>,
     pub members: Vec<Process>,
     /// Index of the leader in `members`.
     pub leader: usize,
@@ -73,6 +89,7 @@ impl Cluster {
     ) -> Result<Cluster> {
         let mut cluster = Cluster {
             system,
+            version: None,
             members,
             leader: 0,
             address: (Ipv4Addr::LOCALHOST, 0).into(),
@@ -84,7 +101,7 @@ impl Cluster {
         let operation = if system == System::Bare { Operation::Gets } else { Operation::Puts };
         let request = cluster.template(operation, 1);
         cluster.wait_for_leader("serves a request", |port| {
-            send_request(port, request.clone().fill(0, &mut fastrand::Rng::new())).is_ok()
+            load::probe((Ipv4Addr::LOCALHOST, port).into(), request.clone())
         })?;
         Ok(cluster)
     }
@@ -97,6 +114,7 @@ impl Cluster {
                 Template::kvfleet(operation, &TenantAuth { name, token }, keys)
             }
             System::Etcd => Template::etcd(operation, keys),
+            System::Redis => Template::redis(operation, keys),
         }
     }
 
@@ -189,24 +207,33 @@ pub fn poll_until<T>(what: &str, members: &mut [Process], poll: impl Fn() -> Opt
 
 /// Sends a raw HTTP request on a new connection and returns the response body. Fails unless the status is 2xx.
 pub fn send_request(port: u16, request: &[u8]) -> Result<Vec<u8>> {
+    round_trip(port, request, |bytes| {
+        let Some(parsed) = response::parse(bytes)? else {
+            return Ok(None);
+        };
+        let body = bytes.get(parsed.length - parsed.body..parsed.length).unwrap_or_default();
+        if !(200..300).contains(&parsed.status) {
+            bail!("{}: {}", parsed.status, String::from_utf8_lossy(body));
+        }
+        Ok(Some(body.to_vec()))
+    })
+}
+
+/// Sends `request` on a new connection, and reads until `parse` returns a value for the bytes received so far.
+pub fn round_trip<T>(port: u16, request: &[u8], parse: impl Fn(&[u8]) -> Result<Option<T>>) -> Result<T> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(1))?;
     stream.set_read_timeout(Some(Duration::from_secs(10)))?;
     stream.write_all(request)?;
     let mut bytes = Vec::new();
     let mut chunk = [0; 4096];
-    let parsed = loop {
-        if let Some(parsed) = response::parse(&bytes)? {
-            break parsed;
+    loop {
+        if let Some(parsed) = parse(&bytes)? {
+            return Ok(parsed);
         }
         match stream.read(&mut chunk)? {
             0 => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
             read => bytes.extend_from_slice(chunk.get(..read).unwrap_or_default()),
         }
-    };
-    let body = bytes.get(parsed.length - parsed.body..parsed.length).unwrap_or_default().to_vec();
-    if !(200..300).contains(&parsed.status) {
-        bail!("{}: {}", parsed.status, String::from_utf8_lossy(&body));
     }
-    Ok(body)
 }

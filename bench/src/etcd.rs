@@ -1,7 +1,8 @@
-//! Starts an etcd cluster with the settings from etcd's guide for a local cluster. Requests go through its JSON gateway.
+//! Starts an etcd cluster with the settings from etcd's guide for a local cluster.
+//!
+//! The load uses gRPC. Only the search for the leader goes through the JSON gateway.
 
 use std::{
-    env,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -13,13 +14,8 @@ use serde::Deserialize;
 use super::cluster::{Cluster, System, TempDir, send_request};
 
 /// Returns the path at which `dev/cluster/build etcd` installs the server.
-pub fn default_binary() -> PathBuf {
-    let cache = env::var_os("KIND_CACHE").map(PathBuf::from).unwrap_or_else(|| {
-        let caches = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-        let home = env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
-        caches.unwrap_or_else(|| home.join(".cache")).join("kvfleet-kind")
-    });
-    cache.join("etcd/server")
+pub fn default_binary(tool_cache: &Path) -> PathBuf {
+    tool_cache.join("etcd/server")
 }
 
 #[derive(Deserialize)]
@@ -67,12 +63,13 @@ pub fn start(binary: &Path, parent: &Path, members: usize) -> Result<Cluster> {
         let status = status(client(member)).ok()?;
         (status.leader == status.header.member_id).then(|| client(member))
     };
-    let cluster = Cluster::from_members(System::Etcd, processes, directory, String::new(), leader_port)?;
+    let mut cluster = Cluster::from_members(System::Etcd, processes, directory, String::new(), leader_port)?;
     let version = status(cluster.address.port())?.version;
     let mut parts = version.split('.').map(|part| part.parse::<u32>().unwrap_or_default());
     if (parts.next(), parts.next()) < (Some(3), Some(6)) {
         bail!("{} is etcd {version}; the benchmark requires 3.6 or newer", binary.display());
     }
+    cluster.version = Some(version);
     Ok(cluster)
 }
 

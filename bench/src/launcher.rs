@@ -13,10 +13,11 @@ use super::{
     cluster::{Cluster, System},
     etcd,
     kvfleet::{self, FeedCluster, TenantKind},
+    redis,
 };
 
 /// Paths of the binaries under test and of their data directory.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Clone, Debug, Default, clap::Args)]
 pub struct Launcher {
     /// Path of `kvnode`. Default: next to this binary.
     #[arg(long, env = "KVNODE")]
@@ -24,6 +25,9 @@ pub struct Launcher {
     /// Path of the etcd server. Default: where `dev/cluster/build etcd` installs it.
     #[arg(long, env = "ETCD")]
     pub etcd: Option<PathBuf>,
+    /// Path of `redis-server`. Default: the one on `PATH`, or where `dev/redis` installs it.
+    #[arg(long, env = "REDIS_SERVER")]
+    pub redis: Option<PathBuf>,
     /// Directory on the disk under test. Default: the directory of this binary.
     #[arg(long)]
     pub directory: Option<PathBuf>,
@@ -67,7 +71,12 @@ impl Launcher {
         match system {
             System::Kvfleet => self.start_kvfleet(directory, members, TenantKind::Store),
             System::Etcd => etcd::start(
-                &self.etcd.clone().unwrap_or_else(etcd::default_binary),
+                &self.etcd.clone().unwrap_or_else(|| etcd::default_binary(&tool_cache())),
+                directory.unwrap_or(&exe_dir()?),
+                members,
+            ),
+            System::Redis => redis::start(
+                &self.redis.clone().unwrap_or_else(|| redis::default_binary(&tool_cache())),
                 directory.unwrap_or(&exe_dir()?),
                 members,
             ),
@@ -81,6 +90,15 @@ impl Launcher {
         let binary = self.kvnode.clone().unwrap_or_else(|| exe_dir.join("kvnode"));
         kvfleet::start(&binary, directory.unwrap_or(&exe_dir), members, tenant)
     }
+}
+
+/// Returns the directory into which the scripts in `dev` install programs.
+fn tool_cache() -> PathBuf {
+    env::var_os("KIND_CACHE").map(PathBuf::from).unwrap_or_else(|| {
+        let caches = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+        let home = env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
+        caches.unwrap_or_else(|| home.join(".cache")).join("kvfleet-kind")
+    })
 }
 
 fn exe_dir() -> Result<PathBuf> {

@@ -1,8 +1,8 @@
-//! `make bench`: measures kvfleet and etcd alternately, under the same load on one machine, without Kubernetes.
+//! `make bench`: measures kvfleet, etcd and Redis alternately, under the same load on one machine, without Kubernetes.
 //!
 //! The [`report`] compares throughput, latency, CPU time, memory and bytes written. The [`load`] generator is custom, because no existing
-//! one is as cheap and supports both systems. It is closed-loop: a connection sends nothing while it waits, so the latencies are not those
-//! of a fixed request rate. Both systems share the machine with the load generator. Absolute numbers depend on the machine, so compare the
+//! one is as cheap and supports all three systems. It is closed-loop: a client sends nothing while it waits, so the latencies are not those
+//! of a fixed request rate. The systems share the machine with the load generator. Absolute numbers depend on the machine, so compare the
 //! ratios.
 
 #![allow(missing_docs, reason = "not a public library")]
@@ -21,6 +21,8 @@ pub mod launcher;
 pub mod load;
 pub mod migration;
 pub mod neighbours;
+pub mod peers;
+pub mod redis;
 pub mod report;
 pub mod request;
 pub mod response;

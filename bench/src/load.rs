@@ -1,8 +1,12 @@
-//! Closed-loop load generator: each connection sends a request, waits for the response and sends the next.
+//! Closed-loop load generator: each client sends a request, waits for the response and sends the next.
 //!
 //! It shares the CPUs with the system under test, so it does little work. Requests are patched in place ([`super::request`]), responses are
-//! only minimally parsed ([`super::response`]), and each thread drives its own connections. Failed requests are counted by kind and
+//! only minimally parsed ([`super::response`]), and each thread drives its own clients. Failed requests are counted by kind and
 //! excluded from the rate.
+
+mod client;
+mod grpc;
+mod outcome;
 
 use std::{
     collections::BTreeMap,
@@ -14,19 +18,14 @@ use std::{
 
 use anyhow::{Context, Result, anyhow};
 use rustls::ClientConfig;
-use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    net::TcpStream,
+
+use self::{
+    client::{Client, RECONNECT_DELAY},
+    outcome::Outcome,
 };
-use tokio_rustls::TlsConnector;
+use super::{histogram::Latencies, request::Template};
 
-use super::{histogram::Latencies, request::Template, response};
-
-/// Larger than any response with a 256-byte value, so that one read is enough.
-const BUFFER_BYTES: usize = 16 << 10;
-/// Prevents a busy loop when connections are refused.
-const RECONNECT_DELAY: Duration = Duration::from_millis(5);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Duration and key selection of a load.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +46,7 @@ pub enum LoadMode {
 pub struct Load {
     pub address: SocketAddr,
     pub template: Template,
-    /// Number of connections, each with one request in flight.
+    /// Number of clients, each with one request in flight. Each has its own connection, but the gRPC clients of a thread share one.
     pub connections: usize,
     pub threads: usize,
     pub mode: LoadMode,
@@ -61,10 +60,6 @@ pub struct Callers {
     pub templates: Arc<[Template]>,
 }
 
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
-
 #[derive(Clone, Default)]
 pub struct LoadStats {
     /// Successful responses in the measured period.
@@ -73,7 +68,7 @@ pub struct LoadStats {
     pub total: u64,
     /// Latencies of successful responses.
     pub latencies: Latencies,
-    /// Failures by kind: an HTTP status, `short`, `unreadable` or `broken`.
+    /// Failures by kind: an HTTP or gRPC status, a Redis error code, `unreplicated`, `short`, `unreadable` or `broken`.
     pub errors: BTreeMap<String, u64>,
 }
 
@@ -126,19 +121,35 @@ pub fn run_as<T>(load: &Load, callers: &Callers, mut sample: impl FnMut() -> Res
     Ok((stats, before, after))
 }
 
-/// Drives the connections of one thread concurrently.
+/// Sends the template's request for the first key on a new connection, and returns whether it succeeded.
+pub fn probe(address: SocketAddr, mut template: Template) -> bool {
+    let exchange = async {
+        let mut client = Client::connect(address, None, template.protocol).await.ok()?;
+        Some(client.exchange(template.fill(0, &mut fastrand::Rng::new())).await)
+    };
+    let outcome = runtime().map(|runtime| runtime.block_on(async { tokio::time::timeout(PROBE_TIMEOUT, exchange).await }));
+    matches!(outcome, Ok(Ok(Some(Outcome::Success(_)))))
+}
+
+fn runtime() -> Result<tokio::runtime::Runtime> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.context("cannot create a runtime for the load")
+}
+
+/// Drives the clients of one thread concurrently.
 fn drive(ids: &[usize], load: &Load, callers: &Callers, ready: &Barrier) -> Result<LoadStats> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot create a runtime for the load")?;
+    let runtime = runtime()?;
     let opened: Result<Vec<_>> = runtime.block_on(async {
-        let mut streams = Vec::new();
+        let mut clients: Vec<(Client, Load)> = Vec::new();
         for id in ids {
             let template = callers.templates.get(*id).unwrap_or(&load.template).clone();
-            streams.push((connect(load.address, callers).await?, Load { template, ..load.clone() }));
+            let client = match clients.first().and_then(|(first, _)| first.share()) {
+                Some(client) => client,
+                None => Client::connect(load.address, callers.tls.clone(), template.protocol).await?,
+            };
+            clients.push((client, Load { template, ..load.clone() }));
         }
-        Ok(streams)
+        Ok(clients)
     });
     // Reach the barrier even if connecting failed, or the other threads would wait forever.
     ready.wait();
@@ -146,17 +157,15 @@ fn drive(ids: &[usize], load: &Load, callers: &Callers, ready: &Barrier) -> Resu
     let mut stats = LoadStats::default();
     runtime.block_on(async {
         let mut tasks = Vec::new();
-        for (id, (stream, load)) in ids.iter().zip(opened?) {
-            let connection = Connection {
-                stream,
+        for (id, (client, load)) in ids.iter().zip(opened?) {
+            let client_loop = ClientLoop {
+                client,
                 load,
                 callers: callers.clone(),
                 rng: fastrand::Rng::new(),
                 stats: LoadStats::default(),
-                buffer: vec![0; BUFFER_BYTES],
-                filled: 0,
             };
-            tasks.push(tokio::spawn(connection.run(*id, started)));
+            tasks.push(tokio::spawn(client_loop.run(*id, started)));
         }
         for task in tasks {
             stats.merge(&task.await??);
@@ -165,34 +174,15 @@ fn drive(ids: &[usize], load: &Load, callers: &Callers, ready: &Barrier) -> Resu
     })
 }
 
-async fn connect(address: SocketAddr, callers: &Callers) -> Result<Box<dyn Stream>> {
-    let deadline = Instant::now() + CONNECT_TIMEOUT;
-    loop {
-        match TcpStream::connect(address).await {
-            Ok(stream) => {
-                stream.set_nodelay(true)?;
-                let Some(tls) = callers.tls.clone() else {
-                    return Ok(Box::new(stream));
-                };
-                return Ok(Box::new(TlsConnector::from(tls).connect(address.ip().into(), stream).await?));
-            }
-            Err(_) if Instant::now() < deadline => tokio::time::sleep(RECONNECT_DELAY).await,
-            Err(error) => return Err(error).with_context(|| format!("cannot connect to {address}")),
-        }
-    }
-}
-
-struct Connection {
-    stream: Box<dyn Stream>,
+struct ClientLoop {
+    client: Client,
     load: Load,
     callers: Callers,
     rng: fastrand::Rng,
     stats: LoadStats,
-    buffer: Vec<u8>,
-    filled: usize,
 }
 
-impl Connection {
+impl ClientLoop {
     async fn run(mut self, first: usize, started: Instant) -> Result<LoadStats> {
         let (from, to) = match self.load.mode {
             LoadMode::Timed { warm_up, duration } => (started + warm_up, Some(started + warm_up + duration)),
@@ -208,54 +198,32 @@ impl Connection {
                 None => next,
             };
             next += self.load.connections;
-            let outcome = self.exchange(key).await;
+            let outcome = self.client.exchange(self.load.template.fill(key, &mut self.rng)).await;
             let now = Instant::now();
             let in_window = now >= from && to.is_none_or(|to| now <= to);
             match outcome {
-                Ok(parsed) if !(200..300).contains(&parsed.status) => self.stats.record_error(parsed.status.to_string()),
-                Ok(parsed) if parsed.body < self.load.template.min_body_len => self.stats.record_error("short"),
-                Ok(_) => {
+                Outcome::Success(body) if body < self.load.template.min_body_len => self.stats.record_error("short"),
+                Outcome::Success(_) => {
                     self.stats.measured += u64::from(in_window);
                     self.stats.total += 1;
                     if now >= from {
                         self.stats.latencies.record(now - sent_at);
                     }
                 }
-                Err(kind) => {
-                    self.stats.record_error(kind);
-                    self.filled = 0;
-                    tokio::time::sleep(RECONNECT_DELAY).await;
-                    self.stream = connect(self.load.address, &self.callers).await?;
-                }
+                Outcome::Rejected(kind) => self.stats.record_error(kind),
+                Outcome::Broken => self.reconnect("broken").await?,
+                Outcome::Unreadable => self.reconnect("unreadable").await?,
             }
             sent_at = now;
         }
         Ok(self.stats)
     }
 
-    /// Sends one request and reads its response. The error is the kind of failure.
-    async fn exchange(&mut self, key: usize) -> Result<response::ParsedResponse, &'static str> {
-        let request = self.load.template.fill(key, &mut self.rng);
-        self.stream.write_all(request).await.map_err(|_| "broken")?;
-        loop {
-            let filled = self.buffer.get(..self.filled).unwrap_or_default();
-            if let Some(parsed) = response::parse(filled).map_err(|_| "unreadable")? {
-                // Only one request is in flight, so no bytes may follow the response.
-                if self.filled != parsed.length {
-                    return Err("unreadable");
-                }
-                self.filled = 0;
-                return Ok(parsed);
-            }
-            let free_space = self
-                .buffer
-                .get_mut(self.filled..)
-                .filter(|free_space| !free_space.is_empty())
-                .ok_or("unreadable")?;
-            match self.stream.read(free_space).await {
-                Ok(0) | Err(_) => return Err("broken"),
-                Ok(read) => self.filled += read,
-            }
-        }
+    /// Counts a failure of this kind, and replaces the connection.
+    async fn reconnect(&mut self, kind: &'static str) -> Result<()> {
+        self.stats.record_error(kind);
+        tokio::time::sleep(RECONNECT_DELAY).await;
+        self.client = Client::connect(self.load.address, self.callers.tls.clone(), self.load.template.protocol).await?;
+        Ok(())
     }
 }

@@ -1,5 +1,8 @@
 //! The benchmark report, as JSON (`target/bench.json`) and as Markdown tables.
 
+mod comparison;
+mod ratios;
+
 use std::{
     collections::BTreeMap,
     fmt::{self, Write},
@@ -11,22 +14,27 @@ use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{cluster::System, workload::RunStats};
+pub use self::comparison::Comparison;
+use super::{request::Operation, workload::RunStats};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SuiteReport {
     pub machine: Machine,
+    /// Versions of etcd and Redis.
+    pub versions: BTreeMap<String, String>,
     /// Number of runs per workload. The reported metrics are medians.
     pub rounds: u32,
     /// Duration of each run.
     pub seconds: u64,
-    /// Durable writes, by number of connections.
+    /// Durable writes, by number of clients.
     pub puts: BTreeMap<usize, Comparison>,
     /// Linearizable reads.
     pub gets: BTreeMap<usize, Comparison>,
     /// Reads from the member's local state.
     pub any: BTreeMap<usize, Comparison>,
-    /// Writes of new keys per second, by system. One run with 64 connections.
+    /// Batches of 100 durable writes.
+    pub batches: BTreeMap<usize, Comparison>,
+    /// Writes of new keys per second, by system. One run with 64 clients.
     pub creates: BTreeMap<String, f64>,
     /// Results outside the main comparison, grouped by section.
     pub rows: Vec<ReportRow>,
@@ -36,47 +44,24 @@ pub struct SuiteReport {
     pub point_reads: Option<Value>,
 }
 
-/// Results of all systems for one workload.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Comparison {
-    /// Requests per second.
-    pub kvfleet: f64,
-    /// Requests per second.
-    pub etcd: f64,
-    /// kvfleet's rate divided by etcd's.
-    pub ratio: f64,
-    /// kvfleet's 99th percentile divided by etcd's. Lower is better.
-    pub p99_ratio: f64,
-    /// kvfleet's rate divided by the bare handler's.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub of_bare: Option<f64>,
-    /// Medians, by system.
-    pub figures: BTreeMap<String, RunStats>,
-    /// Rate of each round, by system.
-    pub rounds: BTreeMap<String, Vec<f64>>,
-}
-
-impl Comparison {
-    pub fn from_runs<'a>(runs: impl Iterator<Item = (System, &'a [RunStats])>) -> Comparison {
-        let mut comparison = Comparison::default();
-        for (system, runs) in runs {
-            let name = system.name().to_owned();
-            comparison.figures.insert(name.clone(), RunStats::median(runs));
-            comparison.rounds.insert(name, runs.iter().map(|run| run.rate).collect());
-        }
-        let stats_of = |system: System| comparison.figures.get(system.name()).cloned().unwrap_or_default();
-        let (kvfleet, etcd, bare) = (stats_of(System::Kvfleet), stats_of(System::Etcd), stats_of(System::Bare));
-        comparison.kvfleet = kvfleet.rate;
-        comparison.etcd = etcd.rate;
-        comparison.ratio = ratio(kvfleet.rate, etcd.rate);
-        comparison.p99_ratio = ratio(kvfleet.p99_ms, etcd.p99_ms);
-        comparison.of_bare = (bare.rate > 0.0).then(|| ratio(kvfleet.rate, bare.rate));
-        comparison
+impl SuiteReport {
+    /// Creates a report without results for this machine.
+    pub fn new(rounds: u32, seconds: u64) -> Result<SuiteReport> {
+        Ok(SuiteReport {
+            machine: Machine::detect()?,
+            versions: BTreeMap::new(),
+            rounds,
+            seconds,
+            puts: BTreeMap::new(),
+            gets: BTreeMap::new(),
+            any: BTreeMap::new(),
+            batches: BTreeMap::new(),
+            creates: BTreeMap::new(),
+            rows: Vec::new(),
+            log: None,
+            point_reads: None,
+        })
     }
-}
-
-fn ratio(value: f64, baseline: f64) -> f64 {
-    if baseline > 0.0 { value / baseline } else { 0.0 }
 }
 
 /// A table row: the result of one variant of a workload.
@@ -124,20 +109,32 @@ impl Machine {
 
 impl fmt::Display for SuiteReport {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(
-            formatter,
-            "{} processors ({}), Linux {}; {} rounds of {} s, medians\n",
-            self.machine.processors, self.machine.model, self.machine.kernel, self.rounds, self.seconds
-        )?;
-        for (title, comparisons) in [
-            ("Durable puts, 3 members", &self.puts),
-            ("Linearizable gets, 3 members", &self.gets),
-            ("Local gets (`consistency=any`; etcd: `serializable`)", &self.any),
-        ] {
+        let Machine { processors, model, kernel } = &self.machine;
+        write!(formatter, "{processors} processors ({model}), Linux {kernel}")?;
+        for (system, version) in &self.versions {
+            write!(formatter, ", {system} {version}")?;
+        }
+        writeln!(formatter, "; {} rounds of {} s, medians\n", self.rounds, self.seconds)?;
+        let sections = [
+            ("Durable puts, 3 members", Operation::Puts, &self.puts),
+            ("Linearizable gets, 3 members", Operation::Gets, &self.gets),
+            (
+                "Local gets (`consistency=any`; etcd: `serializable`; Redis: `GET`)",
+                Operation::Any,
+                &self.any,
+            ),
+            ("Batches of 100 puts (etcd: a transaction)", Operation::Batches, &self.batches),
+        ];
+        let mut loads = Vec::new();
+        for (title, operation, comparisons) in sections.into_iter().filter(|(.., comparisons)| !comparisons.is_empty()) {
             write_comparisons(formatter, title, comparisons)?;
+            loads.extend(comparisons.iter().map(|(clients, comparison)| (operation, *clients, comparison)));
+        }
+        if let Some(table) = ratios::table(loads.into_iter()) {
+            writeln!(formatter, "{table}")?;
         }
         for (system, rate) in &self.creates {
-            writeln!(formatter, "{system}: {rate:.0} new keys a second through 64 connections.")?;
+            writeln!(formatter, "{system}: {rate:.0} new keys a second from 64 clients.")?;
         }
         let mut section = "";
         for row in &self.rows {
@@ -161,25 +158,11 @@ const TABLE_HEADER: &str = "| req/s | p50 ms | p99 ms | p99.9 ms | errors | memb
                     |---|---|---|---|---|---|---|---|---|---|---|";
 
 fn write_comparisons(formatter: &mut fmt::Formatter<'_>, title: &str, comparisons: &BTreeMap<usize, Comparison>) -> fmt::Result {
-    writeln!(formatter, "### {title}\n\n| system | connections {TABLE_HEADER}")?;
-    for (connections, comparison) in comparisons {
+    writeln!(formatter, "### {title}\n\n| system | clients {TABLE_HEADER}")?;
+    for (clients, comparison) in comparisons {
         for (system, stats) in &comparison.figures {
-            writeln!(formatter, "| {system} | {connections} {}", cells(stats))?;
+            writeln!(formatter, "| {system} | {clients} {}", cells(stats))?;
         }
-    }
-    writeln!(
-        formatter,
-        "\n| connections | kvfleet / etcd: rate | p99 | of the bare handler |\n|---|---|---|---|"
-    )?;
-    for (connections, comparison) in comparisons {
-        let bare = comparison
-            .of_bare
-            .map_or_else(String::new, |share| format!("{:.0} %", share * 100.0));
-        writeln!(
-            formatter,
-            "| {connections} | **{:.2}** | {:.2} | {bare} |",
-            comparison.ratio, comparison.p99_ratio
-        )?;
     }
     writeln!(formatter)
 }
@@ -224,6 +207,7 @@ fn table(json: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::System;
 
     fn run(rate: f64, p99_ms: f64, errors: u64) -> RunStats {
         let mut stats = RunStats {
@@ -241,23 +225,22 @@ mod tests {
     fn comparison_uses_medians_and_sums_errors() {
         let kvfleet = [run(100.0, 4.0, 0), run(300.0, 2.0, 2), run(200.0, 3.0, 5)];
         let etcd = [run(50.0, 6.0, 0), run(60.0, 9.0, 0), run(40.0, 6.0, 0)];
-        let comparison = Comparison::from_runs([(System::Kvfleet, &kvfleet[..]), (System::Etcd, &etcd[..])].into_iter());
+        let redis = [run(400.0, 1.0, 0), run(400.0, 1.0, 0), run(500.0, 1.0, 0)];
+        let runs = [
+            (System::Kvfleet, &kvfleet[..]),
+            (System::Etcd, &etcd[..]),
+            (System::Redis, &redis[..]),
+        ];
+        let comparison = Comparison::from_runs(runs.into_iter());
         assert_eq!(
             (comparison.kvfleet, comparison.etcd, comparison.ratio, comparison.p99_ratio),
             (200.0, 50.0, 4.0, 0.5)
         );
         assert_eq!(comparison.figures["kvfleet"].failed(), 7);
         let report = SuiteReport {
-            machine: Machine::detect().unwrap(),
-            rounds: 3,
-            seconds: 5,
             puts: BTreeMap::from([(64, comparison)]),
-            gets: BTreeMap::new(),
-            any: BTreeMap::new(),
-            creates: BTreeMap::new(),
-            rows: Vec::new(),
             log: Some(serde_json::json!({"ratio": 0.9, "rows": [{"writers": 64, "ratio": 0.91}]})),
-            point_reads: None,
+            ..SuiteReport::new(3, 5).unwrap()
         };
         let json = serde_json::to_value(&report).unwrap();
         // External consumers depend on these paths.
@@ -266,12 +249,13 @@ mod tests {
             ("/puts/64/etcd", 50.0),
             ("/puts/64/ratio", 4.0),
             ("/puts/64/p99_ratio", 0.5),
+            ("/puts/64/of_redis", 0.5),
             ("/log/ratio", 0.9),
         ] {
             assert_eq!(json.pointer(path).and_then(Value::as_f64), Some(expected), "{path} in {json}");
         }
         let text = report.to_string();
-        for line in ["| 64 | **4.00** | 0.50 |  |", "| 0.91 | 64 |"] {
+        for line in ["| put | 64 | etcd | **4.00** | 2.00 to 5.00 | 0.50 |", "| 0.91 | 64 |"] {
             assert!(text.contains(line), "{line} is not in\n{text}");
         }
         assert!(text.contains("| kvfleet | 64 | 200 | 0.00 | 3.00 | 0.00 | 7 |"), "{text}");

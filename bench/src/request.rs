@@ -1,16 +1,17 @@
-//! The HTTP requests that a benchmark sends to kvfleet and etcd.
+//! The requests that a benchmark sends to kvfleet, etcd and Redis.
 
+mod etcd;
 mod kvfleet;
 mod operation;
+mod redis;
 mod template;
 
 pub use kvfleet::{PUSH_BATCH, TenantAuth};
 pub use operation::{BATCH_SIZE, Operation, VALUE_BYTES};
-pub use template::Template;
+pub use template::{Protocol, Template};
 
 #[cfg(test)]
 mod tests {
-    use base64::{Engine, engine::general_purpose::STANDARD};
     use fastrand::Rng;
 
     use super::{operation::BATCH_SIZE, *};
@@ -38,43 +39,16 @@ mod tests {
 
     #[test]
     fn batch_is_json_with_100_distinct_keys() {
-        for (mut template, list) in [
-            (Template::kvfleet(Operation::Batches, &ACME, 1_000), "/ops"),
-            (Template::etcd(Operation::Batches, 1_000), "/success"),
-        ] {
-            let text = String::from_utf8(template.fill(950, &mut Rng::new()).to_vec()).unwrap();
-            let (head, body) = text.split_once("\r\n\r\n").unwrap();
-            assert!(head.ends_with(&format!("Content-Length: {}", body.len())), "{head}");
-            let body: serde_json::Value = serde_json::from_str(body).unwrap();
-            let puts = body.pointer(list).unwrap().as_array().unwrap();
-            let keys: std::collections::BTreeSet<String> = puts
-                .iter()
-                .map(|put| put.pointer("/key").or(put.pointer("/requestPut/key")).unwrap().to_string())
-                .collect();
-            assert_eq!(keys.len(), BATCH_SIZE);
-        }
+        let mut template = Template::kvfleet(Operation::Batches, &ACME, 1_000);
+        let text = String::from_utf8(template.fill(950, &mut Rng::new()).to_vec()).unwrap();
+        let (head, body) = text.split_once("\r\n\r\n").unwrap();
+        assert!(head.ends_with(&format!("Content-Length: {}", body.len())), "{head}");
+        let body: serde_json::Value = serde_json::from_str(body).unwrap();
+        let puts = body["ops"].as_array().unwrap();
+        let keys: std::collections::BTreeSet<String> = puts.iter().map(|put| put["key"].to_string()).collect();
+        assert_eq!(keys.len(), BATCH_SIZE);
     }
 
-    #[test]
-    fn etcd_request_is_json_with_base64() {
-        for (operation, path, fields) in [
-            (Operation::Puts, "put", 2),
-            (Operation::Gets, "range", 1),
-            (Operation::Any, "range", 2),
-        ] {
-            let mut template = Template::etcd(operation, 100);
-            let text = String::from_utf8(template.fill(42, &mut Rng::new()).to_vec()).unwrap();
-            let (head, body) = text.split_once("\r\n\r\n").unwrap();
-            assert!(head.starts_with(&format!("POST /v3/kv/{path} HTTP/1.1\r\n")), "{head}");
-            assert!(head.ends_with(&format!("Content-Length: {}", body.len())), "{head}");
-            let body: serde_json::Map<String, serde_json::Value> = serde_json::from_str(body).unwrap();
-            assert_eq!(body.len(), fields);
-            assert_eq!(STANDARD.decode(body["key"].as_str().unwrap()).unwrap(), b"k0000042");
-            if operation.is_write() {
-                assert_eq!(STANDARD.decode(body["value"].as_str().unwrap()).unwrap().len(), VALUE_BYTES);
-            }
-        }
-    }
     /// Alternating pushes and pops keep the list at its nominal length.
     #[test]
     fn list_requests_alternate_push_and_pop() {

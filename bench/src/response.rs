@@ -1,5 +1,7 @@
 //! Minimal HTTP/1.1 response parser that extracts only the status and the length.
 
+pub mod redis;
+
 /// Status and size of a complete response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ParsedResponse {
@@ -46,7 +48,7 @@ fn is_chunked(head: &[u8]) -> bool {
     head.split(|byte| *byte == b'\n').any(is_header)
 }
 
-/// Returns the length of a chunked body including its framing, or `None` while it is incomplete. etcd sends long responses in chunks.
+/// Returns the length of a chunked body including its framing, or `None` while it is incomplete.
 fn chunked_length(body: &[u8]) -> Result<Option<usize>, MalformedResponse> {
     let mut length = 0;
     loop {

@@ -154,13 +154,8 @@ pub fn fill(cluster: &mut Cluster, keys: usize) -> Result<f64> {
 }
 
 fn ensure_supported(cluster: &Cluster, operation: Operation) -> Result<()> {
-    let supported = match cluster.system {
-        System::Kvfleet => true,
-        System::Etcd => operation.supported_by_etcd(),
-        System::Bare => !operation.is_write(),
-    };
     ensure!(
-        supported,
+        cluster.system.supports(operation),
         "{} does not support this operation: {}",
         cluster.system.name(),
         operation.title()

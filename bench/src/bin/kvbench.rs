@@ -18,6 +18,7 @@ use kvfleet_bench::{
     kvfleet::TenantKind,
     launcher::Launcher,
     migration, neighbours,
+    peers::{self, PeerOptions},
     request::Operation,
     suite::{self, SuiteOptions},
     workload::{self, Workload},
@@ -68,11 +69,13 @@ enum Command {
     /// Time, memory and side effects of a backup and a restore, and the writes lost with a cluster (kvfleet).
     Backup(Backup),
     /// Compare `kvnode` binaries with the first one, in short alternating rounds.
-    Beside(CompareArgs),
+    Beside(BesideArgs),
     /// Overhead of change feeds (kvfleet).
     Feeds(Feeds),
     /// Time and memory of the migration from release 0.1.0.
     Migration(migration::MigrationOptions),
+    /// Compare kvfleet with etcd, Redis and a bare HTTP handler, and the ratios with their targets.
+    Compare(Compare),
     /// The whole suite, as run by `make bench`.
     All(All),
     /// Run the baseline HTTP server.
@@ -82,7 +85,7 @@ enum Command {
 
 #[derive(Args)]
 struct SingleArgs {
-    /// Number of connections, each with one request in flight.
+    /// Number of clients, each with one request in flight.
     #[arg(long, default_value_t = 64)]
     connections: usize,
     /// Duration of the measurement in seconds.
@@ -114,7 +117,7 @@ struct SingleArgs {
 }
 
 #[derive(Args)]
-struct CompareArgs {
+struct BesideArgs {
     /// Operation to measure.
     #[arg(value_enum)]
     operation: Operation,
@@ -165,6 +168,14 @@ struct Backup {
 }
 
 #[derive(Args)]
+struct Compare {
+    #[command(flatten)]
+    plan: PeerOptions,
+    #[command(flatten)]
+    programs: Launcher,
+}
+
+#[derive(Args)]
 struct All {
     #[command(flatten)]
     plan: SuiteOptions,
@@ -199,12 +210,16 @@ fn main() -> Result<()> {
         Command::Isolation(options) => neighbours::isolation::run(&options),
         Command::Access(Access { programs, plan }) => access::run(&programs, &plan),
         Command::Backup(Backup { programs, plan }) => backup::run(&programs, &plan),
-        Command::Beside(beside) => compare(beside),
+        Command::Beside(args) => beside(args),
         Command::Feeds(feeds) => {
             println!("{}", feeds::run(&feeds.programs, &feeds.plan)?);
             Ok(())
         }
         Command::Migration(plan) => migration::run(&plan),
+        Command::Compare(Compare { programs, plan }) => {
+            println!("{}", peers::measure(&mut peers::start(&programs, &plan)?, &plan)?);
+            Ok(())
+        }
         Command::All(all) => run_suite(&all),
         Command::ServeBare { port } => bare::serve(port),
     }
@@ -237,14 +252,14 @@ fn run(args: &SingleArgs, operation: Operation) -> Result<()> {
     Ok(())
 }
 
-fn compare(beside: CompareArgs) -> Result<()> {
-    let CompareArgs {
+fn beside(args: BesideArgs) -> Result<()> {
+    let BesideArgs {
         operation,
         kvnodes,
         connections,
         turns,
         directory,
-    } = beside;
+    } = args;
     let workload = Workload {
         operation,
         connections,
@@ -254,9 +269,8 @@ fn compare(beside: CompareArgs) -> Result<()> {
         duration: Duration::from_millis(700),
     };
     let launcher = Launcher {
-        kvnode: None,
-        etcd: None,
         directory,
+        ..Launcher::default()
     };
     for result in compare::run(&launcher, &kvnodes, &workload, turns)? {
         let cpu = result.stats.members_cpu() * 1e3;

@@ -14,7 +14,7 @@ pub enum Operation {
     Puts,
     /// Linearizable reads.
     Gets,
-    /// Reads from the local state of the member (etcd: `serializable`).
+    /// Reads from the local state of the member (etcd: `serializable`; Redis: `GET`).
     Any,
     /// Reads with `consistency=leader`.
     Leader,
@@ -73,10 +73,6 @@ impl Operation {
 
     pub fn is_write(self) -> bool {
         !matches!(self, Operation::Gets | Operation::Any | Operation::Leader)
-    }
-
-    pub fn supported_by_etcd(self) -> bool {
-        matches!(self, Operation::Puts | Operation::Gets | Operation::Any | Operation::Batches)
     }
 
     /// Returns whether the records must be written in advance. Deletes are excluded, because their records are written before each run.

@@ -2,13 +2,27 @@
 
 use std::{ops::Range, sync::Arc};
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use fastrand::Rng;
 
-use super::operation::{BATCH_SIZE, Operation, VALUE_BYTES};
+use super::operation::{BATCH_SIZE, KEY_BYTES, VALUE_BYTES};
 
 /// Enough distinct values that a system cannot gain from duplicates, and few enough to generate in advance.
 const DISTINCT_VALUES: usize = 512;
+pub(super) const KEY_PLACEHOLDER: &[u8] = &[b'k'; KEY_BYTES];
+pub(super) const VALUE_PLACEHOLDER: &[u8] = &[b'v'; VALUE_BYTES];
+
+/// The way in which a request is sent and its response is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// HTTP/1.1.
+    Http,
+    /// A unary call of the method at `uri`. The request is the length-prefixed message.
+    Grpc { uri: &'static str },
+    /// RESP, with the replies to `SET` and `WAIT`.
+    RedisPut,
+    /// RESP, with the reply to `GET`.
+    RedisGet,
+}
 
 /// Byte strings of equal length, stored contiguously.
 pub(super) struct StringTable {
@@ -90,6 +104,7 @@ pub struct Template {
     values: Arc<StringTable>,
     /// Minimum body length of a successful response.
     pub min_body_len: usize,
+    pub protocol: Protocol,
 }
 
 #[derive(Clone)]
@@ -106,6 +121,22 @@ impl Request {
             bytes: (head + body).into_bytes(),
         }
     }
+
+    /// Makes a slot of each [`KEY_PLACEHOLDER`] in `bytes`, together with the next [`VALUE_PLACEHOLDER`], if there is one.
+    pub(super) fn from_placeholders(bytes: Vec<u8>) -> Request {
+        let find = |placeholder: &[u8], from: usize| {
+            let mut windows = bytes.get(from..)?.windows(placeholder.len());
+            let start = from + windows.position(|window| window == placeholder)?;
+            Some(start..start + placeholder.len())
+        };
+        let keys = std::iter::successors(find(KEY_PLACEHOLDER, 0), |key| find(KEY_PLACEHOLDER, key.end));
+        let slots = keys.map(|key| Slot {
+            value: find(VALUE_PLACEHOLDER, key.end),
+            key,
+        });
+        let slots = slots.collect();
+        Request { bytes, slots }
+    }
 }
 
 impl Template {
@@ -116,49 +147,12 @@ impl Template {
             keys: Arc::new(StringTable::new(key_names(letter, keys))),
             values: Arc::new(values),
             min_body_len,
+            protocol: Protocol::Http,
         }
     }
 
-    /// Builds a template for etcd's JSON gateway, which encodes keys and values in base64.
-    pub fn etcd(operation: Operation, keys: usize) -> Template {
-        let keys = StringTable::new(key_names('k', keys).map(|name| STANDARD.encode(name).into_bytes()));
-        let values = StringTable::new(random_values().map(|value| STANDARD.encode(value).into_bytes()));
-        let path = match operation {
-            Operation::Batches => "txn",
-            _ if operation.is_write() => "put",
-            _ => "range",
-        };
-        let mut body = String::from("{\"key\":\"");
-        let key = body.len()..body.len() + keys.width;
-        body.push_str(&"k".repeat(keys.width));
-        let mut value = None;
-        match operation {
-            Operation::Batches => {}
-            _ if operation.is_write() => {
-                body.push_str("\",\"value\":\"");
-                value = Some(body.len()..body.len() + values.width);
-                body.push_str(&"v".repeat(values.width));
-                body.push_str("\"}");
-            }
-            Operation::Any => body.push_str("\",\"serializable\":true}"),
-            _ => body.push_str("\"}"),
-        }
-        let mut slots = vec![Slot { key, value }];
-        if operation == Operation::Batches {
-            let (before_key, widths) = (r#"{"requestPut":{"key":""#, (keys.width, values.width));
-            (body, slots) = batch_body(r#"{"success":["#, before_key, r#"","value":""#, r#""}}"#, "]}", widths);
-        }
-        let head = format!(
-            "POST /v3/kv/{path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n",
-            body.len()
-        );
-        Template {
-            requests: vec![Request::new(head, &body, slots)],
-            next: 0,
-            min_body_len: if operation.is_write() { 0 } else { values.width },
-            keys: Arc::new(keys),
-            values: Arc::new(values),
-        }
+    pub(super) fn with_protocol(self, protocol: Protocol) -> Template {
+        Template { protocol, ..self }
     }
 
     /// Adds requests to the round-robin.

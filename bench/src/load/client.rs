@@ -1,0 +1,100 @@
+//! One client of a load. It has one request in flight, on its own connection or, with gRPC, on a shared one.
+
+use std::{
+    net::SocketAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result};
+use rustls::ClientConfig;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    net::TcpStream,
+};
+use tokio_rustls::TlsConnector;
+
+use super::{grpc::Channel, outcome::Outcome};
+use crate::request::Protocol;
+
+/// Larger than any response with a 256-byte value, so that one read is enough.
+const BUFFER_BYTES: usize = 16 << 10;
+/// Prevents a busy loop when connections are refused.
+pub const RECONNECT_DELAY: Duration = Duration::from_millis(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+pub enum Client {
+    /// HTTP/1.1 or RESP.
+    Serial {
+        stream: Box<dyn Stream>,
+        protocol: Protocol,
+        buffer: Vec<u8>,
+    },
+    Grpc(Box<Channel>),
+}
+
+impl Client {
+    /// Opens a new connection, and retries for up to ten seconds.
+    pub async fn connect(address: SocketAddr, tls: Option<Arc<ClientConfig>>, protocol: Protocol) -> Result<Client> {
+        let stream = connect(address, tls).await?;
+        Ok(match protocol {
+            Protocol::Grpc { uri } => Client::Grpc(Box::new(Channel::open(stream, uri).await?)),
+            _ => Client::Serial {
+                stream,
+                protocol,
+                buffer: vec![0; BUFFER_BYTES],
+            },
+        })
+    }
+
+    /// Returns another client on the same connection, if the protocol multiplexes requests.
+    pub fn share(&self) -> Option<Client> {
+        match self {
+            Client::Grpc(channel) => Some(Client::Grpc(channel.clone())),
+            Client::Serial { .. } => None,
+        }
+    }
+
+    /// Sends one request and reads its response.
+    pub async fn exchange(&mut self, request: &[u8]) -> Outcome {
+        let (stream, protocol, buffer) = match self {
+            Client::Grpc(channel) => return channel.call(request).await,
+            Client::Serial { stream, protocol, buffer } => (stream, *protocol, buffer),
+        };
+        if stream.write_all(request).await.is_err() {
+            return Outcome::Broken;
+        }
+        let mut filled = 0;
+        while let Some(free_space) = buffer.get_mut(filled..).filter(|free_space| !free_space.is_empty()) {
+            match stream.read(free_space).await {
+                Ok(0) | Err(_) => return Outcome::Broken,
+                Ok(read) => filled += read,
+            }
+            if let Some(outcome) = Outcome::parse(protocol, buffer.get(..filled).unwrap_or_default()) {
+                return outcome;
+            }
+        }
+        Outcome::Unreadable
+    }
+}
+
+async fn connect(address: SocketAddr, tls: Option<Arc<ClientConfig>>) -> Result<Box<dyn Stream>> {
+    let deadline = Instant::now() + CONNECT_TIMEOUT;
+    loop {
+        match TcpStream::connect(address).await {
+            Ok(stream) => {
+                stream.set_nodelay(true)?;
+                let Some(tls) = tls else {
+                    return Ok(Box::new(stream));
+                };
+                return Ok(Box::new(TlsConnector::from(tls).connect(address.ip().into(), stream).await?));
+            }
+            Err(_) if Instant::now() < deadline => tokio::time::sleep(RECONNECT_DELAY).await,
+            Err(error) => return Err(error).with_context(|| format!("cannot connect to {address}")),
+        }
+    }
+}

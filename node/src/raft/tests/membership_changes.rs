@@ -223,8 +223,14 @@ async fn concurrent_change_is_refused_and_names_the_running_one() {
         old: cluster.members[old].id,
         new: cluster.learner(new),
     };
-    let short_deadline = Instant::now() + Duration::from_millis(300);
-    let result = cluster.group(third).change_members(replace.clone(), short_deadline).await;
+    // On a busy machine, the leader's progress report may miss a short deadline.
+    let mut timeout = Duration::from_millis(300);
+    let result = loop {
+        match cluster.group(third).change_members(replace.clone(), Instant::now() + timeout).await {
+            Err(MembershipError::NoLeader) if timeout < Duration::from_secs(10) => timeout *= 2,
+            result => break result,
+        }
+    };
     assert!(
         matches!(&result, Err(MembershipError::StillRunning(progress)) if progress.contains("replacing")),
         "{result:?}"

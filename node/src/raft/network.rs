@@ -239,13 +239,20 @@ impl RaftNetworkV2<Types> for Client {
 struct TooFarBehind;
 
 /// One replication stream of a client.
+#[derive(Clone, Copy)]
 struct AppendStream<'s> {
     client: &'s Client,
     id: u64,
 }
 
 impl<'s> Follower<'s> for AppendStream<'s> {
-    async fn send(&self, request: AppendEntriesRequest<Types>) -> Result<SentAppend<'s>, Error> {
+    fn send(&self, request: AppendEntriesRequest<Types>) -> BoxFuture<'s, Result<SentAppend<'s>, Error>> {
+        self.append(request).boxed()
+    }
+}
+
+impl<'s> AppendStream<'s> {
+    async fn append(self, request: AppendEntriesRequest<Types>) -> Result<SentAppend<'s>, Error> {
         let client = self.client;
         let Client { shared, peer, .. } = client;
         // openraft defers the leader's purge, which all other members have already done, until this stream ends.

@@ -34,7 +34,7 @@ pub(super) type AppendOutcome = Result<StreamAppendResult<Types>, RPCError<Types
 
 /// The connection to a follower.
 pub(super) trait Follower<'s> {
-    fn send(&self, request: Request) -> impl Future<Output = Result<SentAppend<'s>, RPCError<Types>>> + Send;
+    fn send(&self, request: Request) -> BoxFuture<'s, Result<SentAppend<'s>, RPCError<Types>>>;
 }
 
 pub(super) struct SentAppend<'s> {

@@ -18,11 +18,11 @@ struct ScriptedFollower {
 }
 
 impl Follower<'static> for ScriptedFollower {
-    async fn send(&self, request: Request) -> Result<SentAppend<'static>, RPCError<Types>> {
+    fn send(&self, request: Request) -> BoxFuture<'static, Result<SentAppend<'static>, RPCError<Types>>> {
         let (bytes, (respond, outcome)) = (request.entries.len() * self.entry_bytes, oneshot::channel());
         assert!(self.received.send(Received { request, respond }).is_ok());
         let outcome = outcome.map(Result::unwrap).boxed();
-        Ok(SentAppend { outcome, bytes })
+        std::future::ready(Ok(SentAppend { outcome, bytes })).boxed()
     }
 }
 

@@ -1618,7 +1618,7 @@ spec:
                     description: |-
                       The time without a heartbeat before a member starts an election, from 100ms to 60s. Default 900ms.
 
-                      It must be at least six heartbeats. A shorter time means faster failover, and more needless elections on a slow network.
+                      It must be at least six heartbeats. A shorter time means faster failover, and more needless elections on a slow network. If the leader's connections close, the election starts after a third of this time.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -2118,6 +2118,15 @@ spec:
                         - fieldPath: .default
                           message: 'ttl.default must not be longer than ttl.max: lower the one or raise the other'
                           rule: '!has(self.default) || !has(self.max) || !self.default.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || !self.max.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || (168 * int(duration(''0'' + self.default.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.default.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.default.find(''([0-9.]+(ms|s|m|h))*$'')))) <= (168 * int(duration(''0'' + self.max.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.max.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.max.find(''([0-9.]+(ms|s|m|h))*$''))))'
+                      weight:
+                        description: A tenant's share of contended capacity, from 1 to 100.
+                        format: int64
+                        maximum: 100
+                        minimum: 1
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: weight must be a whole number from 1 to 100; 1 is the smallest weight and the default
+                          rule: self >= 1 && self <= 100
                     type: object
                   defaults:
                     description: Values for the fields that a Tenant omits. A default above its ceiling counts as the ceiling.
@@ -2242,6 +2251,15 @@ spec:
                         - fieldPath: .default
                           message: 'ttl.default must not be longer than ttl.max: lower the one or raise the other'
                           rule: '!has(self.default) || !has(self.max) || !self.default.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || !self.max.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || (168 * int(duration(''0'' + self.default.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.default.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.default.find(''([0-9.]+(ms|s|m|h))*$'')))) <= (168 * int(duration(''0'' + self.max.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.max.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.max.find(''([0-9.]+(ms|s|m|h))*$''))))'
+                      weight:
+                        description: A tenant's share of contended capacity, from 1 to 100.
+                        format: int64
+                        maximum: 100
+                        minimum: 1
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: weight must be a whole number from 1 to 100; 1 is the smallest weight and the default
+                          rule: self >= 1 && self <= 100
                     type: object
                 type: object
               terminationGracePeriodSeconds:

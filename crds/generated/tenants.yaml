@@ -398,6 +398,18 @@ spec:
                 - fieldPath: .default
                   message: 'ttl.default must not be longer than ttl.max: lower the one or raise the other'
                   rule: '!has(self.default) || !has(self.max) || !self.default.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || !self.max.matches(r''^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$'') || (168 * int(duration(''0'' + self.default.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.default.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.default.find(''([0-9.]+(ms|s|m|h))*$'')))) <= (168 * int(duration(''0'' + self.max.find(''[0-9.]+w'').replace(''w'', '''') + ''h'')) + 24 * int(duration(''0'' + self.max.find(''[0-9.]+d'').replace(''d'', '''') + ''h'')) + int(duration(''0s'' + self.max.find(''([0-9.]+(ms|s|m|h))*$''))))'
+              weight:
+                description: |-
+                  The tenant's share of contended capacity, from 1 to 100. Default: the cluster's, or else 1.
+
+                  Tenants that compete for a member's CPU or the shard's write path get capacity in proportion to their weights. It is not a limit, and has no effect without contention. A weight above 1 needs feature level 6.
+                format: int64
+                maximum: 100
+                minimum: 1
+                type: integer
+                x-kubernetes-validations:
+                - message: weight must be a whole number from 1 to 100; 1 is the smallest weight and the default
+                  rule: self >= 1 && self <= 100
             required:
             - clusterRef
             type: object

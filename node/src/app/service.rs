@@ -83,7 +83,7 @@ impl App {
     pub fn begin_work(&self, principal: &Principal) -> Work {
         let view = self.views.peek();
         let tenant = view.storage_id(principal.claimed_id());
-        self.group.scheduler().begin(tenant, || view.weight(tenant))
+        self.group.scheduler().begin(tenant, view.weight(tenant))
     }
 
     /// Returns the tenant's remaining rate on this member, or `None` if no rate limit applies.

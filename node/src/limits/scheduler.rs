@@ -8,6 +8,7 @@ mod account;
 mod gate;
 #[cfg(test)]
 mod tests;
+mod wakeup;
 mod work;
 
 use std::{
@@ -32,7 +33,7 @@ const ACTIVITY_INTERVAL: Duration = Duration::from_secs(1);
 pub struct Scheduler {
     /// Tenants that are active or have a request in progress.
     accounts: RwLock<BTreeMap<TenantId, Arc<Account>>>,
-    next_review: Mutex<Instant>,
+    next_expiry: Mutex<Instant>,
     gate: Arc<Gate>,
     active: Arc<AtomicU32>,
 }
@@ -54,18 +55,16 @@ impl Scheduler {
     fn new(cpus: u32) -> Self {
         Scheduler {
             accounts: RwLock::default(),
-            next_review: Mutex::new(Instant::now() + ACTIVITY_INTERVAL),
+            next_expiry: Mutex::new(Instant::now() + ACTIVITY_INTERVAL),
             gate: Arc::new(Gate::new(cpus)),
             active: Arc::default(),
         }
     }
 
-    /// Starts a request of `tenant`. `weight` is called only while tenants compete.
-    pub fn begin(&self, tenant: TenantId, weight: impl FnOnce() -> u32) -> Work {
+    /// Starts a request of `tenant`.
+    pub fn begin(&self, tenant: TenantId, weight: u32) -> Work {
         let account = self.active_account(tenant);
-        if account.is_contended() {
-            account.set_weight(weight());
-        }
+        account.set_weight(weight);
         Work::new(account)
     }
 
@@ -88,10 +87,6 @@ impl Scheduler {
     }
 
     fn active_account(&self, tenant: TenantId) -> Arc<Account> {
-        // With one active tenant, a review could change nothing.
-        if self.is_contended() {
-            self.review_if_due();
-        }
         let known = self.accounts.read().unwrap_or_else(PoisonError::into_inner).get(&tenant).cloned();
         let account = known.unwrap_or_else(|| {
             let mut accounts = self.accounts.write().unwrap_or_else(PoisonError::into_inner);
@@ -102,15 +97,20 @@ impl Scheduler {
         account
     }
 
-    /// Deactivates the tenants that did no work since the last review, and removes their accounts unless a request holds them.
-    fn review_if_due(&self) {
-        let Ok(mut next_review) = self.next_review.try_lock() else { return };
+    /// Deactivates the tenants that did no work in the last interval, and removes their accounts unless a request holds them. Called
+    /// at every heartbeat interval.
+    pub fn expire_inactive(&self) {
+        let Ok(mut next_expiry) = self.next_expiry.try_lock() else { return };
         let now = Instant::now();
-        if now < *next_review {
+        if now < *next_expiry {
             return;
         }
-        *next_review = now + ACTIVITY_INTERVAL;
+        *next_expiry = now + ACTIVITY_INTERVAL;
         let mut accounts = self.accounts.write().unwrap_or_else(PoisonError::into_inner);
-        accounts.retain(|_, account| account.review() || Arc::strong_count(account) > 1);
+        accounts.retain(|_, account| {
+            // Checked first, because the holder may activate the account again and then drop it.
+            let is_held = Arc::strong_count(account) > 1;
+            account.end_interval() || is_held
+        });
     }
 }

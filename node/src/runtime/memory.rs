@@ -25,8 +25,8 @@ pub fn limit() -> Option<u64> {
     Some(LIMIT.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
 }
 
-/// The size of each large consumer of memory, in bytes. At least 120 MiB of the limit remain for code, stacks, connections, peer frames
-/// and the copies of a write.
+/// The size of each large consumer of memory, in bytes. At least 120 MiB of the limit remain for code, stacks, connections, peer frames,
+/// encoded feed events and the copies of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBudget {
     /// Large request bodies and responses.
@@ -55,15 +55,16 @@ impl MemoryBudget {
         // The parts leave a third of the surplus to the allocator's overhead and the page cache.
         let surplus = |sixty_fourths: u64| limit.saturating_sub(DEFAULT_LIMIT) / MIB * sixty_fourths / 64 * MIB;
         MemoryBudget {
-            // An 8 MiB value takes up to 48 MiB as JSON. A response gets half of the pool, and an import is charged twice its line.
-            requests: (base(104, 128) + surplus(4)).min(1_024 * MIB),
+            // An 8 MiB value takes up to 48 MiB as JSON. A response gets half of the pool, and an import is charged twice its line and
+            // its zstd window.
+            requests: (base(108, 128) + surplus(4)).min(1_024 * MIB),
             // One tenant gets half. That must fit the largest command, and must not fill a peer connection, whose buffer is fixed.
             forwarded: base(48, 96),
             // The engine stores their maximum when it creates a database, so they can only be flushed earlier.
             memtables: base(16, 64),
             row_cache: base(8, 48) + surplus(24),
             block_cache: base(8, 16) + surplus(8),
-            log_cache: (base(8, 32) + surplus(2)).min(256 * MIB),
+            log_cache: (base(4, 32) + surplus(2)).min(256 * MIB),
             feed_cache: (8 * MIB + surplus(2)).min(256 * MIB),
         }
     }
@@ -97,7 +98,7 @@ mod tests {
     #[test]
     fn sizes_match_the_documentation() {
         for (limit, expected) in [
-            (320, [104, 48, 16, 8, 8, 8, 8]),
+            (320, [108, 48, 16, 8, 8, 4, 8]),
             (512, [128, 96, 64, 48, 16, 32, 8]),
             (1_024, [160, 96, 64, 240, 80, 48, 24]),
             (4_096, [352, 96, 64, 1_392, 464, 144, 120]),

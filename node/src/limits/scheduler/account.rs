@@ -23,7 +23,7 @@ const MAX_DEBT: Duration = Duration::from_millis(30);
 const HISTORY_STEPS: u32 = 16;
 
 const INACTIVE: u8 = 0;
-/// Active, without work since the last review.
+/// Active, without work in the current interval.
 const EXPIRING: u8 = 1;
 const WORKING: u8 = 2;
 
@@ -71,7 +71,10 @@ impl Account {
     }
 
     pub(super) fn set_weight(&self, weight: u32) {
-        self.weight.store(weight, Relaxed);
+        // A store would take the cache line from the other CPUs.
+        if self.weight.load(Relaxed) != weight {
+            self.weight.store(weight, Relaxed);
+        }
     }
 
     pub(super) fn is_contended(&self) -> bool {
@@ -85,7 +88,7 @@ impl Account {
     }
 
     /// Ends an activity interval. Returns whether the tenant is still active.
-    pub(super) fn review(&self) -> bool {
+    pub(super) fn end_interval(&self) -> bool {
         let previous = self.activity.fetch_update(Relaxed, Relaxed, |activity| activity.checked_sub(1));
         if previous == Ok(EXPIRING) {
             self.active.fetch_sub(1, Relaxed);

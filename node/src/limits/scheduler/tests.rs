@@ -27,7 +27,7 @@ async fn step(work: &mut Work) {
 }
 
 async fn request(scheduler: &Scheduler, tenant: TenantId) {
-    step(&mut scheduler.begin(tenant, || 1)).await;
+    step(&mut scheduler.begin(tenant, 1)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -50,13 +50,31 @@ async fn only_a_heavy_tenant_beside_another_is_queued() {
 #[tokio::test(start_paused = true)]
 async fn idle_tenant_stops_competing_and_is_forgotten() {
     let scheduler = contended(1);
+    let mut long_request = scheduler.begin(HEAVY, 1);
     for _ in 0..2 {
         assert!(scheduler.is_contended());
         advance(ACTIVITY_INTERVAL).await;
-        request(&scheduler, HEAVY).await;
+        step(&mut long_request).await;
+        scheduler.expire_inactive();
     }
     assert!(!scheduler.is_contended());
     assert_eq!(scheduler.accounts.read().unwrap().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_stream_is_queued_again_only_after_a_wakeup() {
+    let scheduler = contended(1);
+    let mut work = scheduler.begin(HEAVY, 1);
+    let (event, mut events) = tokio::sync::oneshot::channel();
+    let mut stream = poll_fn(|context| work.poll_step(context, |context| events.poll_unpin(context)));
+    for _ in 0..5 {
+        assert!(poll!(&mut stream).is_pending());
+        sleep(Duration::from_millis(1)).await;
+    }
+    assert_eq!(scheduler.stats().queued_steps, 1);
+    event.send(()).unwrap();
+    stream.await.unwrap();
+    assert_eq!(scheduler.stats().queued_steps, 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -66,7 +84,7 @@ async fn heavy_tenants_run_in_proportion_to_their_weights() {
     let order = Mutex::new(Vec::new());
     // The tenant with the lower weight comes first, with more requests.
     let requests = [(HEAVY, 1); 60].into_iter().chain([(LIGHT, 3); 30]).map(async |(tenant, weight)| {
-        step(&mut scheduler.begin(tenant, || weight)).await;
+        step(&mut scheduler.begin(tenant, weight)).await;
         order.lock().unwrap().push(tenant);
     });
     join_all(requests).await;
@@ -78,7 +96,7 @@ async fn heavy_tenants_run_in_proportion_to_their_weights() {
 async fn light_request_reserves_one_cpu_until_it_ends() {
     for (cpus, is_paused) in [(1, true), (2, false)] {
         let scheduler = contended(cpus);
-        let mut light = scheduler.begin(LIGHT, || 1);
+        let mut light = scheduler.begin(LIGHT, 1);
         let mut heavy = pin!(request(&scheduler, HEAVY));
         assert!(poll!(&mut heavy).is_pending());
         sleep(Duration::from_millis(1)).await;
@@ -95,7 +113,7 @@ async fn light_request_reserves_one_cpu_until_it_ends() {
 #[tokio::test(start_paused = true)]
 async fn light_request_that_waits_loses_its_reservation() {
     let scheduler = contended(1);
-    let (_waiting, started) = (scheduler.begin(LIGHT, || 1), Instant::now());
+    let (_waiting, started) = (scheduler.begin(LIGHT, 1), Instant::now());
     for _ in 0..10 {
         request(&scheduler, HEAVY).await;
     }
@@ -108,7 +126,7 @@ async fn light_requests_stop_a_heavy_tenant_for_half_of_the_time_at_most() {
     let mut paused = Duration::ZERO;
     for _ in 0..500 {
         make_heavy(&scheduler, HEAVY);
-        let (_light, started) = (scheduler.begin(LIGHT, || 1), Instant::now());
+        let (_light, started) = (scheduler.begin(LIGHT, 1), Instant::now());
         request(&scheduler, HEAVY).await;
         paused += started.elapsed();
         advance(Duration::from_millis(1)).await;
@@ -131,7 +149,7 @@ async fn request_that_is_never_polled_again_does_not_block_the_gate() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn parsing_a_large_body_does_not_block_the_worker() {
-    let mut work = contended(1).begin(LIGHT, || 1);
+    let mut work = contended(1).begin(LIGHT, 1);
     work.expect_body(1 << 20);
     let parse = move |_: &mut std::task::Context<'_>| {
         let (sender, receiver) = mpsc::channel();
@@ -153,7 +171,7 @@ async fn blocking_work_is_charged_to_its_request_and_waits_at_checkpoints() {
             checkpoint();
         }
     });
-    let mut work = scheduler.begin(LIGHT, || 1);
+    let mut work = scheduler.begin(LIGHT, 1);
     let scan = poll_fn(|context| work.poll_step(context, |_| Poll::Ready(charged(scan.take().unwrap())))).await;
     tokio::task::spawn_blocking(scan).await.unwrap();
     assert_eq!(scheduler.stats().queued_steps, 3);

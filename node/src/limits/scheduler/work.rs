@@ -7,7 +7,7 @@ use std::{
     cell::RefCell,
     pin::Pin,
     sync::Arc,
-    task::{Context, Poll, ready},
+    task::{Context, Poll, Waker, ready},
     time::{Duration, Instant},
 };
 
@@ -18,8 +18,9 @@ use tokio::{
 };
 
 use super::{
-    account::Account,
+    account::{Account, Profile},
     gate::{Reservation, RunningSlice, SLICE},
+    wakeup::Wakeup,
 };
 
 /// The polls of a tenant leave the runtime's workers once one has taken this long.
@@ -44,6 +45,8 @@ pub struct Work {
     account: Arc<Account>,
     /// The step that is waiting at the gate.
     queued: Option<oneshot::Receiver<()>>,
+    /// Set while a heavy tenant's request waits for something other than the gate.
+    waiting: Option<Arc<Wakeup>>,
     reservation: Option<Reservation>,
     has_large_body: bool,
 }
@@ -62,6 +65,7 @@ impl Work {
             reservation: is_light.then(|| account.gate.reserve()),
             account,
             queued: None,
+            waiting: None,
             has_large_body: false,
         }
     }
@@ -73,6 +77,11 @@ impl Work {
 
     /// Runs one poll of the request as a step. Returns `Pending` without calling `poll` while the step waits at the gate.
     pub fn poll_step<T>(&mut self, context: &mut Context<'_>, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
+        // hyper polls a pending body again without a wake-up. Queueing that poll would wake the task, and so on forever.
+        if let Some(wakeup) = &self.waiting {
+            ready!(wakeup.poll(context));
+            self.waiting = None;
+        }
         self.account.mark_active();
         if self.queued.is_none() && !self.account.is_contended() {
             return poll(context);
@@ -82,11 +91,20 @@ impl Work {
             self.reservation = None;
             self.queued = Some(self.account.enqueue());
         }
-        if let Some(released) = &mut self.queued {
-            // An error means that the runtime is shutting down.
-            let _ = ready!(Pin::new(released).poll(context));
-            self.queued = None;
-        }
+        let Some(released) = &mut self.queued else {
+            return self.run_step(profile, context, poll);
+        };
+        // An error means that the runtime is shutting down.
+        let _ = ready!(Pin::new(released).poll(context));
+        self.queued = None;
+        let wakeup = Wakeup::new(context);
+        let polled = self.run_step(profile, &mut Context::from_waker(&Waker::from(Arc::clone(&wakeup))), poll);
+        self.waiting = polled.is_pending().then_some(wakeup);
+        polled
+    }
+
+    /// Calls `poll`, outside the runtime's workers if it may take long, and charges its CPU time.
+    fn run_step<T>(&self, profile: Profile, context: &mut Context<'_>, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
         let account = &self.account;
         let is_long = self.has_large_body || profile.longest_poll >= LONG_POLL;
         let permit = (is_long && can_block_in_place()).then(|| account.gate.try_offload()).flatten();

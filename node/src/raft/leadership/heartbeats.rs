@@ -32,6 +32,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut unresponsive = BTreeSet::new();
     loop {
         ticks.tick().await;
+        core.scheduler.expire_inactive();
         let (contact, is_quorum) = {
             let metrics = metrics.borrow_watched();
             report_followers(&core, &metrics, &mut unresponsive);

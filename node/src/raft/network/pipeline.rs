@@ -25,8 +25,8 @@ const MAX_IN_FLIGHT_BYTES: usize = 16 << 20;
 const MIN_PIPELINE_BYTES: usize = 64 << 10;
 /// The time for which a commit notice waits for entries.
 const NOTICE_HOLD: Duration = Duration::from_millis(1);
-/// After each hold in vain, twice as many notices are sent immediately, up to this number. The next write may be waiting for a follower to
-/// apply the last one.
+/// After each hold that no entry follows, twice as many notices are sent immediately, up to this number. The next write may be waiting for
+/// a follower to apply the last one.
 const MAX_SKIPPED_HOLDS: u32 = 64;
 
 type Request = AppendEntriesRequest<Types>;

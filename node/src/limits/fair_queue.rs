@@ -29,6 +29,12 @@ struct Flow<T> {
     items: VecDeque<(u64, T)>,
 }
 
+/// Returns the virtual time that an item takes, in nanoseconds.
+fn weighted(cost: Duration, weight: u32) -> u64 {
+    let cost = u64::try_from(cost.as_nanos()).unwrap_or(u64::MAX);
+    cost.div_ceil(weight.max(1).into()).max(1)
+}
+
 impl<K, T> Default for FairQueue<K, T> {
     fn default() -> Self {
         FairQueue {
@@ -43,6 +49,16 @@ impl<K, T> Default for FairQueue<K, T> {
 impl<K: Copy + Ord, T> FairQueue<K, T> {
     /// Appends an item to the flow `key`.
     pub fn push(&mut self, key: K, cost: Duration, weight: u32, item: T) {
+        self.active_flow(key).items.push_back((weighted(cost, weight), item));
+    }
+
+    /// Inserts an item ahead of the others of the flow `key`. The order of the flows does not change.
+    pub fn push_front(&mut self, key: K, cost: Duration, weight: u32, item: T) {
+        self.active_flow(key).items.push_front((weighted(cost, weight), item));
+    }
+
+    /// Returns the flow `key`, which is then scheduled. The caller must add an item to it.
+    fn active_flow(&mut self, key: K) -> &mut Flow<T> {
         if self.flows.len() >= self.prune_at {
             self.flows.retain(|_, flow| !flow.items.is_empty() || flow.time > self.now);
             self.prune_at = 2 * self.flows.len() + MAX_IDLE_FLOWS;
@@ -55,8 +71,7 @@ impl<K: Copy + Ord, T> FairQueue<K, T> {
             flow.time = flow.time.max(self.now);
             self.order.insert((flow.time, key));
         }
-        let cost = u64::try_from(cost.as_nanos()).unwrap_or(u64::MAX);
-        flow.items.push_back((cost.div_ceil(weight.max(1).into()).max(1), item));
+        flow
     }
 
     /// Returns the item that [`FairQueue::pop`] would remove.

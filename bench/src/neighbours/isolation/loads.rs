@@ -130,7 +130,7 @@ pub(super) const LOADS: &[Load] = &[
         title: "exports of 20,000 records",
         connections: 4,
         requests: |client, _| vec![client.get("export?prefix=k")],
-        intended: |response| response.contains(r#""end":true,"count":20000"#),
+        intended: |response| response.contains(r#""end":true"#) && response.contains(r#""count":20000"#),
         ..GETS
     },
     Load {

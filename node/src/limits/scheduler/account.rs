@@ -10,7 +10,7 @@ use std::{
 
 use tokio::{sync::oneshot, time::Instant};
 
-use super::gate::Gate;
+use super::gate::{Gate, RunningSlice};
 use crate::state::TenantId;
 
 /// A light tenant uses at most one in this many parts of the CPUs. With many active tenants, the limit is half of an equal share.
@@ -126,6 +126,11 @@ impl Account {
     pub(super) fn enqueue(&self) -> oneshot::Receiver<()> {
         let cost = self.current_usage().average_step;
         self.gate.enqueue(self.tenant, cost, self.weight.load(Relaxed))
+    }
+
+    /// Queues the next slice of the tenant's long work at the gate.
+    pub(super) fn enqueue_slice(&self) -> oneshot::Receiver<RunningSlice> {
+        self.gate.enqueue_slice(self.tenant, self.weight.load(Relaxed))
     }
 
     fn current_usage(&self) -> MutexGuard<'_, Usage> {

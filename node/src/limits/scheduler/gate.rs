@@ -57,7 +57,13 @@ struct State {
 
 struct QueuedStep {
     cost: Duration,
-    release: oneshot::Sender<()>,
+    release: Release,
+}
+
+enum Release {
+    Poll(oneshot::Sender<()>),
+    /// The slice takes its CPU when it is released, because the dispatcher may run again before the slice's thread does.
+    Slice(oneshot::Sender<RunningSlice>),
 }
 
 enum Dispatch {
@@ -112,10 +118,26 @@ impl Gate {
 
     /// Queues a step with an estimated cost. Must be called within the runtime that runs the steps.
     pub(super) fn enqueue(self: &Arc<Self>, tenant: TenantId, cost: Duration, weight: u32) -> oneshot::Receiver<()> {
-        let (release, released) = oneshot::channel();
+        let (sender, released) = oneshot::channel();
+        let release = Release::Poll(sender);
+        self.add(|queue| queue.push(tenant, cost, weight, QueuedStep { cost, release }));
+        released
+    }
+
+    /// Queues the next slice of long work, ahead of the tenant's other steps. Work that has begun holds a thread and its memory, so it
+    /// is finished before more begins.
+    pub(super) fn enqueue_slice(self: &Arc<Self>, tenant: TenantId, weight: u32) -> oneshot::Receiver<RunningSlice> {
+        let (sender, released) = oneshot::channel();
+        let release = Release::Slice(sender);
+        self.add(|queue| queue.push_front(tenant, SLICE, weight, QueuedStep { cost: SLICE, release }));
+        released
+    }
+
+    /// Adds a step with `push`, and starts the dispatcher unless it is running.
+    fn add(self: &Arc<Self>, push: impl FnOnce(&mut FairQueue<TenantId, QueuedStep>)) {
         let had_dispatcher = {
             let mut state = self.state();
-            state.queue.push(tenant, cost, weight, QueuedStep { cost, release });
+            push(&mut state.queue);
             state.queued_steps += 1;
             std::mem::replace(&mut state.has_dispatcher, true)
         };
@@ -126,7 +148,6 @@ impl Gate {
             };
             tokio::spawn(dispatcher.run());
         }
-        released
     }
 
     pub(super) fn reserve(self: &Arc<Self>) -> Reservation {
@@ -151,7 +172,7 @@ impl Gate {
     }
 
     /// Releases one slice of work for each free CPU.
-    fn dispatch(&self) -> Dispatch {
+    fn dispatch(self: &Arc<Self>) -> Dispatch {
         let (mut state, now) = (self.state(), Instant::now());
         let reserved_until = state.reserved_until(now);
         if state.queue.is_empty() {
@@ -177,7 +198,10 @@ impl Gate {
         drop(state);
         for release in released {
             // The client may have disconnected.
-            let _ = release.send(());
+            match release {
+                Release::Poll(sender) => drop(sender.send(())),
+                Release::Slice(sender) => drop(sender.send(self.start_slice())),
+            }
         }
         Dispatch::Released
     }

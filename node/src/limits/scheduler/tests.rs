@@ -177,6 +177,24 @@ async fn blocking_work_is_charged_to_its_request_and_waits_at_checkpoints() {
     assert_eq!(scheduler.stats().queued_steps, 3);
 }
 
+#[tokio::test(start_paused = true)]
+async fn long_work_continues_before_its_tenant_begins_more() {
+    let scheduler = contended(1);
+    let account = scheduler.active_account(HEAVY);
+    let mut new_request = account.enqueue();
+    let mut slice = account.enqueue_slice().await.unwrap();
+    for _ in 0..3 {
+        sleep(Duration::from_millis(1)).await;
+        let next = account.enqueue_slice();
+        drop(slice);
+        slice = next.await.unwrap();
+    }
+    assert!(poll!(&mut new_request).is_pending());
+
+    drop(slice);
+    new_request.await.unwrap();
+}
+
 #[test]
 fn queued_steps_are_released_when_the_runtime_shuts_down() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();

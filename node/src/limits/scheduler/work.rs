@@ -110,10 +110,10 @@ impl Work {
         let permit = (is_long && can_block_in_place()).then(|| account.gate.try_offload()).flatten();
         POLLED.set(Some(Arc::clone(account)));
         let (polled, cost) = match permit {
-            Some(_permit) => tokio::task::block_in_place(|| {
+            Some(_permit) => {
                 let running = profile.is_heavy.then(|| account.gate.start_slice());
-                run_sliced(Arc::clone(account), running, || poll(context))
-            }),
+                tokio::task::block_in_place(|| run_sliced(Arc::clone(account), running, || poll(context)))
+            }
             None => {
                 let start = cpu_time();
                 let polled = poll(context);
@@ -190,13 +190,10 @@ impl Slice {
     fn next(&mut self) {
         self.charge();
         // Queue the next slice before this one frees its CPU, so that the dispatcher considers it.
-        let queued = (self.account.is_contended() && self.account.profile().is_heavy).then(|| self.account.enqueue());
+        let queued = (self.account.is_contended() && self.account.profile().is_heavy).then(|| self.account.enqueue_slice());
         self.running = None;
-        if let Some(released) = queued {
-            // An error means that the runtime is shutting down.
-            let _ = released.blocking_recv();
-            self.running = Some(self.account.gate.start_slice());
-        }
+        // An error means that the runtime is shutting down.
+        self.running = queued.and_then(|released| released.blocking_recv().ok());
         self.started = Instant::now();
     }
 }

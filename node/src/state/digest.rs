@@ -12,7 +12,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128, xxh3_128_with_seed};
 
 use super::codec::{DecodeError, fields};
-use crate::storage::{Direction, KeyRange, Keyspace, Reader, StoreError};
+use crate::storage::{Keyspace, Reader, StoreError};
 
 /// All other state is derived from these keyspaces or is included in each checkpoint directly.
 const COVERED_KEYSPACES: [Keyspace; 5] = [
@@ -49,14 +49,33 @@ impl Digest {
 
     /// Computes the digest with a full scan.
     pub(super) fn from_rows(reader: &dyn Reader) -> Result<Self, StoreError> {
-        let mut digest = Digest::default();
-        for keyspace in COVERED_KEYSPACES {
-            for row in reader.range(keyspace, KeyRange::ALL, Direction::Ascending) {
-                let (key, value) = row?;
-                digest.add(keyspace, &key, &value);
+        Digest::begin_scan(reader)()
+    }
+
+    /// Returns a function that computes the digest with a full scan. It does not hold the reader.
+    pub(super) fn begin_scan(reader: &dyn Reader) -> impl FnOnce() -> Result<Self, StoreError> + Send + use<> {
+        let scans = COVERED_KEYSPACES.map(|keyspace| (keyspace, reader.scan(keyspace)));
+        move || {
+            let mut digest = Digest::default();
+            for (keyspace, rows) in scans {
+                for row in rows {
+                    let (key, value) = row?;
+                    digest.add(keyspace, &key, &value);
+                }
             }
+            Ok(digest)
         }
-        Ok(digest)
+    }
+
+    /// Fails with [`StoreError::DigestMismatch`] unless the digest that a scan has `found` is this one.
+    pub(super) fn verify(self, found: Digest) -> Result<(), StoreError> {
+        if found == self {
+            return Ok(());
+        }
+        Err(StoreError::DigestMismatch {
+            found: found.to_string(),
+            expected: self.to_string(),
+        })
     }
 
     /// Hashes arbitrary bytes.

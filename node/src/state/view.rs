@@ -39,7 +39,7 @@ use super::{
     tables::Tables,
     tenants::{Tenant, TenantId},
 };
-use crate::storage::{Direction, KeyRange, Keyspace, Reader, Rows, StoreError};
+use crate::storage::{Direction, Keyspace, Reader, Rows, StoreError};
 
 /// The state after one batch.
 #[derive(Clone)]
@@ -101,24 +101,18 @@ impl View {
     /// # Errors
     /// [`StoreError::DigestMismatch`] on a mismatch, and [`StoreError::Read`] if a row cannot be read.
     pub fn scrub(&self) -> Result<(), StoreError> {
-        let found = Digest::from_rows(self.reader.as_ref())?;
-        self.verify_digest(found)
+        self.begin_scrub()()
     }
 
-    pub(super) fn verify_digest(&self, found: Digest) -> Result<(), StoreError> {
-        let expected = self.tables.digest;
-        if found == expected {
-            return Ok(());
-        }
-        Err(StoreError::DigestMismatch {
-            found: found.to_string(),
-            expected: expected.to_string(),
-        })
+    /// Returns a function that runs [`View::scrub`]. It does not hold the view, which would keep all later writes in memory.
+    pub fn begin_scrub(&self) -> impl FnOnce() -> Result<(), StoreError> + Send + use<> {
+        let (expected, scan) = (self.tables.digest, Digest::begin_scan(self.reader.as_ref()));
+        move || expected.verify(scan()?)
     }
 
-    /// Iterates over a keyspace in key order. Each step blocks.
+    /// Iterates over a keyspace in key order. Each step blocks. The iterator outlives the view, as in [`Reader::scan`].
     pub fn rows(&self, keyspace: Keyspace) -> Rows {
-        self.reader.range(keyspace, KeyRange::ALL, Direction::Ascending)
+        self.reader.scan(keyspace)
     }
 
     /// Returns the group's feature level. Commands that need a higher level must not be proposed. No I/O.

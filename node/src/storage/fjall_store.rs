@@ -9,7 +9,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use fjall::{PersistMode, Readable};
+use fjall::{AbstractTree as _, PersistMode, Readable};
+use lsm_tree::Guard as _;
 
 use super::{
     engine::{BatchSnapshot, Engine},
@@ -260,6 +261,19 @@ impl Reader for FjallReader {
             Direction::Descending => Box::new(rows.rev().map(row)),
         }
     }
+
+    // While a snapshot is open, fjall keeps every later version of each tree, with its memtables. The tree's own iterator holds only the
+    // version that it reads.
+    fn scan(&self, keyspace: Keyspace) -> Rows {
+        let snapshot = self.snapshot.load();
+        let rows = self.keyspaces.get(keyspace).tree.iter(snapshot.seqno(), None);
+        let open = Arc::clone(&self.keyspaces);
+        Box::new(rows.map(move |guard| {
+            let _open = &open;
+            let (key, value) = guard.into_inner().map_err(|error| StoreError::read(keyspace)(error.into()))?;
+            Ok((Bytes::from_owner(key), Bytes::from_owner(value)))
+        }))
+    }
 }
 
 fn row(keyspace: Keyspace, guard: fjall::Guard) -> Result<Row, StoreError> {
@@ -288,5 +302,34 @@ mod tests {
         let store = FjallStore::open(directory.path()).unwrap();
         assert!(worker_count() >= WORKER_THREADS);
         drop(store);
+    }
+
+    #[test]
+    fn scan_keeps_its_rows_but_not_later_writes() {
+        const VALUE_BYTES: usize = 100_000;
+        for keyspace in [Keyspace::Records, Keyspace::Values] {
+            let directory = tempfile::tempdir().unwrap();
+            let mut store = FjallStore::open(directory.path()).unwrap();
+            let tree = store.tree(keyspace).unwrap().clone();
+            let write = |store: &mut FjallStore, key: u8, byte: u8| {
+                let (key, value) = (vec![key], Some(Bytes::from(vec![byte; VALUE_BYTES])));
+                store.write(vec![RowWrite { keyspace, key, value }]).unwrap();
+            };
+            // One row is in a table, and one in the memtable.
+            write(&mut store, 0, 0);
+            tree.rotate_memtable_and_wait().unwrap();
+            write(&mut store, 1, 0);
+            let scan = store.reader().scan(keyspace);
+
+            for round in 1..=20 {
+                write(&mut store, round % 3, round);
+                tree.rotate_memtable_and_wait().unwrap();
+                tree.major_compact().unwrap();
+            }
+            let retained = tree.tree.version_memtable_size_sum() / VALUE_BYTES as u64;
+            assert!(retained <= 4, "{retained} of 20 flushed memtables are in memory");
+            let rows: Vec<_> = scan.map(Result::unwrap).collect();
+            assert!(rows == [0, 1].map(|key| (Bytes::from(vec![key]), Bytes::from(vec![0; VALUE_BYTES]))));
+        }
     }
 }

@@ -66,6 +66,12 @@ pub trait Reader: Send + Sync + 'static {
     }
 
     fn range(&self, keyspace: Keyspace, range: KeyRange, direction: Direction) -> Rows;
+
+    /// Iterates over a whole keyspace in ascending order. Use it for a long scan, and drop the reader: a reader and its ranges keep all
+    /// later writes in memory, and this iterator does not.
+    fn scan(&self, keyspace: Keyspace) -> Rows {
+        self.range(keyspace, KeyRange::ALL, Direction::Ascending)
+    }
 }
 
 /// Placeholder that fails every read while the store is being reopened.

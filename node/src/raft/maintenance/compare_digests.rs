@@ -103,8 +103,8 @@ impl DigestChecker {
     }
 
     pub(crate) async fn scrub(&self) {
-        let view = self.core.views.latest();
-        match runtime::blocking(move || view.scrub()).await {
+        let scrub = self.core.views.latest().begin_scrub();
+        match runtime::blocking(scrub).await {
             Ok(Ok(())) => tracing::debug!("the scrub found no damage"),
             Ok(Err(error)) if error.is_damage() => self.core.faults.record_damage(format!("a scrub of every row: {error}")),
             // The store is closed, temporarily or permanently.

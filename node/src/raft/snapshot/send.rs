@@ -22,7 +22,7 @@ const MAX_IN_FLIGHT: usize = 4;
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 /// The last step flushes and installs everything.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
-/// Bounded because a transfer's view keeps overwritten rows from being freed.
+/// Bounded because a transfer keeps the files of overwritten rows from being deleted.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Failure to deliver a snapshot.

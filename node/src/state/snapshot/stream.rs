@@ -1,6 +1,6 @@
 //! Encodes a view as snapshot frames. Every step blocks on the store, so keep it off the async threads.
 
-use std::sync::Arc;
+use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3;
@@ -19,8 +19,12 @@ use crate::{
 const TARGET_FRAME_BYTES: usize = 1 << 20;
 
 /// An iterator over the frames of a view. It verifies the rows before it yields the last frame, so that corruption does not spread.
+///
+/// It does not hold the view, which would keep all writes during a transfer in memory.
 pub struct SnapshotStream {
-    view: Arc<View>,
+    header: SnapshotHeader,
+    /// The state digest of the view.
+    digest: Digest,
     origin: Origin,
     step: Step,
     hasher: Box<Xxh3>,
@@ -29,6 +33,8 @@ pub struct SnapshotStream {
     row_digest: Digest,
     /// The remaining rows of the current section.
     rows: Option<Rows>,
+    /// The rows of each later section.
+    later_rows: VecDeque<Rows>,
     values: ValueVerifier,
 }
 
@@ -42,18 +48,23 @@ enum Step {
 impl SnapshotStream {
     /// Fails with [`SnapshotError::Store`] if no entry has been applied, because there is no state to send.
     pub fn new(view: Arc<View>, origin: Origin) -> Result<Self, SnapshotError> {
-        if view.applied().is_none() {
-            return Err(StoreError::Closed.into());
-        }
+        let header = SnapshotHeader {
+            applied: view.applied().ok_or(StoreError::Closed)?,
+            level: view.level(),
+            membership: view.membership(),
+        };
+        let sections = sections(&view)?;
         Ok(SnapshotStream {
+            header,
+            digest: view.digest(),
             origin,
             step: Step::Begin,
             hasher: Box::new(Xxh3::new()),
-            counts: sections(&view)?.into_iter().map(|section| (section, 0)).collect(),
+            counts: sections.iter().map(|section| (*section, 0)).collect(),
             row_digest: Digest::default(),
             rows: None,
+            later_rows: sections.iter().map(|section| view.rows(*section)).collect(),
             values: ValueVerifier(view.rows(Keyspace::Records)),
-            view,
         })
     }
 
@@ -62,7 +73,7 @@ impl SnapshotStream {
             match self.step {
                 Step::Begin => {
                     self.step = Step::Section(0);
-                    return Ok(Some(self.begin()?));
+                    return Ok(Some(self.begin()));
                 }
                 Step::Section(index) => match self.counts.get(index).map(|(section, _)| *section) {
                     Some(section) => {
@@ -75,7 +86,7 @@ impl SnapshotStream {
                 },
                 Step::End => {
                     self.step = Step::Done;
-                    self.view.verify_digest(self.row_digest)?;
+                    self.digest.verify(self.row_digest)?;
                     self.values.finish()?;
                     return Ok(Some(frame::end(&self.counts, self.hasher.digest128())));
                 }
@@ -84,29 +95,22 @@ impl SnapshotStream {
         }
     }
 
-    fn begin(&mut self) -> Result<Bytes, SnapshotError> {
-        let applied = self.view.applied().ok_or(StoreError::Closed)?;
-        let header = SnapshotHeader {
-            applied,
-            level: self.view.level(),
-            membership: self.view.membership(),
-        };
+    fn begin(&mut self) -> Bytes {
         let sections: Vec<_> = self.counts.iter().map(|(section, _)| *section).collect();
-        let (body, frame) = frame::begin(self.origin, &sections, &header);
+        let (body, frame) = frame::begin(self.origin, &sections, &self.header);
         self.hasher.update(&body);
-        Ok(frame)
+        frame
     }
 
     /// Returns the next frame of a section, or `None` at its end.
     fn next_rows_frame(&mut self, index: usize, keyspace: Keyspace) -> Result<Option<Bytes>, SnapshotError> {
         if self.rows.is_none() {
             self.hasher.update(&[keyspace.code()]);
+            self.rows = self.later_rows.pop_front();
         }
-        let view = &self.view;
-        let rows = self.rows.get_or_insert_with(|| view.rows(keyspace));
         let mut builder = RowsBuilder::new(keyspace);
         let mut count = 0;
-        for row in rows.by_ref() {
+        for row in self.rows.iter_mut().flatten() {
             let (key, value) = row?;
             builder.push(&key, &value);
             self.row_digest.add(keyspace, &key, &value);

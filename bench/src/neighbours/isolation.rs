@@ -1,7 +1,8 @@
 //! `kvbench isolation` (`make bench-neighbours`): measures the latency of a light tenant beside each kind of busy neighbour, and the
 //! effect of tenant weights.
 //!
-//! All scenarios run on one cluster. Between them the light tenant is measured alone, and those phases together are the baseline.
+//! All scenarios run on one cluster. The baseline comes first, because the background work that a neighbour leaves behind would raise it,
+//! and lower every ratio.
 
 mod busy;
 mod client;
@@ -104,30 +105,24 @@ impl Run<'_> {
         if loads.is_empty() {
             return Ok(());
         }
-        // Together, the phases alone last at least twice as long as one scenario.
-        let alone = (self.duration() * 2 / (loads.len() as u32 + 1)).max(self.duration() / 4);
-        self.measure_alone(alone)?;
+        self.measure_alone(self.duration() * 2)?;
         for load in loads {
             self.measure_beside(load).with_context(|| load.name)?;
-            self.measure_alone(alone)?;
         }
         Ok(())
     }
 
     fn measure_alone(&mut self, duration: Duration) -> Result<()> {
-        // The background work that a neighbour leaves behind would raise the baseline, and lower every ratio.
-        if self.testbed.settle() || self.report.alone.requests() == 0 {
-            let stats = self.light_tenant(duration)?.run()?;
-            eprintln!("alone: {stats}");
-            self.report.alone_incidents.add_errors("light tenant", &stats.errors);
-            self.report.alone.merge(&stats);
-        } else {
-            eprintln!("alone: skipped, because the members are still busy");
-        }
+        self.testbed.settle();
+        let stats = self.light_tenant(duration)?.run()?;
+        eprintln!("alone: {stats}");
+        self.report.alone_incidents.add_errors("light tenant", &stats.errors);
+        self.report.alone = stats;
         observe(&mut self.testbed, &mut self.report.alone_incidents)
     }
 
     fn measure_beside(&mut self, load: &Load) -> Result<()> {
+        self.testbed.settle();
         let light = self.light_tenant(self.duration())?;
         let neighbour = BusyTenant::start(self.testbed.client(load.tenant)?, load)?;
         self.warm_up();

@@ -20,11 +20,7 @@ pub(super) struct Scheduled(Option<Work>);
 impl Scheduled {
     /// Starts scheduling a request whose caller has been identified.
     pub(super) fn begin(ctx: &RequestContext) -> Self {
-        Scheduled(ctx.local_principal().map(|principal| {
-            let mut work = ctx.port.app.begin_work(principal);
-            work.expect_body(ctx.body.declared_len());
-            work
-        }))
+        Scheduled(ctx.local_principal().map(|principal| ctx.port.app.begin_work(principal)))
     }
 
     /// Runs a part of the handler.

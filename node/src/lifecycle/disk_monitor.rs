@@ -139,7 +139,7 @@ impl DiskMonitor {
     pub(super) fn start(space: DiskSpace, group: Group, timeout: Duration, requests: ServerAborter) -> std::io::Result<DiskMonitor> {
         let alive = Arc::new(());
         let (weak, transport) = (Arc::downgrade(&alive), space.transport.clone());
-        std::thread::Builder::new().name("disk-room".to_owned()).spawn(move || {
+        std::thread::Builder::new().name("disk-space".to_owned()).spawn(move || {
             while weak.strong_count() > 0 {
                 std::thread::sleep(space.poll());
             }

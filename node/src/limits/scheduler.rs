@@ -22,7 +22,7 @@ use std::{
 
 use tokio::time::Instant;
 
-pub use self::work::{Work, charged, checkpoint};
+pub use self::work::{Work, before_processing, charged, checkpoint};
 use self::{account::Account, gate::Gate};
 use crate::state::TenantId;
 
@@ -81,7 +81,7 @@ impl Scheduler {
     pub fn stats(&self) -> SchedulerStats {
         let accounts = self.accounts.read().unwrap_or_else(PoisonError::into_inner);
         SchedulerStats {
-            heavy_tenants: accounts.values().filter(|account| account.profile().is_heavy).count() as u64,
+            heavy_tenants: accounts.values().filter(|account| account.is_heavy()).count() as u64,
             queued_steps: self.gate.queued_steps(),
         }
     }

@@ -56,16 +56,6 @@ impl LightStats {
     pub(super) fn requests(&self) -> u64 {
         self.requests
     }
-
-    pub(super) fn merge(&mut self, other: &LightStats) {
-        self.gets.merge(&other.gets);
-        self.puts.merge(&other.puts);
-        self.send_delays.merge(&other.send_delays);
-        self.requests += other.requests;
-        for (error, count) in &other.errors {
-            *self.errors.entry(error.clone()).or_default() += count;
-        }
-    }
 }
 
 impl fmt::Display for LightStats {

@@ -66,7 +66,7 @@ pub(super) struct WeightRow {
 
 #[derive(Default)]
 pub(super) struct Report {
-    /// All phases without a neighbour.
+    /// The baseline, without a neighbour.
     pub alone: LightStats,
     pub alone_incidents: Incidents,
     pub neighbours: Vec<NeighbourRow>,

@@ -126,17 +126,16 @@ impl Testbed {
         pids.join(",")
     }
 
-    /// Waits up to [`SETTLE_TIMEOUT`] for the members to finish their background work. Returns whether they did.
-    pub(super) fn settle(&self) -> bool {
+    /// Waits up to [`SETTLE_TIMEOUT`] for the members to finish their background work.
+    pub(super) fn settle(&self) {
         let started = Instant::now();
         while started.elapsed() < SETTLE_TIMEOUT {
             let before = self.usage_meter();
             thread::sleep(IDLE_WINDOW);
             if self.usage_meter().members - before.members < IDLE_CPU_SHARE * IDLE_WINDOW.as_secs_f64() {
-                return true;
+                return;
             }
         }
-        false
     }
 
     /// Omits members that have exited, which [`Testbed::observe`] reports.

@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{coding::Coding, decoder::Decoder};
 use crate::{
     app::{TenantMemory, UNTRACKED_BYTES},
-    limits::fair_share::Share,
+    limits::{fair_share::Share, scheduler},
     protocol::problem::Failure,
 };
 
@@ -325,6 +325,7 @@ impl BodyBuffer {
             }
         }
         let value = if all.is_empty() { first } else { Bytes::from(all) };
+        scheduler::before_processing(value.len());
         BufferedBody { value, share }
     }
 }

@@ -21,6 +21,7 @@ use crate::{
         prefer::PreferReturn,
         reject, timestamp,
     },
+    limits::scheduler,
     protocol::{json, problem::Failure},
     state::{Kind, NewValue, Operation, Update},
 };
@@ -86,6 +87,7 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
             request: None,
         };
         let change = |text: &str| {
+            scheduler::before_processing(text.len());
             let patched = json_patch.apply(text).map_err(to_failure)?;
             // Check this before proposing: the state machine would refuse it.
             if patched.len() as u64 > limit {

@@ -30,7 +30,7 @@ use crate::{
 const MIN_BYTES: u64 = 1 << 10;
 
 /// Bytes compressed before yielding to other tasks: less than a millisecond of work.
-const STEP_BYTES: usize = 64 << 10;
+const STEP_BYTES: usize = 16 << 10;
 
 /// Memory of an encoder: tables, a window of at most 128 KiB, and one step each of input and output.
 const ENCODER_BYTES: u64 = 1 << 20;

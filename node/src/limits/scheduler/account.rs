@@ -19,7 +19,7 @@ const LIGHT_SHARE_DIVISOR: u32 = 10;
 pub(super) const LIGHT_BURST: Duration = Duration::from_millis(10);
 /// Limit on the recorded excess, so that a tenant is light again soon after its load ends.
 const MAX_DEBT: Duration = Duration::from_millis(30);
-/// The number of recent steps that dominate the average and the maximum.
+/// The number of recent steps that dominate the average.
 const HISTORY_STEPS: u32 = 16;
 
 const INACTIVE: u8 = 0;
@@ -42,15 +42,6 @@ struct Usage {
     debt: Duration,
     updated: Instant,
     average_step: Duration,
-    longest_poll: Duration,
-}
-
-/// The facts that decide how a tenant's next step runs.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Profile {
-    pub(super) is_heavy: bool,
-    /// The CPU time of the longest recent poll of a request.
-    pub(super) longest_poll: Duration,
 }
 
 impl Account {
@@ -65,7 +56,6 @@ impl Account {
                 debt: Duration::ZERO,
                 updated: Instant::now(),
                 average_step: Duration::ZERO,
-                longest_poll: Duration::ZERO,
             }),
         }
     }
@@ -96,12 +86,8 @@ impl Account {
         previous == Ok(WORKING)
     }
 
-    pub(super) fn profile(&self) -> Profile {
-        let usage = self.current_usage();
-        Profile {
-            is_heavy: usage.debt > LIGHT_BURST,
-            longest_poll: usage.longest_poll,
-        }
+    pub(super) fn is_heavy(&self) -> bool {
+        self.current_usage().debt > LIGHT_BURST
     }
 
     /// Charges one step: a poll of a request, or a slice of long work.
@@ -114,12 +100,6 @@ impl Account {
     /// Charges work that the tenant's steps have caused elsewhere.
     pub(super) fn charge_extra(&self, cost: Duration) {
         self.current_usage().add(cost);
-    }
-
-    /// Records the CPU time of a whole poll.
-    pub(super) fn record_poll(&self, cost: Duration) {
-        let mut usage = self.usage.lock().unwrap_or_else(PoisonError::into_inner);
-        usage.longest_poll = cost.max(usage.longest_poll * (HISTORY_STEPS - 1) / HISTORY_STEPS);
     }
 
     /// Queues the tenant's next step at the gate. The receiver completes when the step may run.

@@ -28,7 +28,7 @@ pub(super) const MAX_RESERVATION: Duration = Duration::from_millis(5);
 const MAX_STALL: Duration = Duration::from_millis(5);
 /// Reservations may stop heavy tenants for half of the time, with this much at once.
 const MAX_PAUSE_CREDIT: Duration = Duration::from_millis(20);
-/// Limit on the polls that run outside the runtime's workers at the same time.
+/// Limit on the polls that block a thread at the gate. Further ones run to their end.
 const MAX_OFFLOADED_POLLS: u32 = 16;
 
 pub(super) struct Gate {
@@ -79,7 +79,7 @@ pub(super) struct Reservation(Arc<Gate>, u64);
 /// Counts a CPU as busy with a slice on another thread.
 pub(super) struct RunningSlice(Arc<Gate>);
 
-/// Permission to run a poll outside the runtime's workers.
+/// Permission for a poll to block its thread at the gate.
 pub(super) struct OffloadPermit<'g>(&'g Gate);
 
 /// Releases all steps if the runtime drops the dispatcher, so that no thread waits forever.

@@ -150,14 +150,34 @@ async fn request_that_is_never_polled_again_does_not_block_the_gate() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn parsing_a_large_body_does_not_block_the_worker() {
     let mut work = contended(1).begin(LIGHT, 1);
-    work.expect_body(1 << 20);
     let parse = move |_: &mut std::task::Context<'_>| {
+        before_processing(1 << 20);
         let (sender, receiver) = mpsc::channel();
         tokio::spawn(async move { sender.send(()) });
         Poll::Ready(receiver.recv_timeout(Duration::from_secs(30)))
     };
     let handler = tokio::spawn(poll_fn(move |context| work.poll_step(context, parse)));
     assert_eq!(handler.await.unwrap(), Ok(()), "the other task ran meanwhile");
+}
+
+/// Each handoff of a worker may start a thread, and the allocator keeps memory for each thread.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn short_polls_stay_on_their_worker() {
+    let scheduler = contended(1);
+    let requests = tokio::spawn(async move {
+        let mut threads = std::collections::HashSet::new();
+        for _ in 0..100 {
+            make_heavy(&scheduler, HEAVY);
+            let mut work = scheduler.begin(HEAVY, 1);
+            let poll = |_: &mut std::task::Context<'_>| {
+                before_processing(1 << 10);
+                Poll::Ready(std::thread::current().id())
+            };
+            threads.insert(poll_fn(|context| work.poll_step(context, poll)).await);
+        }
+        threads.len()
+    });
+    assert_eq!(requests.await.unwrap(), 1);
 }
 
 #[tokio::test]

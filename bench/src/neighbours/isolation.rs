@@ -17,7 +17,7 @@ use std::{path::PathBuf, thread, time::Duration};
 use anyhow::{Context, Result, ensure};
 use busy::BusyTenant;
 use clap::builder::PossibleValuesParser;
-use light::LightTenant;
+use light::{LightStats, LightTenant};
 use loads::{LOADS, Load, WEIGHTED_LOADS};
 use table::{Incidents, NeighbourRow, Report, WeightRow};
 use testbed::{LIGHT, Testbed, WEIGHTED};
@@ -26,6 +26,8 @@ use testbed::{LIGHT, Testbed, WEIGHTED};
 const WEIGHTS: &str = "weights";
 /// Time for a neighbour to use up its burst allowance and fill the queues.
 const WARM_UP: Duration = Duration::from_secs(1);
+/// The fastest phase is the baseline. One stall of the machine, or a member's first scrub, would otherwise lower every ratio.
+const BASELINE_PHASES: usize = 4;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct IsolationOptions {
@@ -105,19 +107,24 @@ impl Run<'_> {
         if loads.is_empty() {
             return Ok(());
         }
-        self.measure_alone(self.duration() * 2)?;
+        for _ in 0..BASELINE_PHASES {
+            self.measure_alone()?;
+        }
         for load in loads {
             self.measure_beside(load).with_context(|| load.name)?;
         }
         Ok(())
     }
 
-    fn measure_alone(&mut self, duration: Duration) -> Result<()> {
+    fn measure_alone(&mut self) -> Result<()> {
         self.testbed.settle();
-        let stats = self.light_tenant(duration)?.run()?;
+        let stats = self.light_tenant(self.duration())?.run()?;
         eprintln!("alone: {stats}");
         self.report.alone_incidents.add_errors("light tenant", &stats.errors);
-        self.report.alone = stats;
+        let tail_ms = |stats: &LightStats| stats.gets.quantile_ms(0.99) + stats.puts.quantile_ms(0.99);
+        if self.report.alone.requests() == 0 || tail_ms(&stats) < tail_ms(&self.report.alone) {
+            self.report.alone = stats;
+        }
         observe(&mut self.testbed, &mut self.report.alone_incidents)
     }
 

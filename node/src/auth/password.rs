@@ -129,7 +129,8 @@ impl PasswordHasher {
 
     fn work(&self) {
         // On Linux this affects only the calling thread. If it fails, hashing merely competes as an equal.
-        let _ = rustix::process::nice(NICE);
+        // Unit tests keep all CPUs busy, and would starve the thread.
+        let _ = rustix::process::nice(if cfg!(test) { 0 } else { NICE });
         // The lock must be released before the job runs.
         let next = || self.lock().pop();
         while let Some(job) = next() {

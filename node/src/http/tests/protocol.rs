@@ -146,7 +146,11 @@ pub(super) async fn check_get_with_body(server: &TestServer) {
     let token = &server.client.token;
     for (path, end) in [("keys/large0", "vvv"), ("keys?prefix=large&max_bytes=8000000", "}")] {
         let head = format!("GET /api/v1/tenants/acme/{path} HTTP/1.1\r\nhost: t\r\nauthorization: Bearer {token}\r\n");
-        let request = format!("{head}content-length: 30000000\r\n\r\n{}", "x".repeat(30_000_000));
+        // A debug build on a busy machine takes seconds to encode the page.
+        let request = format!(
+            "{head}kv-timeout: 60s\r\ncontent-length: 30000000\r\n\r\n{}",
+            "x".repeat(30_000_000)
+        );
         let response = tokio::time::timeout(TEST_TIMEOUT, exchange(server, &request)).await.unwrap();
         let (head, body) = response.split_once("\r\n\r\n").unwrap();
         assert!(head.starts_with("HTTP/1.1 200 ") && head.contains("connection: close"), "{head}");

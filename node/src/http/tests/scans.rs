@@ -114,7 +114,7 @@ async fn max_bytes_counts_keys_values_and_metadata_and_the_json_has_its_own_limi
         );
         assert_eq!(put.await.status, 201);
     }
-    let scan = async |query: &str| client.run(&format!("GET keys?{query}")).await;
+    let scan = async |query: &str| client.call("GET", &format!("keys?{query}"), &[("kv-timeout", "60s")], "").await;
     let (mut pages, mut query) = (Vec::new(), "max_bytes=8000000".to_owned());
     loop {
         let page = scan(&query).await;

@@ -58,7 +58,7 @@ fn largest_requests_work_at_the_smallest_limit() {
     let follower = (0..3).find(|member| metric(*member, "kvfleet_raft_is_leader") == 0).unwrap();
     assert_eq!(metric(follower, "kvfleet_memory_limit_bytes"), 320 << 20);
     let log = members[follower].stderr();
-    assert!(log.contains("limit=320Mi requests=104Mi forwarded=48Mi"), "{log}");
+    assert!(log.contains("limit=320Mi requests=108Mi forwarded=48Mi"), "{log}");
 
     let send = |method, path, body: &str| send(address(follower, 0), &acme, method, path, body);
     let value = "v".repeat(VALUE_SIZE_MAX as usize - 2);

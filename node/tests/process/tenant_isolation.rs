@@ -143,7 +143,8 @@ fn busy_tenant_is_queued_only_beside_another_and_gets_the_same_results() {
         let written = shard.request("POST", "batch", &headers, batch.as_bytes());
         assert_eq!(written.json()["results"].as_array().map(Vec::len), Some(1_000), "{written:?}");
         assert_eq!(shard.request("GET", "keys?count=true", &headers[1..], b"").json()["count"], 1_000);
-        assert_eq!(shard.request("GET", "export", &headers[1..], b"").text().lines().count(), 1_001);
+        let export = shard.request("GET", "export", &headers[1..], b"").text();
+        assert_eq!(export.matches(r#""key":"#).count(), 1_000);
     };
     (0..3).for_each(|_| work());
     assert_eq!(queued(), 0);

@@ -1,0 +1,17 @@
+//! Reaches the API server, tenants and members with the caller's own rights.
+//!
+//! Nothing here uses `pods/exec`, `pods/proxy` or a cluster's own Secrets.
+
+mod kubernetes;
+mod location;
+mod options;
+mod session;
+mod tenant;
+mod tunnel;
+
+pub use self::{
+    kubernetes::{ApiCall, Kubernetes, Scope},
+    options::{ConnectOptions, read_text},
+    tenant::{TenantConnection, send},
+    tunnel::Tunnel,
+};

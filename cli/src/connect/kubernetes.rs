@@ -1,0 +1,238 @@
+//! The client of the API server. Its calls have a timeout, and its errors name a missing permission.
+
+use std::{fmt::Debug, time::Duration};
+
+use k8s_openapi::NamespaceResourceScope;
+use kube::{
+    Api, Client, Config, Resource, ResourceExt,
+    api::ListParams,
+    client::UpgradeConnectionError,
+    config::{KubeConfigOptions, Kubeconfig},
+};
+use serde::de::DeserializeOwned;
+
+use super::options::ConnectOptions;
+use crate::error::{Error, ErrorKind, Result, chain, root_cause};
+
+const PAGE_SIZE: u32 = 500;
+/// The number of names that an error lists.
+const LISTED_NAMES: usize = 10;
+
+/// A namespaced kind with a Rust type.
+pub trait Kind: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned {}
+
+impl<K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned> Kind for K {}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope<'a> {
+    Namespace(&'a str),
+    AllNamespaces,
+}
+
+/// A request to the API server, in the terms of RBAC.
+#[derive(Clone, Debug)]
+pub struct ApiCall {
+    verb: &'static str,
+    resource: String,
+    /// `in namespace "x"` or `in all namespaces`.
+    scope: String,
+    name: Option<String>,
+}
+
+impl ApiCall {
+    pub fn new<K: Resource<DynamicType = ()>>(verb: &'static str, scope: Scope<'_>) -> Self {
+        let resource = format!("{}.{}", K::plural(&()), K::group(&()));
+        ApiCall {
+            verb,
+            resource: resource.trim_end_matches('.').to_owned(),
+            scope: match scope {
+                Scope::Namespace(namespace) => format!("in namespace {namespace:?}"),
+                Scope::AllNamespaces => "in all namespaces".to_owned(),
+            },
+            name: None,
+        }
+    }
+
+    #[must_use]
+    pub fn named(mut self, name: &str) -> Self {
+        self.name = Some(name.to_owned());
+        self
+    }
+
+    #[must_use]
+    pub fn subresource(mut self, subresource: &str) -> Self {
+        self.resource = format!("{}/{subresource}", self.resource);
+        self
+    }
+
+    /// Converts the error of this call.
+    pub fn error(&self, error: &kube::Error) -> Error {
+        let (status, message) = match error {
+            kube::Error::Api(status) => (status.code, status.message.clone()),
+            kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(status)) => (status.as_u16(), status.to_string()),
+            kube::Error::Auth(error) => (401, chain(error)),
+            kube::Error::Service(_) | kube::Error::HyperError(_) => return self.no_response(&root_cause(error)),
+            error => return Error::other(format!("cannot {}: {}", self.action(), chain(error))),
+        };
+        let ApiCall { verb, resource, scope, .. } = self;
+        let message = match status {
+            401 => format!("the API server rejected your credentials ({message}); log in again, or choose another --context"),
+            // Admission also responds with 403.
+            403 if message.contains(" cannot ") || !matches!(error, kube::Error::Api(_)) => {
+                format!("you need the permission to {verb} {resource} {scope}")
+            }
+            404 if !message.contains('"') && resource.contains("kvfleet") => {
+                format!("the API server does not know {resource}; install kvfleet, or choose another --context")
+            }
+            404 if message.contains(" not found") && !message.starts_with("namespaces") => format!("{message} {scope}"),
+            _ => format!("cannot {}: {message}", self.action()),
+        };
+        let is_uncertain = status >= 500 && self.is_write();
+        Error::new(
+            if is_uncertain {
+                ErrorKind::OutcomeUnknown
+            } else {
+                ErrorKind::of_status(status)
+            },
+            message,
+        )
+    }
+
+    fn is_write(&self) -> bool {
+        matches!(self.verb, "create" | "patch" | "update" | "delete")
+    }
+
+    fn action(&self) -> String {
+        let name = self.name.as_ref().map(|name| format!(" {name:?}")).unwrap_or_default();
+        format!("{} {}{name} {}", self.verb, self.resource, self.scope)
+    }
+
+    fn no_response(&self, cause: &str) -> Error {
+        let message = format!("cannot {}: no response from the API server ({cause})", self.action());
+        if self.is_write() {
+            Error::new(ErrorKind::OutcomeUnknown, format!("{message}; it may have taken effect"))
+        } else {
+            Error::unavailable(format!("{message}; check --context, or use --endpoint"))
+        }
+    }
+}
+
+/// The API server of the chosen context. Cheap to clone.
+#[derive(Clone)]
+pub struct Kubernetes {
+    pub client: Client,
+    /// The namespace of `-n`, or else of the context.
+    pub namespace: String,
+    /// The URL of the API server.
+    pub server: String,
+    timeout: Duration,
+}
+
+impl Kubernetes {
+    pub async fn new(options: &ConnectOptions) -> Result<Self> {
+        let unusable = |error: &dyn std::error::Error| {
+            let remedy = "pass --kubeconfig and --context, or --endpoint to work without Kubernetes";
+            Error::usage(format!("cannot use the kubeconfig: {}; {remedy}", chain(error)))
+        };
+        let selection = KubeConfigOptions {
+            context: options.context.clone(),
+            ..KubeConfigOptions::default()
+        };
+        let config = match (&options.kubeconfig, &options.context) {
+            (Some(file), _) => {
+                let kubeconfig = Kubeconfig::read_from(file).map_err(|error| unusable(&error))?;
+                Config::from_custom_kubeconfig(kubeconfig, &selection).await
+            }
+            (None, Some(_)) => Config::from_kubeconfig(&selection).await,
+            (None, None) => match Config::from_kubeconfig(&selection).await {
+                Err(error) => Config::incluster().map_err(|_| error),
+                found => found,
+            },
+        };
+        let config = config.map_err(|error| unusable(&error))?;
+        let namespace = options.namespace.clone().filter(|namespace| !namespace.is_empty());
+        let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
+        check_name("--namespace", &namespace)?;
+        Ok(Kubernetes {
+            namespace,
+            server: config.cluster_url.to_string(),
+            timeout: options.request_timeout,
+            client: Client::try_from(config).map_err(|error| unusable(&error))?,
+        })
+    }
+
+    pub fn api<K: Kind>(&self, scope: Scope<'_>) -> Api<K> {
+        match scope {
+            Scope::Namespace(namespace) => Api::namespaced(self.client.clone(), namespace),
+            Scope::AllNamespaces => Api::all(self.client.clone()),
+        }
+    }
+
+    /// Awaits a request for at most `--request-timeout`.
+    pub async fn call<T>(&self, call: &ApiCall, request: impl Future<Output = kube::Result<T>>) -> Result<T> {
+        match tokio::time::timeout(self.timeout, Box::pin(request)).await {
+            Ok(response) => response.map_err(|error| call.error(&error)),
+            Err(_) => Err(call.no_response(&format!("after {:?}", self.timeout))),
+        }
+    }
+
+    pub async fn get<K: Kind>(&self, namespace: &str, name: &str) -> Result<K> {
+        check_name("the namespace", namespace)?;
+        check_name(&K::kind(&()), name)?;
+        let scope = Scope::Namespace(namespace);
+        self.call(&ApiCall::new::<K>("get", scope).named(name), self.api(scope).get(name))
+            .await
+    }
+
+    /// Lists all pages.
+    pub async fn list<K: Kind>(&self, scope: Scope<'_>, params: ListParams) -> Result<Vec<K>> {
+        if let Scope::Namespace(namespace) = scope {
+            check_name("the namespace", namespace)?;
+        }
+        let (api, call) = (self.api::<K>(scope), ApiCall::new::<K>("list", scope));
+        let (mut params, mut objects) = (params.limit(PAGE_SIZE), Vec::new());
+        loop {
+            let page = self.call(&call, api.list(&params)).await?;
+            objects.extend(page.items);
+            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+            if params.continue_token.is_none() {
+                return Ok(objects);
+            }
+        }
+    }
+
+    /// Returns the named object of the namespace, or the only one. `argument` tells the user how to name one.
+    pub async fn named_or_only<K: Kind>(&self, name: Option<&str>, argument: &str) -> Result<K> {
+        let (namespace, kind) = (&self.namespace, K::kind(&()));
+        if let Some(name) = name {
+            // `kubectl get -o name` prints `kind.group/name`.
+            let (prefix, rest) = name.trim().split_once('/').unwrap_or(("", name.trim()));
+            let is_kind = prefix.is_empty() || prefix.to_lowercase().starts_with(&kind.to_lowercase());
+            return self.get(namespace, if is_kind { rest } else { name }).await;
+        }
+        let listed = self.list::<K>(Scope::Namespace(namespace), ListParams::default()).await;
+        let mut objects = listed.map_err(|error| match error.kind {
+            ErrorKind::Denied => error.context(format!("cannot find the {kind} without {argument}")),
+            _ => error,
+        })?;
+        if objects.len() > 1 {
+            let mut names: Vec<_> = objects.iter().take(LISTED_NAMES).map(ResourceExt::name_any).collect();
+            names.extend((objects.len() > LISTED_NAMES).then(|| "…".to_owned()));
+            let (count, names) = (objects.len(), names.join(", "));
+            let message = format!("namespace {namespace:?} has {count} {kind}s ({names}); choose one with {argument}");
+            return Err(Error::usage(message));
+        }
+        let missing = || Error::not_found(format!("namespace {namespace:?} has no {kind}; choose another with -n"));
+        objects.pop().ok_or_else(missing)
+    }
+}
+
+/// Rejects text that would change the path of a request.
+fn check_name(what: &str, name: &str) -> Result<()> {
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte);
+    if name.starts_with(|first: char| first.is_ascii_alphanumeric()) && name.bytes().all(is_allowed) {
+        return Ok(());
+    }
+    let message = format!("{what} {name:?} is not a Kubernetes name: use lowercase letters, digits, `-` and `.`");
+    Err(Error::usage(message))
+}

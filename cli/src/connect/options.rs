@@ -1,0 +1,125 @@
+//! The flags and environment variables that choose a tenant or a Kubernetes cluster.
+
+use std::{
+    env,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use crate::error::{Error, Result};
+
+/// Tokens and CA bundles are far smaller.
+const MAX_FILE_BYTES: u64 = 4 << 20;
+
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "Connection")]
+pub struct ConnectOptions {
+    /// The Tenant. Default: the only one in the namespace
+    #[arg(short, long, global = true, value_name = "NAME")]
+    pub tenant: Option<String>,
+    /// Use the Secret of this grant instead of the Tenant's own
+    #[arg(long, global = true, value_name = "NAME")]
+    pub grant: Option<String>,
+    /// The namespace. Default: that of the context
+    #[arg(short, long, global = true, value_name = "NAME")]
+    pub namespace: Option<String>,
+    /// The context of the kubeconfig
+    #[arg(long, global = true, value_name = "NAME")]
+    pub context: Option<String>,
+    /// The kubeconfig. Default: as for kubectl
+    #[arg(long, global = true, value_name = "FILE")]
+    pub kubeconfig: Option<PathBuf>,
+    /// Connect to this URL instead of through a port-forward [env: KVFLEET_ENDPOINT]
+    #[arg(long, global = true, value_name = "URL")]
+    endpoint: Option<String>,
+    /// A file with the token [env: KVFLEET_TOKEN_FILE, or the token itself in KVFLEET_TOKEN]
+    #[arg(long, global = true, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// The CA of an https endpoint [env: KVFLEET_CA_FILE]
+    #[arg(long, global = true, value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+    /// The time limit of one request, with its retries
+    #[arg(long, global = true, value_name = "DURATION", default_value = "10s", value_parser = request_timeout)]
+    pub request_timeout: Duration,
+}
+
+/// A token that the user has given.
+#[derive(Clone)]
+pub(super) enum GivenToken {
+    File(PathBuf),
+    Value(String),
+}
+
+fn request_timeout(text: &str) -> std::result::Result<Duration, String> {
+    let timeout = kvfleet_units::duration::parse(text).map_err(|error| error.to_string())?;
+    let is_valid = (Duration::from_millis(100)..=Duration::from_secs(3_600)).contains(&timeout);
+    is_valid.then_some(timeout).ok_or_else(|| "use 100ms to 1h".to_owned())
+}
+
+/// An empty variable counts as unset.
+fn variable(name: &str) -> Option<String> {
+    env::var(name)
+        .ok()
+        .map(|text| text.trim().to_owned())
+        .filter(|text| !text.is_empty())
+}
+
+impl ConnectOptions {
+    /// Whether the tenant is reached without Kubernetes. With a token, `-t` only names the tenant at the endpoint.
+    pub fn is_direct(&self) -> bool {
+        self.endpoint().is_some() && self.grant.is_none() && (self.tenant.is_none() || self.given_token().is_some())
+    }
+
+    pub(super) fn endpoint(&self) -> Option<String> {
+        let from_environment = || variable("KVFLEET_TLS_ENDPOINT").or_else(|| variable("KVFLEET_ENDPOINT"));
+        self.endpoint.clone().or_else(from_environment)
+    }
+
+    pub(super) fn given_token(&self) -> Option<GivenToken> {
+        let token = self.token_file.clone().map(GivenToken::File);
+        let token = token.or_else(|| variable("KVFLEET_TOKEN").map(GivenToken::Value));
+        token.or_else(|| variable("KVFLEET_TOKEN_FILE").map(|file| GivenToken::File(file.into())))
+    }
+
+    /// Returns the PEM text of the given CA. `KVFLEET_CA` is the variable of the client libraries: a path, or the text itself.
+    pub(super) fn given_ca(&self) -> Result<Option<String>> {
+        match (&self.ca_file, variable("KVFLEET_CA_FILE"), variable("KVFLEET_CA")) {
+            (Some(file), ..) => read_text("--ca-file", file).map(Some),
+            (_, Some(file), _) => read_text("KVFLEET_CA_FILE", Path::new(&file)).map(Some),
+            (.., Some(file)) if !file.contains("-----BEGIN") => read_text("KVFLEET_CA", Path::new(&file)).map(Some),
+            (.., pem) => Ok(pem),
+        }
+    }
+}
+
+impl GivenToken {
+    pub(super) fn read(&self) -> Result<String> {
+        let (name, text) = match self {
+            GivenToken::File(file) => (format!("--token-file {}", file.display()), read_text("--token-file", file)?),
+            GivenToken::Value(text) => ("KVFLEET_TOKEN".to_owned(), text.clone()),
+        };
+        // It may have been copied from a header or a manifest.
+        let token = text.trim().trim_matches(['"', '\'']);
+        let token = token.strip_prefix("Bearer ").unwrap_or(token).trim();
+        if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(Error::usage(format!("{name} must hold one token on one line, and nothing else")));
+        }
+        Ok(token.to_owned())
+    }
+}
+
+/// Reads a small text file in UTF-8 or UTF-16. `flag` names it in errors.
+pub fn read_text(flag: &str, file: &Path) -> Result<String> {
+    use std::io::Read;
+    // The value may be a token that was passed in place of its file.
+    let name = file.display().to_string();
+    let name = if name.starts_with("eyJ") { "<a token>" } else { &name };
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(file).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes));
+    if read.map_err(|error| Error::usage(format!("cannot read {flag} {name}: {error}")))? as u64 > MAX_FILE_BYTES {
+        return Err(Error::usage(format!(
+            "{flag} {name} is larger than 4 MiB: check that it is the right file"
+        )));
+    }
+    kvfleet_units::encoding::decode(&bytes).map_err(|problem| Error::usage(format!("{flag} {name} {problem}")))
+}

@@ -1,0 +1,327 @@
+//! A connection to one tenant: its location, its credential and, through Kubernetes, its tunnel.
+
+use std::{
+    sync::{Arc, Weak},
+    time::{Duration, Instant},
+};
+
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt;
+use kvfleet_api::{Problem, account::SessionTokens, path};
+use kvfleet_client::data::{self, Client};
+use kvfleet_crds::Tenant;
+use reqwest::{Method, RequestBuilder, Response, Url};
+use tokio::sync::Mutex;
+
+use super::{
+    kubernetes::Kubernetes,
+    location::{Location, cluster_of, not_provisioned, parse_endpoint, secret_text},
+    options::{ConnectOptions, GivenToken},
+    session::SessionFiles,
+    tunnel::Tunnel,
+};
+use crate::error::{Error, ErrorKind, Result};
+
+/// The age at which a Secret is read again, so that a long command follows rotations.
+const SECRET_MAX_AGE: Duration = Duration::from_secs(30);
+const SESSION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The source of the token. A given token is preferred to a session, and a session to the Tenant's Secret.
+enum Credential {
+    Given(GivenToken, String),
+    Session(SessionFiles),
+    Secret(Box<SecretToken>),
+    /// The error is reported when a token is needed, because `login` needs none.
+    Missing(Error),
+}
+
+struct SecretToken {
+    kubernetes: Kubernetes,
+    namespace: String,
+    name: String,
+    cached: Mutex<(Instant, String)>,
+}
+
+/// Cheap to clone. A [`Client`] works only while its connection, or a clone of it, exists.
+#[derive(Clone)]
+pub struct TenantConnection(Arc<Connection>);
+
+struct Connection {
+    location: Location,
+    /// The URL to request. It differs from the location's by a tunnel's port.
+    url: Url,
+    http: reqwest::Client,
+    credential: Credential,
+    session: Option<SessionFiles>,
+    timeout: Duration,
+    tunnel: Option<Tunnel>,
+}
+
+impl TenantConnection {
+    /// Connects to `--endpoint` without Kubernetes.
+    pub fn direct(options: &ConnectOptions) -> Result<Self> {
+        let location = Location {
+            url: parse_endpoint(&options.endpoint().unwrap_or_default(), options.tenant.as_deref())?,
+            ca: options.given_ca()?,
+        };
+        let session = SessionFiles::of(location.url.as_str());
+        let missing = "--endpoint needs a token: pass --token-file, set KVFLEET_TOKEN, or run `kubectl kv login`";
+        let credential = own_credential(options, session.as_ref())?.unwrap_or_else(|| Credential::Missing(Error::usage(missing)));
+        TenantConnection::new(location, None, credential, session, options)
+    }
+
+    /// Connects to a Tenant through a port-forward, or at `--endpoint`.
+    pub async fn of_tenant(kubernetes: &Kubernetes, tenant: &Tenant, options: &ConnectOptions) -> Result<Self> {
+        let namespace = tenant.namespace().unwrap_or_default();
+        let secret = match secret_name(tenant, options.grant.as_deref()) {
+            Ok(name) => kubernetes.get::<Secret>(&namespace, &name).await,
+            Err(error) => Err(error),
+        };
+        let mut location = Location::of_tenant(kubernetes, tenant, secret.as_ref().ok()).await?;
+        location.ca = options.given_ca()?.or(location.ca);
+        let endpoint = options.endpoint();
+        let session = if let Some(endpoint) = &endpoint {
+            location.url = parse_endpoint(endpoint, location.tenant())?;
+            SessionFiles::of(location.url.as_str())
+        } else {
+            SessionFiles::of(&format!("{} {}", kubernetes.server, tenant.uid().unwrap_or_default()))
+        };
+        let own = if options.grant.is_some() {
+            None
+        } else {
+            own_credential(options, session.as_ref())?
+        };
+        let credential = own.unwrap_or_else(|| match secret.and_then(|secret| Ok((secret.name_any(), token_of(&secret)?))) {
+            Ok((name, token)) => Credential::Secret(Box::new(SecretToken {
+                kubernetes: kubernetes.clone(),
+                namespace,
+                name,
+                cached: Mutex::new((Instant::now(), token)),
+            })),
+            Err(error) => Credential::Missing(error),
+        });
+        let tunnel = match endpoint {
+            Some(_) => None,
+            None => Some(open_tunnel(kubernetes, tenant, &credential).await?),
+        };
+        TenantConnection::new(location, tunnel, credential, session, options)
+    }
+
+    fn new(
+        location: Location,
+        tunnel: Option<Tunnel>,
+        credential: Credential,
+        session: Option<SessionFiles>,
+        options: &ConnectOptions,
+    ) -> Result<Self> {
+        let (http, url) = location.client(tunnel.as_ref())?;
+        let connection = Arc::new(Connection {
+            location,
+            url,
+            http,
+            credential,
+            session,
+            timeout: options.request_timeout,
+            tunnel,
+        });
+        if matches!(connection.credential, Credential::Session(_)) {
+            tokio::spawn(refresh_session(Arc::downgrade(&connection)));
+        }
+        Ok(TenantConnection(connection))
+    }
+
+    /// Returns the tenant's name, unless the endpoint leaves it to the token.
+    pub fn name(&self) -> Option<&str> {
+        self.0.location.tenant()
+    }
+
+    /// Names the target for a message, such as `tenant acme`.
+    pub fn label(&self) -> String {
+        let server = || format!("the token's tenant at {}", self.0.location.url.origin().ascii_serialization());
+        self.name().map_or_else(server, |name| format!("tenant {name}"))
+    }
+
+    /// Whether requests are encrypted, or stay on this machine.
+    pub fn is_confidential(&self) -> bool {
+        self.0.tunnel.is_some() || self.0.location.url.scheme() == "https" || self.0.location.is_loopback()
+    }
+
+    /// Whether requests use the session of `login`.
+    pub fn uses_session(&self) -> bool {
+        matches!(self.0.credential, Credential::Session(_))
+    }
+
+    /// Returns a client with a current token, which retries for `--request-timeout`. Call it again after a 401.
+    pub async fn client(&self) -> Result<Client> {
+        let client = Client::with_http(self.0.url.as_str(), &self.0.token().await?, self.0.http.clone())?.with_retries(self.0.timeout);
+        Ok(match &self.0.credential {
+            Credential::Given(GivenToken::File(file), _) if file.is_file() => client.with_token_file(file),
+            Credential::Session(session) => client.with_token_file(session.token_file()),
+            _ => client,
+        })
+    }
+
+    /// Builds a request with the token for a resource of the tenant, such as `usage`. Pass it to [`send`].
+    pub async fn request(&self, method: Method, resource: &str) -> Result<RequestBuilder> {
+        let request = self.0.http.request(method, format!("{}/{resource}", self.0.url));
+        Ok(request.bearer_auth(self.0.token().await?).timeout(self.0.timeout))
+    }
+
+    /// Builds a request without a token for an absolute path, such as [`path::LOGIN`].
+    pub fn anonymous_request(&self, method: Method, path: &str) -> RequestBuilder {
+        self.0.anonymous_request(method, path)
+    }
+
+    /// Stores a session, which later connections to this tenant use.
+    pub async fn save_session(&self, tokens: SessionTokens) -> Result<()> {
+        let homeless = || Error::usage("cannot store the session: set HOME or XDG_STATE_HOME");
+        self.0.session.as_ref().ok_or_else(homeless)?.save(tokens).await
+    }
+
+    /// Deletes the stored session. It does not end it on the server.
+    pub async fn remove_session(&self) -> Result<()> {
+        match &self.0.session {
+            Some(session) if session.exists() => session.remove().await,
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Connection {
+    fn anonymous_request(&self, method: Method, path: &str) -> RequestBuilder {
+        let mut url = self.url.clone();
+        url.set_path(path);
+        self.http.request(method, url).timeout(self.timeout)
+    }
+
+    async fn token(&self) -> Result<String> {
+        match &self.credential {
+            Credential::Given(_, token) => Ok(token.clone()),
+            Credential::Secret(secret) => secret.token().await,
+            Credential::Missing(error) => Err(error.clone()),
+            Credential::Session(session) => {
+                let (session, request) = (session.clone(), self.anonymous_request(Method::POST, path::REFRESH));
+                // In a task, because a refresh that is cancelled halfway would lose the session.
+                let token = tokio::spawn(async move { session.access_token(|token| refresh(request.bearer_auth(token.expose()))).await });
+                Ok(token.await.map_err(Error::other)??.expose().to_owned())
+            }
+        }
+    }
+}
+
+impl SecretToken {
+    async fn token(&self) -> Result<String> {
+        let mut cached = self.cached.lock().await;
+        if cached.0.elapsed() > SECRET_MAX_AGE {
+            match self.kubernetes.get(&self.namespace, &self.name).await {
+                Ok(secret) => cached.1 = token_of(&secret)?,
+                // Members serve while the API server is down.
+                Err(error) if error.kind == ErrorKind::Unavailable => {}
+                Err(error) => return Err(error),
+            }
+            cached.0 = Instant::now();
+        }
+        Ok(cached.1.clone())
+    }
+}
+
+/// Sends a request once, and converts an error status as [`Client`] does.
+pub async fn send(request: RequestBuilder) -> std::result::Result<Response, data::Error> {
+    let response = request.send().await?;
+    if response.status().is_success() {
+        return Ok(response);
+    }
+    let (status, body) = (response.status().as_u16(), response.bytes().await?);
+    Err(match serde_json::from_slice::<Problem>(&body) {
+        Ok(problem) => data::Error::Refused(Box::new(problem)),
+        Err(_) => data::Error::Unexpected {
+            status,
+            body: String::from_utf8_lossy(&body).chars().take(200).collect(),
+        },
+    })
+}
+
+/// Exchanges a refresh token. If the response is lost, the server accepts the same token again for a short time.
+async fn refresh(request: RequestBuilder) -> Result<SessionTokens> {
+    let exchange = async |request| Ok::<_, data::Error>(send(request).await?.json().await?);
+    for _ in 0..2 {
+        let Some(attempt) = request.try_clone() else { break };
+        match exchange(attempt).await {
+            Err(error) if error.is_retryable() => tokio::time::sleep(Duration::from_millis(500)).await,
+            result => return Ok(result?),
+        }
+    }
+    Ok(exchange(request).await?)
+}
+
+/// Keeps the token file current while the connection exists. A request reports any error.
+async fn refresh_session(connection: Weak<Connection>) {
+    loop {
+        tokio::time::sleep(SESSION_CHECK_INTERVAL).await;
+        let Some(connection) = connection.upgrade() else { return };
+        if connection.token().await.is_err_and(|error| error.kind != ErrorKind::Unavailable) {
+            return;
+        }
+    }
+}
+
+fn own_credential(options: &ConnectOptions, session: Option<&SessionFiles>) -> Result<Option<Credential>> {
+    if let Some(given) = options.given_token() {
+        let token = given.read()?;
+        return Ok(Some(Credential::Given(given, token)));
+    }
+    Ok(session.filter(|session| session.exists()).cloned().map(Credential::Session))
+}
+
+fn secret_name(tenant: &Tenant, grant: Option<&str>) -> Result<String> {
+    let status = tenant.status.as_ref().ok_or_else(|| not_provisioned(tenant))?;
+    let Some(grant) = grant else {
+        return status.credentials_secret.clone().ok_or_else(|| not_provisioned(tenant));
+    };
+    let with_secret = || {
+        status
+            .grants
+            .iter()
+            .filter_map(|grant| Some((grant.name.as_str(), grant.secret_name.as_ref()?)))
+    };
+    let found = with_secret().find(|(name, _)| *name == grant).map(|(_, secret)| secret.clone());
+    found.ok_or_else(|| {
+        let names = with_secret().map(|(name, _)| name).collect::<Vec<_>>().join(", ");
+        let remedy = if names.is_empty() {
+            "add one with `secretName` to spec.grants".to_owned()
+        } else {
+            format!("choose one of {names}")
+        };
+        Error::not_found(format!(
+            "--grant: Tenant {} has no grant {grant:?} with a Secret; {remedy}",
+            tenant.name_any()
+        ))
+    })
+}
+
+fn token_of(secret: &Secret) -> Result<String> {
+    let message = || {
+        format!(
+            "Secret {} has no token; use --grant, --token-file or `kubectl kv login`",
+            secret.name_any()
+        )
+    };
+    secret_text(secret, "token").ok_or_else(|| Error::new(ErrorKind::Denied, message()))
+}
+
+async fn open_tunnel(kubernetes: &Kubernetes, tenant: &Tenant, credential: &Credential) -> Result<Tunnel> {
+    let (namespace, cluster) = cluster_of(tenant);
+    let shard = tenant.status.as_ref().and_then(|status| status.shard).unwrap_or(0);
+    let mut error = match Tunnel::to_members(kubernetes, &namespace, cluster, shard).await {
+        Err(error) if error.kind == ErrorKind::Denied => error,
+        result => return result,
+    };
+    error.message.push_str(", or an address of the cluster for --endpoint");
+    // Both permissions are named, so that the user has to ask for them only once.
+    if let Credential::Missing(other) = credential
+        && other.kind == ErrorKind::Denied
+    {
+        error.message = format!("{other}; {error}");
+    }
+    Err(error)
+}

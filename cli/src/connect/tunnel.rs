@@ -1,0 +1,236 @@
+//! A loopback port that is forwarded to a pod through the API server.
+//!
+//! Each connection has a port-forward of its own. If one fails, the next connection goes to another ready member.
+
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::{
+    ResourceExt,
+    api::{ListParams, Portforwarder},
+};
+use kvfleet_crds::names::{self, ClusterNames};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    task::{JoinHandle, JoinSet},
+    time::timeout,
+};
+
+use super::kubernetes::{ApiCall, Kubernetes, Scope};
+use crate::error::{Error, ErrorKind, Result};
+
+const MAX_CONNECTIONS: usize = 64;
+/// A pod on a dead node stays ready for some time, and its port-forward hangs.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
+/// A member closes a connection that sends nothing.
+const SPARE_LIFETIME: Duration = Duration::from_secs(2);
+
+/// Forwards connections until it is dropped.
+pub struct Tunnel {
+    address: SocketAddr,
+    task: JoinHandle<()>,
+}
+
+enum Target {
+    Pod(String),
+    /// The ready members of a cluster. Those of `shard` are preferred.
+    Members {
+        cluster: String,
+        shard: u32,
+    },
+}
+
+struct Forwarder {
+    kubernetes: Kubernetes,
+    namespace: String,
+    target: Target,
+    port: u16,
+    choice: Mutex<Choice>,
+}
+
+#[derive(Default)]
+struct Choice {
+    current: Option<String>,
+    /// The pod that failed last. It is tried after all others.
+    failed: Option<String>,
+}
+
+struct Forward {
+    pod: String,
+    ports: Portforwarder,
+}
+
+impl Drop for Forward {
+    fn drop(&mut self) {
+        self.ports.abort();
+    }
+}
+
+impl Tunnel {
+    /// Forwards to a port of one pod.
+    pub async fn to_pod(kubernetes: &Kubernetes, namespace: &str, pod: &str, port: u16) -> Result<Self> {
+        Tunnel::start(kubernetes, namespace, Target::Pod(pod.to_owned()), port).await
+    }
+
+    /// Forwards to the data port of a ready member.
+    pub(super) async fn to_members(kubernetes: &Kubernetes, namespace: &str, cluster: &str, shard: u32) -> Result<Self> {
+        let cluster = cluster.to_owned();
+        Tunnel::start(kubernetes, namespace, Target::Members { cluster, shard }, names::PORT_DATA).await
+    }
+
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    async fn start(kubernetes: &Kubernetes, namespace: &str, target: Target, port: u16) -> Result<Self> {
+        let forwarder = Arc::new(Forwarder {
+            kubernetes: kubernetes.clone(),
+            namespace: namespace.to_owned(),
+            target,
+            port,
+            choice: Mutex::default(),
+        });
+        // Opened before any request, so that its error reaches the user.
+        let first = forwarder.open().await?;
+        let unbound = |error| Error::other(format!("cannot listen on loopback for a port-forward: {error}"));
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(unbound)?;
+        Ok(Tunnel {
+            address: listener.local_addr().map_err(unbound)?,
+            task: tokio::spawn(forwarder.serve(listener, first)),
+        })
+    }
+}
+
+impl Drop for Tunnel {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Forwarder {
+    async fn serve(self: Arc<Self>, listener: TcpListener, first: Forward) {
+        let (mut spare, opened, mut connections) = (Some(first), Instant::now(), JoinSet::new());
+        loop {
+            while connections.try_join_next().is_some() {}
+            if connections.len() >= MAX_CONNECTIONS {
+                connections.join_next().await;
+            }
+            match listener.accept().await {
+                Ok((client, _)) => {
+                    let spare = spare.take().filter(|_| opened.elapsed() < SPARE_LIFETIME);
+                    connections.spawn(Arc::clone(&self).relay(client, spare));
+                }
+                // The process is out of file descriptors.
+                Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+            }
+        }
+    }
+
+    /// Copies bytes both ways. The client sees any failure as a closed connection.
+    async fn relay(self: Arc<Self>, mut client: TcpStream, spare: Option<Forward>) {
+        let forward = match spare {
+            Some(forward) => Ok(forward),
+            None => self.open().await,
+        };
+        let Ok(mut forward) = forward else { return };
+        let (Some(stream), Some(failure)) = (forward.ports.take_stream(self.port), forward.ports.take_error(self.port)) else {
+            return;
+        };
+        let _ = client.set_nodelay(true);
+        let ((mut from_pod, mut to_pod), (mut from_client, mut to_client)) = (tokio::io::split(stream), client.split());
+        let failure = async {
+            if failure.await.is_none() {
+                std::future::pending::<()>().await;
+            }
+        };
+        // HTTP clients do not half-close, so the end of either direction ends the connection.
+        let has_failed = tokio::select! {
+            biased;
+            received = tokio::io::copy(&mut from_pod, &mut to_client) => received.is_ok_and(|bytes| bytes == 0),
+            sent = tokio::io::copy(&mut from_client, &mut to_pod) => sent.is_err(),
+            () = failure => true,
+        };
+        if has_failed {
+            self.avoid(&forward.pod);
+        }
+    }
+
+    fn choice(&self) -> MutexGuard<'_, Choice> {
+        self.choice.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn avoid(&self, pod: &str) {
+        let mut choice = self.choice();
+        choice.current.take_if(|current| current == pod);
+        choice.failed = Some(pod.to_owned());
+    }
+
+    async fn open(&self) -> Result<Forward> {
+        let (cluster, shard) = match &self.target {
+            Target::Pod(pod) => return self.open_to(pod).await,
+            Target::Members { cluster, shard } => (cluster, *shard),
+        };
+        let current = self.choice().current.clone();
+        if let Some(pod) = current
+            && let Ok(forward) = self.open_to(&pod).await
+        {
+            return Ok(forward);
+        }
+        let remedy = format!("see `kubectl kv status {cluster} -n {}`", self.namespace);
+        let mut error = Error::unavailable(format!("KvCluster {cluster} has no ready member; {remedy}"));
+        for pod in self.ready_members(cluster, shard).await? {
+            match self.open_to(&pod).await {
+                Err(failure) if failure.kind != ErrorKind::Denied => error = Error::unavailable(format!("{failure}; {remedy}")),
+                result => return result,
+            }
+        }
+        Err(error)
+    }
+
+    async fn open_to(&self, pod: &str) -> Result<Forward> {
+        let scope = Scope::Namespace(&self.namespace);
+        // A WebSocket starts with a GET. Kubernetes 1.35 and later also check `create`.
+        let call = ApiCall::new::<Pod>("get and create", scope).subresource("portforward").named(pod);
+        let (api, ports) = (self.kubernetes.api::<Pod>(scope), [self.port]);
+        let error = match timeout(OPEN_TIMEOUT, Box::pin(api.portforward(pod, &ports))).await {
+            Ok(Ok(ports)) => {
+                let pod = pod.to_owned();
+                self.choice().current = Some(pod.clone());
+                return Ok(Forward { pod, ports });
+            }
+            Ok(Err(error)) => match call.error(&error) {
+                denied if denied.kind == ErrorKind::Denied => denied,
+                _ => Error::unavailable(format!("the port-forward to pod {pod} failed: {error}")),
+            },
+            Err(_) => Error::unavailable(format!("the port-forward to pod {pod} did not open within {OPEN_TIMEOUT:?}")),
+        };
+        self.avoid(pod);
+        Err(error)
+    }
+
+    /// Lists the ready members, best first. The primary of the tenant's shard saves each request a hop.
+    async fn ready_members(&self, cluster: &str, shard: u32) -> Result<Vec<String>> {
+        let params = ListParams::default().labels(&ClusterNames::new(cluster).selector_text());
+        let mut pods = self.kubernetes.list::<Pod>(Scope::Namespace(&self.namespace), params).await?;
+        pods.retain(is_ready);
+        let (failed, shard) = (self.choice().failed.clone(), shard.to_string());
+        pods.sort_by_key(|pod| {
+            let lacks = |label, value: &str| pod.labels().get(label).is_none_or(|actual| actual != value);
+            (
+                pod.metadata.name == failed,
+                lacks(names::LABEL_SHARD, &shard),
+                lacks(names::LABEL_ROLE, names::ROLE_PRIMARY),
+            )
+        });
+        Ok(pods.iter().map(ResourceExt::name_any).collect())
+    }
+}
+
+fn is_ready(pod: &Pod) -> bool {
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    pod.metadata.deletion_timestamp.is_none() && conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
+}

@@ -1,0 +1,41 @@
+//! The global options of a command, and the connections that they describe.
+
+use tokio::sync::OnceCell;
+
+use crate::{
+    connect::{ConnectOptions, Kubernetes, TenantConnection},
+    error::Result,
+    output::Output,
+};
+
+/// The environment of a running command.
+pub struct Context {
+    pub options: ConnectOptions,
+    pub output: Output,
+    kubernetes: OnceCell<Kubernetes>,
+}
+
+impl Context {
+    pub fn new(options: ConnectOptions, output: Output) -> Self {
+        Context {
+            options,
+            output,
+            kubernetes: OnceCell::new(),
+        }
+    }
+
+    /// Returns the client of the API server. The first call reads the kubeconfig.
+    pub async fn kubernetes(&self) -> Result<&Kubernetes> {
+        self.kubernetes.get_or_try_init(|| Kubernetes::new(&self.options)).await
+    }
+
+    /// Connects to the tenant that the options name, or to the only one in the namespace.
+    pub async fn tenant(&self) -> Result<TenantConnection> {
+        if self.options.is_direct() {
+            return TenantConnection::direct(&self.options);
+        }
+        let kubernetes = self.kubernetes().await?;
+        let tenant = kubernetes.named_or_only(self.options.tenant.as_deref(), "-t NAME").await?;
+        Box::pin(TenantConnection::of_tenant(kubernetes, &tenant, &self.options)).await
+    }
+}

@@ -1,0 +1,105 @@
+//! `kubectl kv`: the command line and the web console of kvfleet.
+//!
+//! `connect` reaches tenants, members and the API server with the caller's own rights. Each group of commands has a module, and the
+//! console calls the same functions as the commands.
+
+mod accounts;
+mod completion;
+mod connect;
+mod console;
+mod context;
+mod error;
+mod fleet;
+mod import;
+mod operations;
+mod output;
+mod records;
+
+use std::process::ExitCode;
+
+use clap::{CommandFactory, Parser, Subcommand};
+
+use crate::{
+    connect::ConnectOptions,
+    context::Context,
+    error::{Error, Result},
+    output::{Format, Output},
+};
+
+const EXIT_CODES: &str = "Exit codes: 0 success; 1 other error; 2 invalid usage; 3 not found; 4 condition failed; 5 denied; \
+                          6 unavailable, nothing was done; 7 outcome unknown.";
+
+/// Reads and writes records, and operates kvfleet clusters. Runs as `kubectl kv` or by itself.
+#[derive(Debug, Parser)]
+#[command(name = "kubectl-kv", bin_name = "kubectl kv", version, after_help = EXIT_CODES)]
+struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+    /// Output format. A stream has one JSON document per line
+    #[arg(short, long, global = true, value_enum, default_value_t, ignore_case = true, display_order = 500)]
+    output: Format,
+    #[command(flatten)]
+    connect: ConnectOptions,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    #[command(flatten)]
+    Records(records::Command),
+    /// Write the records of a file or of a Redis server to a tenant
+    Import(import::Args),
+    #[command(flatten)]
+    Accounts(accounts::Command),
+    #[command(flatten)]
+    Fleet(fleet::Command),
+    #[command(flatten)]
+    Operations(operations::Command),
+    /// Open the web console
+    Console(console::Args),
+    /// Set up shell completion
+    Completion(completion::Args),
+}
+
+/// Runs the command of the process's arguments, and returns its exit code.
+pub fn main() -> ExitCode {
+    // Fails only if a provider is already installed.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    if let Some(code) = completion::respond(Arguments::command) {
+        return code;
+    }
+    let arguments = match Arguments::try_parse() {
+        Ok(arguments) => arguments,
+        Err(error) if error.use_stderr() && wants_json() => return Output::new(Format::Json).report(&Error::usage(error)),
+        Err(error) => error.exit(),
+    };
+    let output = Output::new(arguments.output);
+    let context = Context::new(arguments.connect, output);
+    let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build() {
+        Ok(runtime) => runtime,
+        Err(error) => return output.report(&Error::other(format!("cannot start threads: {error}"))),
+    };
+    let result = runtime.block_on(Box::pin(run(arguments.command, &context)));
+    // A thread that waits for input must not delay the exit.
+    runtime.shutdown_background();
+    result.map_or_else(|error| output.report(&error), |()| ExitCode::SUCCESS)
+}
+
+async fn run(command: Command, context: &Context) -> Result<()> {
+    match command {
+        Command::Records(command) => Box::pin(records::run(command, context)).await,
+        Command::Import(args) => Box::pin(import::run(args, context)).await,
+        Command::Accounts(command) => Box::pin(accounts::run(command, context)).await,
+        Command::Fleet(command) => Box::pin(fleet::run(command, context)).await,
+        Command::Operations(command) => Box::pin(operations::run(command, context)).await,
+        Command::Console(args) => Box::pin(console::run(args, context)).await,
+        Command::Completion(args) => completion::run(&args, context),
+    }
+}
+
+/// Finds `-o json` in arguments that could not be parsed.
+fn wants_json() -> bool {
+    let words: Vec<_> = std::env::args_os().map(|word| word.to_string_lossy().to_lowercase()).collect();
+    let is_joined = |word: &String| ["-ojson", "-o=json", "--output=json"].contains(&word.as_str());
+    let is_pair = |pair: &[String]| matches!(pair, [flag, value] if (flag == "-o" || flag == "--output") && value == "json");
+    words.iter().any(is_joined) || words.windows(2).any(is_pair)
+}

@@ -1,0 +1,5 @@
+//! Entry point of `kubectl-kv`.
+
+fn main() -> std::process::ExitCode {
+    kvfleet_cli::main()
+}

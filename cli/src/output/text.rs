@@ -1,0 +1,124 @@
+//! Formats text for a terminal: escapes, tables and units.
+
+use std::{borrow::Cow, fmt::Write, time::Duration};
+
+use indicatif::{BinaryBytes, HumanCount};
+
+/// Whether a terminal would act on the character, or reorder the text around it.
+fn is_unsafe(character: char) -> bool {
+    character.is_control() || matches!(character, '\u{2028}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
+}
+
+fn replace(text: &str, is_replaced: impl Fn(char) -> bool, write: impl Fn(&mut String, char)) -> Cow<'_, str> {
+    if !text.chars().any(&is_replaced) {
+        return text.into();
+    }
+    let mut result = String::with_capacity(text.len() + 16);
+    for character in text.chars() {
+        if is_replaced(character) {
+            write(&mut result, character);
+        } else {
+            result.push(character);
+        }
+    }
+    result.into()
+}
+
+fn write_escaped(text: &mut String, character: char) {
+    text.extend(character.escape_default());
+}
+
+/// Escapes all control characters, so that the text stays on one line.
+pub fn escape(text: &str) -> Cow<'_, str> {
+    replace(text, is_unsafe, write_escaped)
+}
+
+/// Escapes control characters except line feeds and tabs.
+pub fn escape_lines(text: &str) -> Cow<'_, str> {
+    replace(
+        text,
+        |character| is_unsafe(character) && !matches!(character, '\n' | '\t'),
+        write_escaped,
+    )
+}
+
+/// Escapes the control characters that JSON allows in a string. The document's value does not change.
+pub fn escape_json(json: &str) -> Cow<'_, str> {
+    let write = |text: &mut String, character| {
+        let _ = write!(text, "\\u{:04x}", u32::from(character));
+    };
+    replace(json, |character| character > '~' && is_unsafe(character), write)
+}
+
+/// Aligns columns as kubectl does, and escapes every cell. An empty `header` is omitted.
+pub fn table(header: &[&str], rows: &[Vec<String>]) -> String {
+    let header = (!header.is_empty()).then(|| header.iter().map(|title| Cow::from(*title)).collect());
+    let cells = rows.iter().map(|row| row.iter().map(|cell| escape(cell)).collect());
+    let lines: Vec<Vec<Cow<'_, str>>> = header.into_iter().chain(cells).collect();
+    let mut widths = vec![0; lines.iter().map(Vec::len).max().unwrap_or(0)];
+    for line in &lines {
+        for (width, cell) in widths.iter_mut().zip(line) {
+            *width = terminal::measure_text_width(cell).max(*width);
+        }
+    }
+    let mut text = String::new();
+    for line in &lines {
+        let mut padding = 0;
+        for (cell, width) in line.iter().zip(&widths) {
+            if !cell.is_empty() {
+                text.extend(std::iter::repeat_n(' ', std::mem::take(&mut padding)));
+                text.push_str(cell);
+            }
+            padding += width + 3 - terminal::measure_text_width(cell);
+        }
+        text.push('\n');
+    }
+    text
+}
+
+/// Formats a size, such as `1.50 MiB`.
+pub fn bytes(bytes: u64) -> String {
+    BinaryBytes(bytes).to_string()
+}
+
+/// Formats a count with its noun, such as `1 key` or `1,200 keys`.
+pub fn count(count: u64, noun: &str) -> String {
+    format!("{} {noun}{}", HumanCount(count), if count == 1 { "" } else { "s" })
+}
+
+/// Formats a duration in one unit, such as `90s`, `5m`, `47h` or `12d`.
+pub fn age(duration: Duration) -> String {
+    match duration.as_secs() {
+        seconds @ ..120 => format!("{seconds}s"),
+        seconds @ ..7_200 => format!("{}m", seconds / 60),
+        seconds @ ..172_800 => format!("{}h", seconds / 3_600),
+        seconds => format!("{}d", seconds / 86_400),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOSTILE: &str = "a\x1b[2J\r\n\u{9b}\u{202e}\x7fé";
+
+    #[test]
+    fn control_characters_are_escaped() {
+        assert_eq!(escape(HOSTILE), r"a\u{1b}[2J\r\n\u{9b}\u{202e}\u{7f}é");
+        assert_eq!(escape_lines("a\tb\n\x07"), "a\tb\n\\u{7}");
+    }
+
+    #[test]
+    fn escaped_json_has_the_same_value() {
+        let json = serde_json::to_string(HOSTILE).unwrap();
+        let escaped = escape_json(&json);
+        assert!(!escaped.chars().any(is_unsafe), "{escaped:?}");
+        assert_eq!(serde_json::from_str::<String>(&escaped).unwrap(), HOSTILE);
+    }
+
+    #[test]
+    fn table_aligns_wide_characters_and_has_no_trailing_spaces() {
+        let rows = [vec!["日本".to_owned(), "1".to_owned()], vec!["a\n".to_owned(), String::new()]];
+        assert_eq!(table(&["KEY", "N"], &rows), "KEY    N\n日本   1\na\\n\n");
+    }
+}

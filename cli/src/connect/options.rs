@@ -70,6 +70,11 @@ impl ConnectOptions {
         self.endpoint().is_some() && self.grant.is_none() && (self.tenant.is_none() || self.given_token().is_some())
     }
 
+    /// Whether an endpoint or a token is given. Both belong to one tenant, and must not be used for another.
+    pub fn is_for_one_tenant(&self) -> bool {
+        self.endpoint().is_some() || self.given_token().is_some()
+    }
+
     pub(super) fn endpoint(&self) -> Option<String> {
         let from_environment = || variable("KVFLEET_TLS_ENDPOINT").or_else(|| variable("KVFLEET_ENDPOINT"));
         self.endpoint.clone().or_else(from_environment)

@@ -1,0 +1,161 @@
+//! Pages of keys, single records, and the change feed that refreshes both.
+
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use kvfleet_client::data::{self, Change, Page, Record, ScanOptions};
+use reqwest::Method;
+use serde::Deserialize;
+use tokio::{sync::watch, time::sleep};
+
+use super::{Data, tenant::REFRESH_RETRIES};
+use crate::{
+    connect::{TenantConnection, send},
+    console::{
+        route::{KeyQuery, TenantRef},
+        source::Loaded,
+    },
+    error::{Error, ErrorKind, Result},
+};
+
+pub const PAGE_SIZE: u32 = 100;
+/// A page is empty if it covers only expired or deleted records.
+const MAX_EMPTY_PAGES: usize = 20;
+const MIN_INTERVAL: Duration = Duration::from_millis(200);
+/// Detects an outage, and changes that the feed does not cover.
+const MAX_INTERVAL: Duration = Duration::from_secs(2);
+const RETAINED_CHANGES: usize = 50;
+const FEED_BYTES: usize = 1 << 20;
+/// The limit of a long poll, which the server ends earlier.
+const FEED_TIMEOUT: Duration = Duration::from_secs(330);
+
+/// The latest changes under a prefix, newest first and without their values.
+#[derive(Clone, Default)]
+pub struct Activity {
+    pub changes: VecDeque<Change>,
+    /// Whether changes were skipped, because they came too fast or the feed was interrupted.
+    pub has_gaps: bool,
+}
+
+#[derive(Deserialize)]
+struct FeedPage {
+    changes: Vec<Change>,
+    revision: u64,
+}
+
+impl Data {
+    pub fn keys(self: &Arc<Self>, tenant: &TenantRef, query: &KeyQuery) -> Loaded<Page> {
+        let (data, tenant, query) = (Arc::clone(self), tenant.clone(), query.select(None));
+        self.sources.read(format!("{tenant:?} {query:?}"), |publisher| async move {
+            let mut changes = data.record_changes.subscribe();
+            loop {
+                publisher.refresh(data.request(&tenant, |connection| scan(connection, &query))).await;
+                next_refresh(&mut changes).await;
+            }
+        })
+    }
+
+    /// The value is `None` if the key does not exist.
+    pub fn record(self: &Arc<Self>, tenant: &TenantRef, key: &str) -> Loaded<Option<Record>> {
+        let (data, tenant, key) = (Arc::clone(self), tenant.clone(), key.to_owned());
+        self.sources.read(format!("{tenant:?} {key:?}"), |publisher| async move {
+            let mut changes = data.record_changes.subscribe();
+            loop {
+                let known = publisher.value().and_then(Arc::unwrap_or_clone);
+                publisher.refresh(data.request(&tenant, |connection| read(connection, &key, known))).await;
+                next_refresh(&mut changes).await;
+            }
+        })
+    }
+
+    pub fn activity(self: &Arc<Self>, tenant: &TenantRef, prefix: &str) -> Loaded<Activity> {
+        let (data, tenant, prefix) = (Arc::clone(self), tenant.clone(), prefix.to_owned());
+        self.sources.read(format!("{tenant:?} {prefix:?}"), |publisher| async move {
+            let (mut activity, mut since) = (Activity::default(), None);
+            loop {
+                match data.request(&tenant, |connection| poll(connection, &prefix, since)).await {
+                    Ok((page, size)) => {
+                        if since.is_none() || !page.changes.is_empty() {
+                            data.notify_record_change();
+                        }
+                        // A full page means a backlog. Skipping it bounds the traffic from a busy tenant.
+                        let is_behind = page.changes.len() >= RETAINED_CHANGES || size > FEED_BYTES / 2;
+                        since = (!is_behind).then_some(page.revision);
+                        activity.has_gaps |= is_behind;
+                        for change in page.changes {
+                            activity.changes.push_front(Change { item: None, ..change });
+                        }
+                        activity.changes.truncate(RETAINED_CHANGES);
+                        publisher.publish(activity.clone());
+                        sleep(MIN_INTERVAL).await;
+                    }
+                    Err(error) => {
+                        activity.has_gaps |= since.take().is_some();
+                        publisher.fail(error).await;
+                    }
+                }
+            }
+        })
+    }
+}
+
+async fn next_refresh(changes: &mut watch::Receiver<()>) {
+    sleep(MIN_INTERVAL).await;
+    let _ = tokio::time::timeout(MAX_INTERVAL, changes.changed()).await;
+}
+
+async fn scan(connection: TenantConnection, query: &KeyQuery) -> Result<Page> {
+    let client = connection.client().await?.with_retries(REFRESH_RETRIES);
+    let filled = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+    let mut options = ScanOptions {
+        prefix: filled(&query.prefix),
+        delimiter: filled(&query.delimiter),
+        cursor: query.cursor.clone(),
+        limit: Some(PAGE_SIZE),
+        keys_only: true,
+        ..ScanOptions::default()
+    };
+    let mut page = client.scan(&options).await?;
+    for _ in 0..MAX_EMPTY_PAGES {
+        if page.cursor.is_none() || !page.items.is_empty() || !page.prefixes.is_empty() {
+            break;
+        }
+        options.cursor = page.cursor;
+        page = client.scan(&options).await?;
+    }
+    Ok(page)
+}
+
+/// Transfers the value only if it differs from `known`.
+async fn read(connection: TenantConnection, key: &str, known: Option<Record>) -> Result<Option<Record>> {
+    let mut request = connection.request(Method::GET, "keys").await?.query(&[("key", key), ("view", "item")]);
+    if let Some(known) = &known {
+        request = request.header("if-none-match", format!("\"{}\"", known.revision));
+    }
+    let mut record: Record = match send(request).await {
+        Ok(response) => response.json().await.map_err(data::Error::from)?,
+        Err(data::Error::Unexpected { status: 304, .. }) => return Ok(known),
+        Err(data::Error::Refused(problem)) if problem.code == kvfleet_api::Code::KeyNotFound => return Ok(None),
+        Err(error) => return Err(error.into()),
+    };
+    // An envelope lacks the white space around a JSON document.
+    if record.kind == "json"
+        && let Some(item) = connection.client().await?.get(key).await?
+        && item.revision == record.revision
+    {
+        record.value = Some(item.value);
+    }
+    Ok(Some(record))
+}
+
+/// Waits for changes after `since`, or else returns the current revision at once. Also returns the size of the response.
+async fn poll(connection: TenantConnection, prefix: &str, since: Option<u64>) -> Result<(FeedPage, usize)> {
+    let request = connection.request(Method::GET, "changes").await?.query(&[("prefix", prefix)]);
+    let request = request.query(&[("limit", RETAINED_CHANGES), ("max_bytes", FEED_BYTES)]);
+    let request = match since {
+        Some(since) => request.query(&[("since", since)]).timeout(FEED_TIMEOUT),
+        None => request.query(&[("timeout", "0s")]),
+    };
+    let body = send(request).await?.bytes().await.map_err(data::Error::from)?;
+    let page = serde_json::from_slice(&body).map_err(|error| Error::new(ErrorKind::Other, format!("cannot read the changes: {error}")))?;
+    Ok((page, body.len()))
+}

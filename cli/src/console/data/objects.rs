@@ -1,0 +1,143 @@
+//! Kubernetes objects, kept current by watches.
+
+use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
+
+use futures::StreamExt;
+use k8s_openapi::api::core::v1::Event;
+use kube::{
+    ResourceExt,
+    api::ListParams,
+    runtime::watcher::{self, watcher},
+};
+use kvfleet_crds::{KvCluster, Tenant};
+
+use super::Data;
+use crate::{
+    connect::{ApiCall, Kind, Kubernetes, Scope},
+    console::{
+        route::{ClusterId, TenantId},
+        source::{Loaded, Publisher},
+    },
+    error::{Error, ErrorKind, Result, chain},
+};
+
+/// A watch is silent both when nothing changes and when the API server hangs. A small request tells the two apart.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Objects in the order of their namespaces and names.
+pub struct Objects<K> {
+    pub items: Vec<Arc<K>>,
+    /// Set if other namespaces are missing: the namespace that is covered, and the reason.
+    pub limited_to: Option<(String, Error)>,
+}
+
+#[derive(Clone, Debug)]
+enum Selection {
+    /// All namespaces, or only this one if the caller may not list them all.
+    Everywhere { fallback: String },
+    Matching { namespace: String, fields: String },
+}
+
+impl Data {
+    pub fn clusters(&self, kubernetes: &Kubernetes) -> Loaded<Objects<KvCluster>> {
+        let fallback = kubernetes.namespace.clone();
+        self.watch(kubernetes, Selection::Everywhere { fallback })
+    }
+
+    pub fn tenants(&self, kubernetes: &Kubernetes, fallback: &str) -> Loaded<Objects<Tenant>> {
+        let fallback = fallback.to_owned();
+        self.watch(kubernetes, Selection::Everywhere { fallback })
+    }
+
+    /// Has no items if the cluster does not exist.
+    pub fn cluster(&self, kubernetes: &Kubernetes, id: &ClusterId) -> Loaded<Objects<KvCluster>> {
+        let (namespace, fields) = (id.namespace.clone(), format!("metadata.name={}", id.name));
+        self.watch(kubernetes, Selection::Matching { namespace, fields })
+    }
+
+    pub fn events(&self, kubernetes: &Kubernetes, namespace: &str, kind: &str, name: &str) -> Loaded<Objects<Event>> {
+        let (namespace, fields) = (namespace.to_owned(), format!("involvedObject.kind={kind},involvedObject.name={name}"));
+        self.watch(kubernetes, Selection::Matching { namespace, fields })
+    }
+
+    /// Polls, because a tenant's team may have only the permission to get its Tenant.
+    pub fn tenant(&self, kubernetes: &Kubernetes, id: &TenantId) -> Loaded<Tenant> {
+        let (kubernetes, id) = (kubernetes.clone(), id.clone());
+        self.sources.read(format!("{id:?}"), |publisher| async move {
+            loop {
+                publisher.refresh(kubernetes.get::<Tenant>(&id.namespace, &id.name)).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        })
+    }
+
+    fn watch<K: Kind + Send + Sync + 'static>(&self, kubernetes: &Kubernetes, selection: Selection) -> Loaded<Objects<K>> {
+        let kubernetes = kubernetes.clone();
+        self.sources.read(format!("{selection:?}"), |publisher| async move {
+            loop {
+                let follow = |scope, fields, limited_to| Box::pin(follow(&kubernetes, scope, fields, limited_to, &publisher));
+                let error = match &selection {
+                    Selection::Matching { namespace, fields } => follow(Scope::Namespace(namespace), fields.as_str(), None).await,
+                    Selection::Everywhere { fallback } => match follow(Scope::AllNamespaces, "", None).await {
+                        denied if denied.kind == ErrorKind::Denied => {
+                            follow(Scope::Namespace(fallback), "", Some((fallback.clone(), denied))).await
+                        }
+                        error => error,
+                    },
+                };
+                publisher.fail(error).await;
+            }
+        })
+    }
+}
+
+/// Publishes the objects after every change, until a request fails.
+async fn follow<K: Kind + Send + Sync + 'static>(
+    kubernetes: &Kubernetes,
+    scope: Scope<'_>,
+    fields: &str,
+    limited_to: Option<(String, Error)>,
+    publisher: &Publisher<Objects<K>>,
+) -> Error {
+    let (api, list) = (kubernetes.api::<K>(scope), ApiCall::new::<K>("list", scope));
+    let mut events = pin!(watcher(api.clone(), watcher::Config::default().fields(fields)));
+    let (mut objects, mut is_listed) = (BTreeMap::new(), false);
+    let probe = ListParams::default().fields(fields).limit(1);
+    let name = |object: &K| (object.namespace(), object.name_any());
+    loop {
+        let step: Result<()> = match tokio::time::timeout(PROBE_INTERVAL, events.next()).await {
+            Err(_) => kubernetes.call(&list, api.list_metadata(&probe)).await.map(drop),
+            Ok(None) => Err(Error::unavailable("the watch has ended")),
+            Ok(Some(Ok(event))) => {
+                match event {
+                    watcher::Event::Init => (objects, is_listed) = (BTreeMap::new(), false),
+                    watcher::Event::InitDone => is_listed = true,
+                    watcher::Event::Delete(object) => drop(objects.remove(&name(&object))),
+                    watcher::Event::InitApply(mut object) | watcher::Event::Apply(mut object) => {
+                        object.meta_mut().managed_fields = None;
+                        objects.insert(name(&object), Arc::new(object));
+                    }
+                }
+                Ok(())
+            }
+            Ok(Some(Err(error))) => match error {
+                // The resource version is too old, and the watcher lists again.
+                watcher::Error::WatchError(status) if status.code == 410 => continue,
+                watcher::Error::InitialListFailed(error) => Err(list.error(&error)),
+                watcher::Error::WatchStartFailed(error) | watcher::Error::WatchFailed(error) => {
+                    Err(ApiCall::new::<K>("watch", scope).error(&error))
+                }
+                error => Err(Error::unavailable(chain(&error))),
+            },
+        };
+        match step {
+            Err(error) => return error,
+            Ok(()) if is_listed => publisher.publish(Objects {
+                items: objects.values().cloned().collect(),
+                limited_to: limited_to.clone(),
+            }),
+            Ok(()) => {}
+        }
+    }
+}

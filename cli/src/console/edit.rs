@@ -1,0 +1,223 @@
+//! The fixed list of edits, and the steps of their dialogs. The server keeps no state between steps: the form holds the draft.
+
+mod dialog;
+mod draft;
+
+use kvfleet_api::Code;
+use kvfleet_client::data::{self, Client, Item, PutOptions};
+use maud::Markup;
+use reqwest::Method;
+use serde::{Deserialize, Serialize};
+
+use self::draft::Draft;
+use super::{
+    data::Data,
+    route::{KeyQuery, Route, TenantPage, TenantRef},
+};
+use crate::{
+    connect::{TenantConnection, send},
+    error::{Error, ErrorKind, Result},
+    output::{count, escape},
+};
+
+#[derive(Deserialize)]
+pub struct EditRequest {
+    /// The page on which the dialog was opened. It names the tenant, the prefix and the key.
+    url: String,
+    #[serde(flatten)]
+    action: Action,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "action", rename_all = "kebab-case")]
+enum Action {
+    OpenCreate,
+    Create(NewKey),
+    OpenEdit,
+    /// Returns from the review to the editor.
+    Resume(Draft),
+    Review(Draft),
+    Save(Draft),
+    OpenDelete,
+    Delete { revision: String },
+    OpenDeleteRange,
+    DeleteRange { confirmation: String },
+}
+
+#[derive(Deserialize)]
+struct NewKey {
+    key: String,
+    value: String,
+    /// `text`, `json` or `hex`.
+    kind: String,
+    ttl: String,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+pub enum Reply {
+    Dialog { dialog: String },
+    Done { notice: String, location: String },
+}
+
+impl From<Markup> for Reply {
+    fn from(markup: Markup) -> Self {
+        let dialog = markup.into_string();
+        Reply::Dialog { dialog }
+    }
+}
+
+struct Editor<'a> {
+    data: &'a Data,
+    tenant: TenantRef,
+    query: KeyQuery,
+}
+
+pub async fn perform(data: &Data, request: EditRequest) -> Result<Reply> {
+    let Some(Route::Tenant(tenant, TenantPage::Keys(query))) = Route::parse(&request.url) else {
+        return Err(Error::usage("url must be a page of the key browser"));
+    };
+    let editor = Editor { data, tenant, query };
+    match request.action {
+        Action::OpenCreate => Ok(dialog::create(editor.query.folder_of(&editor.query.prefix)).into()),
+        Action::Create(new) => editor.create(new).await,
+        Action::OpenEdit => Ok(dialog::edit(editor.key()?, &Draft::of(&editor.current().await?)?).into()),
+        Action::Resume(draft) => Ok(dialog::edit(editor.key()?, &draft).into()),
+        Action::Review(draft) => editor.review(draft, editor.current().await?).await,
+        Action::Save(draft) => editor.save(draft).await,
+        Action::OpenDelete => Ok(dialog::delete(editor.key()?, &editor.current().await?).into()),
+        Action::Delete { revision } => editor.delete(&revision).await,
+        Action::OpenDeleteRange => editor.open_delete_range().await,
+        Action::DeleteRange { confirmation } => editor.delete_range(&confirmation).await,
+    }
+}
+
+fn is_conflict(error: &data::Error) -> bool {
+    matches!(error, data::Error::Refused(problem) if problem.code == Code::PreconditionFailed)
+}
+
+/// Runs a diff, which may take a second, off the async threads.
+async fn compute<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    tokio::task::spawn_blocking(work).await.map_err(Error::other)?
+}
+
+impl Editor<'_> {
+    fn key(&self) -> Result<&str> {
+        self.query.key.as_deref().ok_or_else(|| Error::usage("select a key first"))
+    }
+
+    fn prefix(&self) -> Result<&str> {
+        let prefix = Some(self.query.prefix.as_str()).filter(|prefix| !prefix.is_empty());
+        prefix.ok_or_else(|| Error::usage("the prefix is empty; to delete all keys, run `kubectl kv del --all`"))
+    }
+
+    /// The connection must outlive the client.
+    async fn connect(&self) -> Result<(TenantConnection, Client)> {
+        let connection = self.data.connection(&self.tenant).await?;
+        let client = connection.client().await?;
+        Ok((connection, client))
+    }
+
+    async fn current(&self) -> Result<Item> {
+        let (_connection, client) = self.connect().await?;
+        let item = client.get(self.key()?).await?;
+        item.ok_or_else(|| Error::not_found("the key has been deleted or has expired; nothing was written"))
+    }
+
+    fn done(&self, notice: String, query: KeyQuery) -> Reply {
+        self.data.notify_record_change();
+        let location = self.tenant.keys_url(query);
+        Reply::Done { notice, location }
+    }
+
+    async fn create(&self, new: NewKey) -> Result<Reply> {
+        let (value, media_type) = match new.kind.as_str() {
+            "text" => (new.value.into_bytes(), "text/plain; charset=utf-8"),
+            "json" => (new.value.into_bytes(), "application/json"),
+            "hex" => (draft::parse_hex(&new.value)?, "application/octet-stream"),
+            _ => return Err(Error::usage("kind must be text, json or hex")),
+        };
+        if new.key.is_empty() {
+            return Err(Error::usage("the key is empty; enter a name"));
+        }
+        let (connection, _) = self.connect().await?;
+        let ttl = Some(("ttl", new.ttl.trim())).filter(|(_, ttl)| !ttl.is_empty());
+        let request = connection.request(Method::PUT, "keys").await?.query(&[("key", &new.key)]);
+        let request = request.query(ttl.as_slice()).header("if-none-match", "*");
+        match send(request.header("content-type", media_type).body(value)).await {
+            Err(error) if is_conflict(&error) => Err(Error::new(
+                ErrorKind::ConditionFailed,
+                "this key already exists; choose another name, or edit the existing key",
+            )),
+            Err(error) => Err(Error::of_write(error)),
+            Ok(_) => {
+                let query = self.query.at(self.query.folder_of(&new.key)).select(Some(&new.key));
+                Ok(self.done(format!("Created {}", escape(&new.key)), query))
+            }
+        }
+    }
+
+    /// Shows the difference to the current value. If that is not the draft's revision, the dialog reports the conflict.
+    async fn review(&self, draft: Draft, current: Item) -> Result<Reply> {
+        let key = self.key()?.to_owned();
+        compute(move || dialog::review(&key, &draft, &current).map(Reply::from)).await
+    }
+
+    async fn save(&self, draft: Draft) -> Result<Reply> {
+        let (key, current) = (self.key()?, self.current().await?);
+        if !draft.is_based_on(&current) {
+            return self.review(draft, current).await;
+        }
+        let options = PutOptions {
+            if_revision: Some(current.revision),
+            ..PutOptions::default()
+        };
+        let edited = draft.clone();
+        let value = compute(move || edited.to_bytes(&current.value)).await?;
+        let (_connection, client) = self.connect().await?;
+        // A PATCH keeps the expiry, the metadata and the media type.
+        match client.update(key, value, &options).await {
+            Ok(saved) => Ok(self.done(format!("Saved as revision {}", saved.revision), self.query.clone())),
+            Err(error) if is_conflict(&error) => self.review(draft, self.current().await?).await,
+            Err(error) => Err(Error::of_write(error)),
+        }
+    }
+
+    async fn delete(&self, revision: &str) -> Result<Reply> {
+        let revision: u64 = revision.parse().map_err(|_| Error::usage("revision must be a number"))?;
+        let (key, (connection, _)) = (self.key()?, self.connect().await?);
+        let request = connection.request(Method::DELETE, "keys").await?.query(&[("key", key)]);
+        match send(request.header("if-match", format!("\"{revision}\""))).await {
+            Err(error) if is_conflict(&error) => Err(Error::new(
+                ErrorKind::ConditionFailed,
+                "the key has changed since this dialog opened, and was not deleted; cancel, and check its new value",
+            )),
+            Err(error) => Err(Error::of_write(error)),
+            Ok(_) => Ok(self.done(format!("Deleted {}", escape(key)), self.query.select(None))),
+        }
+    }
+
+    async fn open_delete_range(&self) -> Result<Reply> {
+        let (prefix, (_connection, client)) = (self.prefix()?, self.connect().await?);
+        let options = data::ScanOptions {
+            prefix: Some(prefix.to_owned()),
+            limit: Some(dialog::LISTED_KEYS),
+            keys_only: true,
+            ..data::ScanOptions::default()
+        };
+        let (total, first) = tokio::try_join!(client.would_delete(prefix), client.scan(&options))?;
+        Ok(dialog::delete_range(prefix, total, &first.items).into())
+    }
+
+    async fn delete_range(&self, confirmation: &str) -> Result<Reply> {
+        let prefix = self.prefix()?;
+        if confirmation != escape(prefix) {
+            return Err(Error::usage("the text differs from the prefix; nothing was deleted"));
+        }
+        let (_connection, client) = self.connect().await?;
+        let deletion = client.delete_range(prefix).await.map_err(Error::of_write)?;
+        let keys = deletion.deleted.map_or_else(|| "all keys".to_owned(), |deleted| count(deleted, "key"));
+        let parent = self.query.folder_of(prefix.strip_suffix(&self.query.delimiter).unwrap_or(prefix));
+        Ok(self.done(format!("Deleted {keys} with the prefix {}", escape(prefix)), self.query.at(parent)))
+    }
+}

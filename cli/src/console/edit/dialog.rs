@@ -1,0 +1,150 @@
+//! The forms of the edit dialogs. A submit button's value is the next action.
+
+use kvfleet_client::data::{Item, Record};
+use maud::{Markup, html};
+use similar::{ChangeTag, TextDiff};
+
+use super::draft::{DIFF_TIMEOUT, Draft, Encoding};
+use crate::{
+    console::view::{Icon, Tone, callout},
+    error::{Error, Result},
+    output::{bytes, count, escape},
+};
+
+pub const LISTED_KEYS: u32 = 5;
+const CONTEXT_LINES: usize = 3;
+
+fn form(title: &str, subject: Option<&str>, body: &Markup, buttons: &Markup) -> Markup {
+    html! {
+        form autocomplete="off" {
+            header {
+                h2 #dialog-title { (title) }
+                @if let Some(subject) = subject { p.mono.exact { (escape(subject)) } }
+            }
+            .dialog-body { (body) p.form-error role="alert" {} }
+            footer { button.button type="button" data-close { "Cancel" } (buttons) }
+        }
+    }
+}
+
+/// The HTML parser drops a line feed at the start of a `textarea`, so one is added.
+fn draft_fields(draft: &Draft, revision: &str) -> Markup {
+    html! {
+        input type="hidden" name="revision" value=(revision);
+        input type="hidden" name="encoding" value=(draft.encoding.name());
+        textarea.editor name="text" aria-label="Value" spellcheck="false" autofocus { "\n" (draft.text) }
+    }
+}
+
+pub fn create(folder: &str) -> Markup {
+    let body = html! {
+        label.field { "Key" input.mono name="key" value=(folder) required spellcheck="false" autofocus; }
+        .field-row {
+            label.field {
+                "Type"
+                select name="kind" {
+                    option value="text" { "Text" }
+                    option value="json" { "JSON" }
+                    option value="hex" { "Bytes, as hex" }
+                }
+            }
+            label.field { "TTL" input name="ttl" placeholder="Optional, such as 90s or 7d"; }
+        }
+        label.field { "Value" textarea.editor.short name="value" spellcheck="false" {} }
+    };
+    form("New key", None, &body, &html! { button.button.primary value="create" { "Create key" } })
+}
+
+pub fn edit(key: &str, draft: &Draft) -> Markup {
+    let body = html! {
+        (draft_fields(draft, &draft.revision))
+        p.hint {
+            @if draft.encoding == Encoding::Hex { "The value is binary, and is edited as hex. " }
+            "Saving keeps the expiry, metadata, media type and line endings."
+        }
+    };
+    let buttons = html! { button.button.primary value="review" { "Review changes" } };
+    form("Edit value", Some(key), &body, &buttons)
+}
+
+pub fn review(key: &str, draft: &Draft, current: &Item) -> Result<Markup> {
+    let (value, is_conflict) = (draft.to_bytes(&current.value)?, !draft.is_based_on(current));
+    if value == current.value && !is_conflict {
+        return Err(Error::usage("the value is unchanged"));
+    }
+    let revision = current.revision.to_string();
+    let body = html! {
+        @if is_conflict {
+            (callout(Tone::Warning, "The key changed while you were editing", &html! {
+                "Nothing was saved. Your draft of revision " (draft.revision) " is compared with revision " (revision)
+                " below. Saving replaces that revision."
+            }))
+        }
+        div hidden data-draft { (draft_fields(draft, &revision)) }
+        (diff(&draft.encoding.encode(&current.value), &draft.encoding.encode(&value)))
+        p.hint { "Revision " (revision) " has " (bytes(current.value.len() as u64)) ". The new value has " (bytes(value.len() as u64)) "." }
+    };
+    let buttons = html! {
+        button.button value="resume" autofocus[is_conflict] { "Back to draft" }
+        @if is_conflict {
+            button.button.danger value="save" { "Overwrite revision " (revision) }
+        } @else {
+            button.button.primary value="save" autofocus { "Save" }
+        }
+    };
+    Ok(form("Review changes", Some(key), &body, &buttons))
+}
+
+fn diff(old: &str, new: &str) -> Markup {
+    let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(old, new);
+    let number = |index: Option<usize>| index.map(|index| (index + 1).to_string()).unwrap_or_default();
+    html! {
+        .diff tabindex="0" role="group" aria-label="Changes" { table {
+            @for group in diff.grouped_ops(CONTEXT_LINES) { tbody {
+                @for change in group.iter().flat_map(|operation| diff.iter_changes(operation)) {
+                    @let (class, sign) = match change.tag() {
+                        ChangeTag::Equal => ("same", ""),
+                        ChangeTag::Delete => ("removed", "−"),
+                        ChangeTag::Insert => ("added", "+"),
+                    };
+                    tr class=(class) {
+                        td.line { (number(change.old_index())) }
+                        td.line { (number(change.new_index())) }
+                        td.sign { (sign) }
+                        td.text {
+                            (crate::output::escape_lines(change.value().trim_end_matches('\n')))
+                            @if change.missing_newline() && old.ends_with('\n') != new.ends_with('\n') { span.tag { "no final newline" } }
+                        }
+                    }
+                }
+            } }
+        } }
+    }
+}
+
+pub fn delete(key: &str, current: &Item) -> Markup {
+    let body = html! {
+        input type="hidden" name="revision" value=(current.revision);
+        p { "This deletes revision " (current.revision) " of the key, with its value of " (bytes(current.value.len() as u64)) "." }
+    };
+    let buttons = html! { button.button.danger value="delete" { (Icon::Trash) "Delete key" } };
+    form("Delete this key?", Some(key), &body, &buttons)
+}
+
+pub fn delete_range(prefix: &str, total: u64, first: &[Record]) -> Markup {
+    let body = html! {
+        p { "This deletes " strong { (count(total, "key")) } ", and any that are written with this prefix before you confirm." }
+        @if !first.is_empty() {
+            ul.doomed.mono {
+                @for record in first { li.exact { (escape(&record.key)) } }
+                @if total > first.len() as u64 { li.muted { "and " (count(total - first.len() as u64, "other key")) } }
+            }
+        }
+        label.field {
+            span { "Type " code.exact { (escape(prefix)) } " to confirm" }
+            input.mono name="confirmation" data-expect=(escape(prefix)) spellcheck="false" autofocus;
+        }
+    };
+    let buttons = html! { button.button.danger value="delete-range" disabled { (Icon::Trash) "Delete keys" } };
+    form("Delete all keys with this prefix?", Some(prefix), &body, &buttons)
+}

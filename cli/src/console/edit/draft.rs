@@ -1,0 +1,178 @@
+//! Converts a value to the text of a `textarea`, and back.
+//!
+//! A `textarea` turns every line ending into a line feed. Unchanged lines get their own ending back, and new lines the most common one.
+
+use std::time::{Duration, Instant};
+
+use kvfleet_client::data::Item;
+use serde::Deserialize;
+use similar::{Algorithm, DiffTag};
+
+use crate::{
+    error::{Error, Result},
+    output::bytes,
+};
+
+const MAX_TEXT_BYTES: usize = 1 << 20;
+const MAX_BINARY_BYTES: usize = 256 << 10;
+const BYTES_PER_LINE: usize = 16;
+/// After this time a diff is still correct, but no longer minimal.
+pub const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Encoding {
+    Text,
+    Hex,
+}
+
+#[derive(Clone, Deserialize)]
+pub struct Draft {
+    pub text: String,
+    pub encoding: Encoding,
+    /// The revision that the user has seen. It stays text, because JavaScript rounds large numbers.
+    pub revision: String,
+}
+
+impl Encoding {
+    pub fn name(self) -> &'static str {
+        match self {
+            Encoding::Text => "text",
+            Encoding::Hex => "hex",
+        }
+    }
+
+    /// Returns a value as the editor shows it.
+    pub fn encode(self, value: &[u8]) -> String {
+        match self {
+            Encoding::Text => String::from_utf8_lossy(value).replace("\r\n", "\n").replace('\r', "\n"),
+            Encoding::Hex => {
+                let line = |chunk: &[u8]| chunk.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ") + "\n";
+                value.chunks(BYTES_PER_LINE).map(line).collect()
+            }
+        }
+    }
+}
+
+impl Draft {
+    pub fn of(item: &Item) -> Result<Self> {
+        // HTML cannot carry NUL.
+        let is_text = str::from_utf8(&item.value).is_ok_and(|text| !text.contains('\0'));
+        let (encoding, limit) = if is_text { (Encoding::Text, MAX_TEXT_BYTES) } else { (Encoding::Hex, MAX_BINARY_BYTES) };
+        if item.value.len() > limit {
+            let (size, limit) = (bytes(item.value.len() as u64), bytes(limit as u64));
+            return Err(Error::usage(format!(
+                "the value has {size}, and the editor takes {limit}; download it, and write it with `kubectl kv put -f`"
+            )));
+        }
+        Ok(Draft {
+            text: encoding.encode(&item.value),
+            encoding,
+            revision: item.revision.to_string(),
+        })
+    }
+
+    pub fn is_based_on(&self, item: &Item) -> bool {
+        self.revision == item.revision.to_string()
+    }
+
+    /// Returns the value that replaces `original`.
+    pub fn to_bytes(&self, original: &[u8]) -> Result<Vec<u8>> {
+        match self.encoding {
+            Encoding::Hex => parse_hex(&self.text),
+            Encoding::Text => Ok(restore_line_endings(&String::from_utf8_lossy(original), &self.text).into_bytes()),
+        }
+    }
+}
+
+pub fn parse_hex(text: &str) -> Result<Vec<u8>> {
+    let mut value = Vec::new();
+    for (index, line) in text.lines().enumerate() {
+        let invalid = || Error::usage(format!("line {} of the value is not hex; write each byte as two digits, such as 0f", index + 1));
+        for word in line.split_whitespace() {
+            let digits = word.strip_prefix("0x").unwrap_or(word).chars().map(|digit| digit.to_digit(16));
+            for pair in digits.collect::<Vec<_>>().chunks(2) {
+                let [Some(high), Some(low)] = pair else { return Err(invalid()) };
+                value.push((high * 16 + low) as u8);
+            }
+        }
+    }
+    Ok(value)
+}
+
+/// Splits text into lines and their endings. The last line has no ending, and may be empty.
+fn split_lines(mut text: &str) -> (Vec<&str>, Vec<&str>) {
+    let (mut lines, mut endings) = (Vec::new(), Vec::new());
+    while let Some(end) = text.find(['\r', '\n']) {
+        let (line, rest) = text.split_at(end);
+        let (ending, rest) = rest.split_at(if rest.starts_with("\r\n") { 2 } else { 1 });
+        lines.push(line);
+        endings.push(ending);
+        text = rest;
+    }
+    lines.push(text);
+    (lines, endings)
+}
+
+fn restore_line_endings(original: &str, edited: &str) -> String {
+    let ((old_lines, old_endings), (new_lines, _)) = (split_lines(original), split_lines(edited));
+    let frequency = |ending: &&str| old_endings.iter().filter(|other| *other == ending).count();
+    let common = ["\r", "\r\n", "\n"].into_iter().max_by_key(frequency).unwrap_or("\n");
+    if frequency(&common) == old_endings.len() {
+        return new_lines.join(common);
+    }
+    let mut text = String::with_capacity(edited.len());
+    let deadline = Some(Instant::now() + DIFF_TIMEOUT);
+    for operation in similar::capture_diff_slices_deadline(Algorithm::Myers, &old_lines, &new_lines, deadline) {
+        let (tag, mut old_range, new_range) = operation.as_tag_tuple();
+        for index in new_range.filter(|_| tag != DiffTag::Delete) {
+            let line = new_lines.get(index).copied().unwrap_or_default();
+            let ending = old_range.next().and_then(|old| old_endings.get(old)).copied().unwrap_or(common);
+            text.push_str(line);
+            if index + 1 < new_lines.len() {
+                // CR and then LF would read as one ending, and the empty line between them would be lost.
+                text.push_str(if ending == "\n" && text.ends_with('\r') { "\r" } else { ending });
+            }
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unchanged_draft_has_the_original_bytes() {
+        for value in [&b""[..], b"\n", b"a\r\nb\r\n", b"a\rb\nc\r\n\r\rd", b"\xef\xbb\xbfa\n\r", b"\0\xff\r\n"] {
+            let item = Item {
+                value: value.to_vec().into(),
+                content_type: None,
+                revision: 1,
+                staleness: None,
+            };
+            assert_eq!(Draft::of(&item).unwrap().to_bytes(value).unwrap(), value);
+        }
+    }
+
+    #[test]
+    fn edit_keeps_the_ending_of_each_line() {
+        for (original, edited, expected) in [
+            ("a\r\nb\r\n", "a\nnew\nb\n", "a\r\nnew\r\nb\r\n"),
+            ("a\r\nb\nc\r\nd", "a\nB\nc\nd\ne", "a\r\nB\nc\r\nd\r\ne"),
+            ("a\nb\r\nc\n", "b\nc", "b\r\nc"),
+            ("a", "a\nb", "a\nb"),
+            ("a\rb\nc\n", "a\n\nb\nc\n", "a\r\rb\nc\n"),
+        ] {
+            assert_eq!(restore_line_endings(original, edited), expected);
+        }
+    }
+
+    #[test]
+    fn hex_takes_whole_bytes_only() {
+        assert_eq!(parse_hex(" 00 Ff\r\n0xcafe ").unwrap(), [0, 255, 0xca, 0xfe]);
+        for text in ["00\n0 0", "00\nzz", "00\n+1", "00\néé"] {
+            assert!(parse_hex(text).unwrap_err().message.starts_with("line 2"), "{text}");
+        }
+    }
+}

@@ -1,0 +1,262 @@
+//! The URLs of the pages.
+
+use std::collections::HashMap;
+
+use kube::ResourceExt;
+use kvfleet_crds::Tenant;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use reqwest::Url;
+
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'/').remove(b':');
+pub const DEFAULT_DELIMITER: &str = "/";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Route {
+    Fleet { filter: String },
+    Tenants { filter: String },
+    Cluster(ClusterId),
+    Member(ClusterId, String),
+    Tenant(TenantRef, TenantPage),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterId {
+    pub namespace: String,
+    pub name: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TenantId {
+    pub namespace: String,
+    pub name: String,
+}
+
+/// A tenant, and the credential to use for it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TenantRef {
+    /// `None` is the tenant of `--endpoint` or of the given token.
+    pub id: Option<TenantId>,
+    pub grant: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TenantPage {
+    Overview,
+    Access,
+    Keys(KeyQuery),
+}
+
+/// The state of the key browser.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyQuery {
+    pub prefix: String,
+    /// Empty for a flat list.
+    pub delimiter: String,
+    pub cursor: Option<String>,
+    /// The selected key.
+    pub key: Option<String>,
+    pub format: Option<ValueFormat>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ValueFormat {
+    Text,
+    Json,
+    Hex,
+}
+
+impl ValueFormat {
+    pub const ALL: [ValueFormat; 3] = [ValueFormat::Text, ValueFormat::Json, ValueFormat::Hex];
+
+    pub fn label(self) -> &'static str {
+        match self {
+            ValueFormat::Text => "Text",
+            ValueFormat::Json => "JSON",
+            ValueFormat::Hex => "Hex",
+        }
+    }
+}
+
+impl Default for KeyQuery {
+    fn default() -> Self {
+        KeyQuery {
+            prefix: String::new(),
+            delimiter: DEFAULT_DELIMITER.to_owned(),
+            cursor: None,
+            key: None,
+            format: None,
+        }
+    }
+}
+
+impl KeyQuery {
+    /// Returns the first page of a prefix, with no key selected.
+    pub fn at(&self, prefix: &str) -> Self {
+        KeyQuery {
+            prefix: prefix.to_owned(),
+            delimiter: self.delimiter.clone(),
+            ..KeyQuery::default()
+        }
+    }
+
+    pub fn select(&self, key: Option<&str>) -> Self {
+        KeyQuery {
+            key: key.map(str::to_owned),
+            format: None,
+            ..self.clone()
+        }
+    }
+
+    /// Returns `text` up to and including its last delimiter.
+    pub fn folder_of<'a>(&self, text: &'a str) -> &'a str {
+        let last = text.rfind(&self.delimiter).filter(|_| !self.delimiter.is_empty());
+        last.and_then(|start| text.get(..start + self.delimiter.len())).unwrap_or_default()
+    }
+}
+
+impl ClusterId {
+    pub fn of_tenant(tenant: &Tenant) -> Self {
+        let reference = &tenant.spec.cluster_ref;
+        ClusterId {
+            namespace: reference.namespace.clone().or_else(|| tenant.namespace()).unwrap_or_default(),
+            name: reference.name.clone(),
+        }
+    }
+
+    pub fn url(&self) -> String {
+        Route::Cluster(self.clone()).url()
+    }
+
+    pub fn member_url(&self, pod: &str) -> String {
+        Route::Member(self.clone(), pod.to_owned()).url()
+    }
+}
+
+impl TenantId {
+    pub fn of(tenant: &Tenant) -> Self {
+        TenantId {
+            namespace: tenant.namespace().unwrap_or_default(),
+            name: tenant.name_any(),
+        }
+    }
+
+    pub fn url(self) -> String {
+        let id = Some(self);
+        TenantRef { id, grant: None }.url(TenantPage::Overview)
+    }
+}
+
+impl TenantRef {
+    pub fn url(&self, page: TenantPage) -> String {
+        Route::Tenant(self.clone(), page).url()
+    }
+
+    pub fn keys_url(&self, query: KeyQuery) -> String {
+        self.url(TenantPage::Keys(query))
+    }
+}
+
+impl Route {
+    /// Parses a path with its query. Names are limited to the characters of Kubernetes names, because they go into selectors.
+    pub fn parse(text: &str) -> Option<Self> {
+        let url = Url::parse(&format!("http://console/{}", text.strip_prefix('/')?)).ok()?;
+        let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-./".contains(&byte);
+        if !url.path().bytes().all(is_allowed) {
+            return None;
+        }
+        let query: HashMap<_, _> = url.query_pairs().collect();
+        let text = |name: &str| query.get(name).map(ToString::to_string);
+        let filled = |name: &str| text(name).filter(|text| !text.is_empty());
+        let filter = text("q").unwrap_or_default();
+        let segments: Vec<_> = url.path_segments()?.filter(|segment| !segment.is_empty()).collect();
+        let (id, rest) = match segments.as_slice() {
+            [] => return Some(Route::Fleet { filter }),
+            ["tenants"] => return Some(Route::Tenants { filter }),
+            ["clusters", namespace, name, rest @ ..] => {
+                let (namespace, name) = (namespace.to_string(), name.to_string());
+                return match rest {
+                    [] => Some(Route::Cluster(ClusterId { namespace, name })),
+                    ["members", pod] => Some(Route::Member(ClusterId { namespace, name }, pod.to_string())),
+                    _ => None,
+                };
+            }
+            ["tenants", namespace, name, rest @ ..] => {
+                let (namespace, name) = (namespace.to_string(), name.to_string());
+                (Some(TenantId { namespace, name }), rest)
+            }
+            ["tenant", rest @ ..] => (None, rest),
+            _ => return None,
+        };
+        let is_chosen = |format: &ValueFormat| text("view").is_some_and(|view| view.eq_ignore_ascii_case(format.label()));
+        let page = match rest {
+            [] => TenantPage::Overview,
+            ["access"] => TenantPage::Access,
+            ["keys"] => TenantPage::Keys(KeyQuery {
+                prefix: text("prefix").unwrap_or_default(),
+                delimiter: text("delimiter").unwrap_or_else(|| DEFAULT_DELIMITER.to_owned()),
+                cursor: filled("cursor"),
+                key: filled("key"),
+                format: ValueFormat::ALL.into_iter().find(is_chosen),
+            }),
+            _ => return None,
+        };
+        let grant = filled("grant");
+        Some(Route::Tenant(TenantRef { id, grant }, page))
+    }
+
+    /// Returns the path with its query.
+    pub fn url(&self) -> String {
+        let filled = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+        let (path, query) = match self {
+            Route::Fleet { filter } => ("/".to_owned(), vec![("q", filled(filter))]),
+            Route::Tenants { filter } => ("/tenants".to_owned(), vec![("q", filled(filter))]),
+            Route::Cluster(ClusterId { namespace, name }) => (format!("/clusters/{namespace}/{name}"), vec![]),
+            Route::Member(cluster, pod) => (format!("{}/members/{pod}", cluster.url()), vec![]),
+            Route::Tenant(tenant, page) => {
+                let base = tenant.id.as_ref().map(|id| format!("/tenants/{}/{}", id.namespace, id.name));
+                let mut query = vec![("grant", tenant.grant.clone())];
+                let suffix = match page {
+                    TenantPage::Overview => "",
+                    TenantPage::Access => "/access",
+                    TenantPage::Keys(keys) => {
+                        query.extend([
+                            ("prefix", filled(&keys.prefix)),
+                            ("delimiter", Some(keys.delimiter.clone()).filter(|text| text != DEFAULT_DELIMITER)),
+                            ("cursor", keys.cursor.clone()),
+                            ("key", keys.key.clone()),
+                            ("view", keys.format.map(|format| format.label().to_lowercase())),
+                        ]);
+                        "/keys"
+                    }
+                };
+                (format!("{}{suffix}", base.as_deref().unwrap_or("/tenant")), query)
+            }
+        };
+        let pair = |(name, value): (&str, Option<String>)| Some(format!("{name}={}", utf8_percent_encode(&value?, ENCODED)));
+        let query = query.into_iter().filter_map(pair).collect::<Vec<_>>().join("&");
+        if query.is_empty() { path } else { format!("{path}?{query}") }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_key_survives_its_url() {
+        let key = "../a b+c&d=#%2F\r\n\"<é>";
+        let query = KeyQuery {
+            delimiter: String::new(),
+            ..KeyQuery::default().at(key).select(Some(key))
+        };
+        let route = Route::Tenant(TenantRef::default(), TenantPage::Keys(query));
+        assert_eq!(Route::parse(&route.url()), Some(route));
+    }
+
+    #[test]
+    fn name_cannot_extend_a_selector() {
+        assert!(Route::parse("/clusters/a/b").is_some());
+        assert_eq!(Route::parse("/clusters/a/b,c=d"), None);
+        assert_eq!(Route::parse("/clusters/a%2Fb/c"), None);
+    }
+}

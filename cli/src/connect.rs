@@ -2,6 +2,7 @@
 //!
 //! Nothing here uses `pods/exec`, `pods/proxy` or a cluster's own Secrets.
 
+mod admin;
 mod kubernetes;
 mod location;
 mod options;
@@ -10,7 +11,8 @@ mod tenant;
 mod tunnel;
 
 pub use self::{
-    kubernetes::{ApiCall, Kubernetes, Scope},
+    admin::{Admin, AdminMember, AdminOptions, AdminReports},
+    kubernetes::{ApiCall, Kind, Kubernetes, Scope},
     options::{ConnectOptions, read_text},
     tenant::{TenantConnection, send},
     tunnel::Tunnel,

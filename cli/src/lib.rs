@@ -11,6 +11,7 @@ mod context;
 mod error;
 mod fleet;
 mod import;
+mod metrics;
 mod operations;
 mod output;
 mod records;

@@ -1,0 +1,12 @@
+//! The health of a cluster, from the status of its KvCluster or from the reports of its members.
+
+mod health;
+mod model;
+mod reports;
+mod resource;
+
+pub use self::{
+    health::{Health, Verdict},
+    model::{CertificateSummary, ClusterSummary, MemberSummary, ShardSummary},
+    resource::list,
+};

@@ -1,0 +1,105 @@
+//! The summary of a cluster, as `status -o json` prints it. A value that is not known is null.
+
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
+use kvfleet_crds::cluster::{MemberRole, RestartStatus, StuckStatus, WindowStatus};
+use serde::Serialize;
+
+use super::health::Verdict;
+
+/// Built by `of` from a KvCluster, or by `of_reports` from admin ports.
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterSummary {
+    /// `None` without Kubernetes.
+    pub namespace: Option<String>,
+    /// The KvCluster, or the cluster's id without Kubernetes.
+    pub name: String,
+    #[serde(flatten)]
+    pub verdict: Verdict,
+    /// Facts that need attention, such as a stale status or an expiring certificate.
+    pub warnings: Vec<String>,
+    pub uid: Option<String>,
+    pub cluster_id: Option<String>,
+    pub created: Option<Timestamp>,
+    pub generation: Option<i64>,
+    pub observed_generation: Option<i64>,
+    /// `None` while the members' versions differ.
+    pub version: Option<String>,
+    pub endpoint: Option<String>,
+    /// The TLS mode of the data port. `None` while it is off or unknown.
+    pub tls: Option<String>,
+    pub ready_members: u32,
+    pub desired_members: u32,
+    pub tenant_count: Option<u64>,
+    /// The size of each member's volume. `None` without volumes.
+    pub volume_bytes: Option<u64>,
+    pub maintenance_window: Option<WindowStatus>,
+    pub conditions: Vec<Condition>,
+    pub certificates: Vec<CertificateSummary>,
+    pub shards: Vec<ShardSummary>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CertificateSummary {
+    /// `members`, `authority` or `data port`.
+    pub name: &'static str,
+    pub expires: Timestamp,
+    /// The step that its replacement is waiting for.
+    pub rotation: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ShardSummary {
+    pub index: u32,
+    pub primary: Option<String>,
+    pub term: Option<u64>,
+    /// The feature level.
+    pub level: Option<u32>,
+    /// The level that all members support, if it is higher.
+    pub supported_level: Option<u32>,
+    pub image: Option<String>,
+    /// The member that a rollout is restarting.
+    pub restarting: Option<RestartStatus>,
+    pub stuck: Option<StuckStatus>,
+    /// Set only with several shards.
+    pub conditions: Vec<Condition>,
+    pub members: Vec<MemberSummary>,
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberSummary {
+    /// The pod, or `--name`.
+    pub name: String,
+    pub shard: u32,
+    /// In decimal.
+    pub id: Option<String>,
+    pub role: Option<MemberRole>,
+    pub voter: bool,
+    /// `None` for a member that was not reached through `--admin`.
+    pub ready: Option<bool>,
+    /// What keeps it from serving normally, such as `fenced` or `no response`.
+    pub note: Option<String>,
+    pub storage_bytes: Option<u64>,
+    /// Free space above the reserve. At 0 the member accepts no more data.
+    pub free_bytes: Option<u64>,
+    /// Log entries that it is behind. Known only through `--admin`, as are the fields below.
+    pub lag: Option<u64>,
+    pub version: Option<String>,
+    /// The address of the peer port.
+    pub peer: Option<String>,
+}
+
+impl ClusterSummary {
+    /// Returns the members of all shards.
+    pub fn members(&self) -> impl Iterator<Item = &MemberSummary> {
+        self.shards.iter().flat_map(|shard| &shard.members)
+    }
+
+    /// Orders clusters with the least healthy first, and then by namespace and name.
+    pub fn sort(clusters: &mut [ClusterSummary]) {
+        clusters.sort_by(|a, b| (a.verdict.health, &a.namespace, &a.name).cmp(&(b.verdict.health, &b.namespace, &b.name)));
+    }
+}

@@ -1,0 +1,150 @@
+//! Summarises KvClusters from their status alone.
+
+use k8s_openapi::{
+    apimachinery::pkg::apis::meta::v1::ObjectMeta,
+    jiff::{SignedDuration, Timestamp},
+};
+use kube::{Resource, api::ListParams, core::DeserializeGuard};
+use kvfleet_crds::{
+    KvCluster, KvClusterStatus,
+    cluster::{MemberStatus, ShardStatus},
+    quantity::Quantity,
+    variant_name,
+};
+
+use super::{
+    health::{Health, Verdict, staleness},
+    model::{CertificateSummary, ClusterSummary, MemberSummary, ShardSummary},
+};
+use crate::{
+    connect::{Kubernetes, Scope},
+    error::Result,
+};
+
+/// The operator renews a certificate long before this.
+const EXPIRY_WARNING: SignedDuration = SignedDuration::from_hours(7 * 24);
+
+/// Lists clusters, the least healthy first. One that cannot be parsed is listed as `Unknown`.
+pub async fn list(kubernetes: &Kubernetes, scope: Scope<'_>) -> Result<Vec<ClusterSummary>> {
+    let objects = kubernetes.list::<DeserializeGuard<KvCluster>>(scope, ListParams::default()).await?;
+    let mut clusters: Vec<_> = objects.iter().map(ClusterSummary::of_guarded).collect();
+    ClusterSummary::sort(&mut clusters);
+    Ok(clusters)
+}
+
+impl ClusterSummary {
+    /// Like [`ClusterSummary::of`], for an object that a newer operator may have written.
+    pub fn of_guarded(object: &DeserializeGuard<KvCluster>) -> Self {
+        match &object.0 {
+            Ok(cluster) => ClusterSummary::of(cluster),
+            Err(invalid) => {
+                let message = format!("cannot read the KvCluster: {invalid}; a newer kubectl-kv may be needed");
+                ClusterSummary::of_metadata(object.meta(), Verdict::new(Health::Unknown, "Unreadable", message))
+            }
+        }
+    }
+
+    pub fn of(cluster: &KvCluster) -> Self {
+        let (spec, absent) = (&cluster.spec, KvClusterStatus::default());
+        let status = cluster.status.as_ref().unwrap_or(&absent);
+        let (verdict, certificates) = (Verdict::of(cluster), certificates(status));
+        let mut warnings = Vec::from_iter(staleness(cluster));
+        if spec.maintenance.paused && verdict.health != Health::Paused {
+            warnings.push("maintenance.paused is set: the operator changes and repairs nothing".to_owned());
+        }
+        warnings.extend(certificates.iter().filter_map(expiry_warning));
+        let members = status.shards.iter().flat_map(|shard| &shard.members);
+        let volume = status.volume_size.as_ref().filter(|_| !spec.storage.is_in_memory());
+        let shard = |shard| summarise_shard(shard, &spec.maintenance.fenced_members);
+        ClusterSummary {
+            warnings,
+            cluster_id: status.cluster_id.clone(),
+            observed_generation: status.observed_generation,
+            version: status.version.clone(),
+            endpoint: status.tls.as_ref().and_then(|tls| tls.endpoint.clone()).or(status.endpoint.clone()),
+            tls: status.tls.as_ref().map(|tls| variant_name(&tls.mode)),
+            ready_members: members.filter(|member| member.ready).count() as u32,
+            desired_members: spec.replicas.saturating_mul(spec.shards).unsigned_abs(),
+            tenant_count: status.tenants.map(u64::from),
+            volume_bytes: bytes(volume),
+            maintenance_window: status.maintenance_window.clone(),
+            conditions: status.conditions.clone(),
+            certificates,
+            shards: status.shards.iter().map(shard).collect(),
+            ..ClusterSummary::of_metadata(&cluster.metadata, verdict)
+        }
+    }
+
+    fn of_metadata(metadata: &ObjectMeta, verdict: Verdict) -> Self {
+        ClusterSummary {
+            namespace: metadata.namespace.clone(),
+            name: metadata.name.clone().unwrap_or_default(),
+            uid: metadata.uid.clone(),
+            created: metadata.creation_timestamp.as_ref().map(|time| time.0),
+            generation: metadata.generation,
+            verdict,
+            ..ClusterSummary::default()
+        }
+    }
+}
+
+fn bytes(quantity: Option<&Quantity>) -> Option<u64> {
+    quantity?.bytes().ok()
+}
+
+fn summarise_shard(shard: &ShardStatus, fenced: &[String]) -> ShardSummary {
+    let rollout = shard.rollout.clone().unwrap_or_default();
+    let member = |member: &MemberStatus| {
+        let is_restarting = rollout.restarting.as_ref().is_some_and(|restart| restart.pod == member.pod);
+        let note = fenced
+            .contains(&member.pod)
+            .then_some("fenced")
+            .or(is_restarting.then_some("restarting"));
+        MemberSummary {
+            name: member.pod.clone(),
+            shard: shard.index,
+            id: member.id.clone(),
+            role: member.role,
+            voter: member.voter,
+            ready: Some(member.ready),
+            note: note.map(str::to_owned),
+            storage_bytes: bytes(member.storage_used.as_ref()),
+            free_bytes: bytes(member.storage_room.as_ref()),
+            ..MemberSummary::default()
+        }
+    };
+    ShardSummary {
+        index: shard.index,
+        primary: shard.primary.clone(),
+        term: shard.term,
+        level: shard.level,
+        supported_level: shard.supported_level,
+        image: shard.image.clone(),
+        conditions: shard.conditions.clone(),
+        members: shard.members.iter().map(member).collect(),
+        restarting: rollout.restarting,
+        stuck: rollout.stuck,
+    }
+}
+
+fn certificates(status: &KvClusterStatus) -> Vec<CertificateSummary> {
+    let mut certificates = Vec::new();
+    let mut add = |name, expires, rotation| certificates.push(CertificateSummary { name, expires, rotation });
+    if let Some(trust) = &status.trust {
+        add("members", trust.certificates_expire_at.0, None);
+        add("authority", trust.authority_expires_at.0, trust.rotation.clone());
+    }
+    if let Some(tls) = &status.tls
+        && let Some(expires) = &tls.expires_at
+    {
+        add("data port", expires.0, tls.step.clone());
+    }
+    certificates
+}
+
+fn expiry_warning(certificate: &CertificateSummary) -> Option<String> {
+    let CertificateSummary { name, expires, .. } = certificate;
+    let remaining = expires.duration_since(Timestamp::now());
+    let verb = if remaining.is_negative() { "expired" } else { "expires" };
+    (remaining < EXPIRY_WARNING).then(|| format!("the certificate of the {name} {verb} at {expires}"))
+}

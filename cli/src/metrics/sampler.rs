@@ -1,0 +1,150 @@
+//! Finds and scrapes the members of one cluster, and keeps their connections and their previous scrapes.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::{Duration, Instant},
+};
+
+use futures::{StreamExt, future::join_all, stream};
+use kvfleet_api::path;
+use kvfleet_crds::{KvCluster, names::ClusterNames};
+
+use super::{
+    sample::{Round, Sample},
+    scrape::Scrape,
+    source::{PodMetrics, fetch},
+};
+use crate::{
+    connect::{Admin, AdminMember, Kubernetes},
+    error::{Error, ErrorKind, Result},
+};
+
+const CONCURRENT_SCRAPES: usize = 32;
+/// For a member that has just sent its report.
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Samples one cluster. Dropping it closes its port-forwards.
+pub struct Sampler {
+    source: Source,
+    previous: Round,
+}
+
+enum Source {
+    Pods(Pods),
+    Admin(Admin),
+}
+
+struct Pods {
+    kubernetes: Kubernetes,
+    namespace: String,
+    cluster: String,
+    /// The pods whose last scrape succeeded.
+    connections: BTreeMap<String, PodMetrics>,
+}
+
+impl Sampler {
+    /// Samples the pods of a KvCluster. It needs to get the KvCluster, and `pods/portforward`.
+    pub fn of_cluster(kubernetes: &Kubernetes, namespace: &str, cluster: &str) -> Self {
+        Sampler::new(Source::Pods(Pods {
+            kubernetes: kubernetes.clone(),
+            namespace: namespace.to_owned(),
+            cluster: cluster.to_owned(),
+            connections: BTreeMap::new(),
+        }))
+    }
+
+    /// Samples members through their admin ports.
+    pub fn of_admin(admin: &Admin) -> Self {
+        Sampler::new(Source::Admin(admin.clone()))
+    }
+
+    fn new(source: Source) -> Self {
+        let previous = Round::new();
+        Sampler { source, previous }
+    }
+
+    /// Scrapes all members concurrently. One that does not respond is marked, and delays the sample by a few seconds.
+    ///
+    /// Fails if the members cannot be found, or if permission is denied for all of them. It may be called again after an error.
+    pub async fn sample(&mut self) -> Result<Sample> {
+        let (round, warnings) = match &mut self.source {
+            Source::Pods(pods) => (Box::pin(pods.scrape()).await?, Vec::new()),
+            Source::Admin(admin) => Box::pin(scrape_admin(admin)).await?,
+        };
+        let denial = round
+            .values()
+            .find_map(|scrape| scrape.as_ref().err().filter(|error| error.kind == ErrorKind::Denied));
+        if let Some(denial) = denial.filter(|_| round.values().all(Result::is_err)) {
+            return Err(denial.clone().context("cannot read the members' metrics"));
+        }
+        let sample = Sample::between(&self.previous, &round, warnings);
+        self.previous = round;
+        Ok(sample)
+    }
+}
+
+impl Pods {
+    async fn scrape(&mut self) -> Result<Round> {
+        let cluster = self.kubernetes.get::<KvCluster>(&self.namespace, &self.cluster).await?;
+        let mut open = std::mem::take(&mut self.connections);
+        let pods = member_pods(&cluster).into_iter();
+        let scrapes: Vec<_> = pods.map(|member| self.scrape_pod(open.remove(&member.1), member)).collect();
+        let results: Vec<_> = stream::iter(scrapes).buffer_unordered(CONCURRENT_SCRAPES).collect().await;
+        let mut round = Round::new();
+        for (member, result) in results {
+            let scrape = result.map(|(connection, scrape)| {
+                self.connections.insert(member.1.clone(), connection);
+                scrape
+            });
+            round.insert(member, scrape);
+        }
+        Ok(round)
+    }
+
+    async fn scrape_pod(&self, open: Option<PodMetrics>, member: (u32, String)) -> ((u32, String), Result<(PodMetrics, Scrape)>) {
+        let scrape = async {
+            let connection = match open {
+                Some(connection) => connection,
+                None => PodMetrics::open(&self.kubernetes, &self.namespace, &member.1).await?,
+            };
+            let text = connection.text().await?;
+            Ok((connection, Scrape::parse(&text, Instant::now())))
+        };
+        let result = scrape.await;
+        (member, result)
+    }
+}
+
+/// Returns the shard and name of each pod in status, or of those that the spec asks for if status has none.
+fn member_pods(cluster: &KvCluster) -> BTreeSet<(u32, String)> {
+    let shards = cluster.status.iter().flat_map(|status| &status.shards);
+    let listed: BTreeSet<_> = shards
+        .flat_map(|shard| shard.members.iter().map(|member| (shard.index, member.pod.clone())))
+        .collect();
+    if !listed.is_empty() {
+        return listed;
+    }
+    let names = &ClusterNames::new(cluster.metadata.name.clone().unwrap_or_default());
+    let pods = |shard| (0..cluster.spec.replicas.unsigned_abs()).map(move |ordinal| (shard, names.pod(shard, ordinal)));
+    (0..cluster.spec.shards.unsigned_abs()).flat_map(pods).collect()
+}
+
+async fn scrape_admin(admin: &Admin) -> Result<(Round, Vec<String>)> {
+    let reports = admin.reports().await?;
+    let mut round = Round::new();
+    for shard in reports.shards() {
+        let cause = if reports.failures.is_empty() {
+            "not reached through --admin"
+        } else {
+            "no response"
+        };
+        let known = reports.best_informed(shard).into_iter().flat_map(|member| &member.report.members);
+        round.extend(known.map(|member| ((shard, member.name.clone()), Err(Error::unavailable(cause)))));
+    }
+    let scrape = |AdminMember { address, report }| async move {
+        let text = fetch(admin.get(address, path::admin::METRICS), ADMIN_TIMEOUT).await;
+        ((report.shard, report.name), text.map(|text| Scrape::parse(&text, Instant::now())))
+    };
+    round.extend(join_all(reports.members.into_iter().map(scrape)).await);
+    Ok((round, reports.failures.into_iter().map(|error| error.message).collect()))
+}

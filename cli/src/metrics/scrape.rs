@@ -1,0 +1,105 @@
+//! The metrics of one member at one time.
+
+use std::{collections::BTreeMap, time::Instant};
+
+use kvfleet_api::path;
+use serde::Serialize;
+
+use super::{
+    exposition::Line,
+    traffic::{Outcome, Traffic},
+};
+
+/// A member's state. A metric that it does not export is `None`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Gauges {
+    pub ready: bool,
+    /// Whether it considers itself the leader.
+    pub primary: bool,
+    pub term: Option<u64>,
+    pub last_log_index: Option<u64>,
+    pub revision: Option<u64>,
+    /// The size of the data directory.
+    pub storage_bytes: Option<u64>,
+    /// Free space above the reserve. At 0 the member accepts no more data.
+    pub free_bytes: Option<u64>,
+    /// Resident memory.
+    pub memory_bytes: Option<u64>,
+    /// Open connections of the data port.
+    pub connections: Option<u64>,
+    /// Open change feeds.
+    pub feeds: Option<u64>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Scrape {
+    pub time: Instant,
+    pub gauges: Gauges,
+    /// The start of the process in Unix seconds.
+    pub started: Option<u64>,
+    pub cpu_seconds: Option<f64>,
+    /// On the leader, the entries that the slowest member is behind.
+    pub highest_lag: Option<u64>,
+    pub traffic: Traffic,
+    /// `None` in a release without tenant metrics.
+    pub tenant_limit: Option<u64>,
+    pub tenants: BTreeMap<String, Traffic>,
+}
+
+impl Scrape {
+    pub fn parse(text: &str, time: Instant) -> Self {
+        let (mut traffic, mut tenants) = (Traffic::default(), BTreeMap::<String, Traffic>::new());
+        let mut values = BTreeMap::new();
+        for line in text.lines().filter_map(Line::parse) {
+            let tenant = || line.label("tenant").to_owned();
+            match line.name {
+                "kvfleet_http_requests_total" => traffic.add_requests(outcome(line.label("status")), line.value),
+                // A long poll waits by design.
+                "kvfleet_http_request_duration_seconds_bucket" if line.label("route") == path::CHANGES => {}
+                "kvfleet_http_request_duration_seconds_bucket" => traffic.add_bucket(line.label("le"), line.value),
+                "kvfleet_tenant_requests_total" => {
+                    let tenant = tenants.entry(tenant()).or_default();
+                    tenant.add_requests(outcome(line.label("result")), line.value);
+                }
+                "kvfleet_tenant_request_duration_seconds_bucket" => {
+                    tenants.entry(tenant()).or_default().add_bucket(line.label("le"), line.value);
+                }
+                "kvfleet_connections" if line.label("port") != "data" => {}
+                name => drop(values.insert(name, line.value)),
+            }
+        }
+        let integer = |name: &str| values.get(name).map(|value| *value as u64);
+        Scrape {
+            time,
+            gauges: Gauges {
+                ready: integer("kvfleet_ready") == Some(1),
+                primary: integer("kvfleet_raft_is_leader") == Some(1),
+                term: integer("kvfleet_raft_term"),
+                last_log_index: integer("kvfleet_raft_last_log_index"),
+                revision: integer("kvfleet_revision"),
+                storage_bytes: integer("kvfleet_storage_bytes"),
+                free_bytes: integer("kvfleet_disk_room_bytes"),
+                memory_bytes: integer("process_resident_memory_bytes"),
+                connections: integer("kvfleet_connections"),
+                feeds: integer("kvfleet_feeds"),
+            },
+            started: integer("process_start_time_seconds"),
+            cpu_seconds: values.get("process_cpu_seconds_total").copied(),
+            highest_lag: integer("kvfleet_raft_replication_lag"),
+            tenant_limit: integer("kvfleet_tenant_metrics_limit"),
+            traffic,
+            tenants,
+        }
+    }
+}
+
+/// Classifies an HTTP status, or the label `result`.
+fn outcome(label: &str) -> Outcome {
+    match label {
+        "429" | "throttled" => Outcome::Throttled,
+        _ if label == "server_error" || label.starts_with('5') => Outcome::ServerError,
+        _ if label == "client_error" || label.starts_with('4') => Outcome::ClientError,
+        _ => Outcome::Ok,
+    }
+}

@@ -61,7 +61,11 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
         }
     };
     if !output.is_json() {
-        let rights = if args.write { "can change keys" } else { "is read-only (see --write)" };
+        let rights = if args.write {
+            "can change keys"
+        } else {
+            "is read-only (see --write)"
+        };
         output.note(format_args!("The console {rights}. Press Ctrl+C to stop it. This link works once:"));
     }
     print()?;

@@ -12,11 +12,7 @@ use std::{
 
 use tokio::sync::watch;
 
-pub use self::{
-    keys::{Activity, PAGE_SIZE},
-    metrics::{History, Point},
-    objects::Objects,
-};
+pub use self::{keys::Activity, metrics::History, objects::Objects};
 use super::source::Sources;
 use crate::connect::{ConnectOptions, Kubernetes, TenantConnection};
 

@@ -3,13 +3,13 @@
 mod dialog;
 mod draft;
 
-use kvfleet_api::Code;
-use kvfleet_client::data::{self, Client, Item, PutOptions};
+use kvfleet_api::{Code, header};
+use kvfleet_client::data::{self, Client};
 use maud::Markup;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 
-use self::draft::Draft;
+use self::draft::{Draft, Stored};
 use super::{
     data::Data,
     route::{KeyQuery, Route, TenantPage, TenantRef},
@@ -39,9 +39,13 @@ enum Action {
     Review(Draft),
     Save(Draft),
     OpenDelete,
-    Delete { revision: String },
+    Delete {
+        revision: String,
+    },
     OpenDeleteRange,
-    DeleteRange { confirmation: String },
+    DeleteRange {
+        confirmation: String,
+    },
 }
 
 #[derive(Deserialize)]
@@ -118,10 +122,23 @@ impl Editor<'_> {
         Ok((connection, client))
     }
 
-    async fn current(&self) -> Result<Item> {
-        let (_connection, client) = self.connect().await?;
-        let item = client.get(self.key()?).await?;
-        item.ok_or_else(|| Error::not_found("the key has been deleted or has expired; nothing was written"))
+    async fn current(&self) -> Result<Stored> {
+        let (connection, _) = self.connect().await?;
+        let request = connection.request(Method::GET, "keys").await?.query(&[("key", self.key()?)]);
+        let response = send(request).await.map_err(|error| match Error::from(error) {
+            error if error.kind == ErrorKind::NotFound => Error::not_found("the key has been deleted or has expired; nothing was written"),
+            error => error,
+        })?;
+        let text = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
+        let revision = text("etag").and_then(|tag| tag.trim_start_matches("W/").trim_matches('"').parse().ok());
+        let (revision, kind) = revision
+            .zip(text(header::KIND))
+            .ok_or_else(|| Error::other("the response lacks ETag or KV-Kind"))?;
+        Ok(Stored {
+            revision,
+            kind: kind.to_owned(),
+            value: response.bytes().await.map_err(data::Error::from)?,
+        })
     }
 
     fn done(&self, notice: String, query: KeyQuery) -> Reply {
@@ -158,7 +175,7 @@ impl Editor<'_> {
     }
 
     /// Shows the difference to the current value. If that is not the draft's revision, the dialog reports the conflict.
-    async fn review(&self, draft: Draft, current: Item) -> Result<Reply> {
+    async fn review(&self, draft: Draft, current: Stored) -> Result<Reply> {
         let key = self.key()?.to_owned();
         compute(move || dialog::review(&key, &draft, &current).map(Reply::from)).await
     }
@@ -168,16 +185,14 @@ impl Editor<'_> {
         if !draft.is_based_on(&current) {
             return self.review(draft, current).await;
         }
-        let options = PutOptions {
-            if_revision: Some(current.revision),
-            ..PutOptions::default()
-        };
-        let edited = draft.clone();
-        let value = compute(move || edited.to_bytes(&current.value)).await?;
-        let (_connection, client) = self.connect().await?;
+        let (edited, original) = (draft.clone(), current.value.clone());
+        let value = compute(move || edited.to_bytes(&original)).await?;
+        let (connection, _) = self.connect().await?;
         // A PATCH keeps the expiry, the metadata and the media type.
-        match client.update(key, value, &options).await {
-            Ok(saved) => Ok(self.done(format!("Saved as revision {}", saved.revision), self.query.clone())),
+        let request = connection.request(Method::PATCH, "keys").await?.query(&[("key", key)]);
+        let request = request.header("if-match", format!("\"{}\"", current.revision));
+        match send(request.header(header::KIND, current.kind).body(value)).await {
+            Ok(_) => Ok(self.done(format!("Saved {}", escape(key)), self.query.clone())),
             Err(error) if is_conflict(&error) => self.review(draft, self.current().await?).await,
             Err(error) => Err(Error::of_write(error)),
         }
@@ -216,7 +231,9 @@ impl Editor<'_> {
         }
         let (_connection, client) = self.connect().await?;
         let deletion = client.delete_range(prefix).await.map_err(Error::of_write)?;
-        let keys = deletion.deleted.map_or_else(|| "all keys".to_owned(), |deleted| count(deleted, "key"));
+        let keys = deletion
+            .deleted
+            .map_or_else(|| "all keys".to_owned(), |deleted| count(deleted, "key"));
         let parent = self.query.folder_of(prefix.strip_suffix(&self.query.delimiter).unwrap_or(prefix));
         Ok(self.done(format!("Deleted {keys} with the prefix {}", escape(prefix)), self.query.at(parent)))
     }

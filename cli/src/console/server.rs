@@ -65,7 +65,10 @@ pub fn router(access: Arc<Access>, data: Arc<Data>) -> Router {
         .route("/api/edit", post(edit).layer(DefaultBodyLimit::max(MAX_EDIT_BYTES)))
         .route_layer(middleware::from_fn_with_state(server.clone(), require_secret))
         .route("/api/session", post(session).layer(DefaultBodyLimit::max(MAX_CODE_BYTES)))
-        .route("/assets/console.js", asset("text/javascript", include_str!("../../assets/console.js")))
+        .route(
+            "/assets/console.js",
+            asset("text/javascript", include_str!("../../assets/console.js")),
+        )
         .route("/assets/console.css", asset("text/css", include_str!("../../assets/console.css")))
         .route("/assets/icon.svg", asset("image/svg+xml", include_str!("../../assets/icon.svg")))
         .fallback_service(get(document))

@@ -73,7 +73,9 @@ impl<T> Publisher<T> {
     /// Keeps the last value as stale, unless it is gone or the caller may no longer see it.
     pub fn report(&self, error: Error) {
         let mut state = lock(&self.state);
-        state.value.take_if(|_| matches!(error.kind, ErrorKind::Denied | ErrorKind::NotFound));
+        state
+            .value
+            .take_if(|_| matches!(error.kind, ErrorKind::Denied | ErrorKind::NotFound));
         state.error = Some(error);
         self.updates.send_replace(());
     }
@@ -180,7 +182,9 @@ mod tests {
         let sources = Sources::new(1, Duration::ZERO, watch::Sender::new(()));
         let read = |key: &str| sources.read(key.to_owned(), |_: Publisher<u8>| std::future::pending());
         assert!(read("a").error.is_none());
-        lock(&sources.entries).values_mut().for_each(|entry| entry.read_at += Duration::from_secs(3_600));
+        lock(&sources.entries)
+            .values_mut()
+            .for_each(|entry| entry.read_at += Duration::from_secs(3_600));
         assert!(read("b").error.is_some());
         sources.evict_unused();
         assert!(read("b").error.is_none());

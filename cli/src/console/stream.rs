@@ -29,7 +29,12 @@ struct Tab {
 }
 
 /// Renders only when the browser has read the previous update, so nothing is queued for a slow tab.
-pub fn frames(data: Arc<Data>, mode: Mode, route: Option<Route>, permit: OwnedSemaphorePermit) -> impl Stream<Item = Result<String, Infallible>> {
+pub fn frames(
+    data: Arc<Data>,
+    mode: Mode,
+    route: Option<Route>,
+    permit: OwnedSemaphorePermit,
+) -> impl Stream<Item = Result<String, Infallible>> {
     let tab = Tab {
         updates: data.updates(),
         data,

@@ -17,7 +17,7 @@ use crate::{
     error::{Error, ErrorKind, Result},
 };
 
-pub const PAGE_SIZE: u32 = 100;
+const PAGE_SIZE: u32 = 100;
 /// A page is empty if it covers only expired or deleted records.
 const MAX_EMPTY_PAGES: usize = 20;
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
@@ -48,7 +48,9 @@ impl Data {
         self.sources.read(format!("{tenant:?} {query:?}"), |publisher| async move {
             let mut changes = data.record_changes.subscribe();
             loop {
-                publisher.refresh(data.request(&tenant, |connection| scan(connection, &query))).await;
+                publisher
+                    .refresh(data.request(&tenant, |connection| scan(connection, &query)))
+                    .await;
                 next_refresh(&mut changes).await;
             }
         })
@@ -61,7 +63,9 @@ impl Data {
             let mut changes = data.record_changes.subscribe();
             loop {
                 let known = publisher.value().and_then(Arc::unwrap_or_clone);
-                publisher.refresh(data.request(&tenant, |connection| read(connection, &key, known))).await;
+                publisher
+                    .refresh(data.request(&tenant, |connection| read(connection, &key, known)))
+                    .await;
                 next_refresh(&mut changes).await;
             }
         })
@@ -127,7 +131,10 @@ async fn scan(connection: TenantConnection, query: &KeyQuery) -> Result<Page> {
 
 /// Transfers the value only if it differs from `known`.
 async fn read(connection: TenantConnection, key: &str, known: Option<Record>) -> Result<Option<Record>> {
-    let mut request = connection.request(Method::GET, "keys").await?.query(&[("key", key), ("view", "item")]);
+    let mut request = connection
+        .request(Method::GET, "keys")
+        .await?
+        .query(&[("key", key), ("view", "item")]);
     if let Some(known) = &known {
         request = request.header("if-none-match", format!("\"{}\"", known.revision));
     }

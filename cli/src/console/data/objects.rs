@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::Event;
 use kube::{
     ResourceExt,
     api::ListParams,
+    core::DeserializeGuard,
     runtime::watcher::{self, watcher},
 };
 use kvfleet_crds::{KvCluster, Tenant};
@@ -15,7 +16,7 @@ use super::Data;
 use crate::{
     connect::{ApiCall, Kind, Kubernetes, Scope},
     console::{
-        route::{ClusterId, TenantId},
+        route::{ClusterId, TenantRef},
         source::{Loaded, Publisher},
     },
     error::{Error, ErrorKind, Result, chain},
@@ -35,41 +36,46 @@ pub struct Objects<K> {
 #[derive(Clone, Debug)]
 enum Selection {
     /// All namespaces, or only this one if the caller may not list them all.
-    Everywhere { fallback: String },
-    Matching { namespace: String, fields: String },
+    Everywhere {
+        fallback: String,
+    },
+    Matching {
+        namespace: String,
+        fields: String,
+    },
 }
 
 impl Data {
-    pub fn clusters(&self, kubernetes: &Kubernetes) -> Loaded<Objects<KvCluster>> {
+    pub fn clusters(&self, kubernetes: &Kubernetes) -> Loaded<Objects<DeserializeGuard<KvCluster>>> {
         let fallback = kubernetes.namespace.clone();
         self.watch(kubernetes, Selection::Everywhere { fallback })
     }
 
-    pub fn tenants(&self, kubernetes: &Kubernetes, fallback: &str) -> Loaded<Objects<Tenant>> {
+    pub fn tenants(&self, kubernetes: &Kubernetes, fallback: &str) -> Loaded<Objects<DeserializeGuard<Tenant>>> {
         let fallback = fallback.to_owned();
         self.watch(kubernetes, Selection::Everywhere { fallback })
     }
 
     /// Has no items if the cluster does not exist.
-    pub fn cluster(&self, kubernetes: &Kubernetes, id: &ClusterId) -> Loaded<Objects<KvCluster>> {
+    pub fn cluster(&self, kubernetes: &Kubernetes, id: &ClusterId) -> Loaded<Objects<DeserializeGuard<KvCluster>>> {
         let (namespace, fields) = (id.namespace.clone(), format!("metadata.name={}", id.name));
         self.watch(kubernetes, Selection::Matching { namespace, fields })
     }
 
-    pub fn events(&self, kubernetes: &Kubernetes, namespace: &str, kind: &str, name: &str) -> Loaded<Objects<Event>> {
-        let (namespace, fields) = (namespace.to_owned(), format!("involvedObject.kind={kind},involvedObject.name={name}"));
+    pub fn events(&self, kubernetes: &Kubernetes, namespace: &str) -> Loaded<Objects<Event>> {
+        let (namespace, fields) = (namespace.to_owned(), String::new());
         self.watch(kubernetes, Selection::Matching { namespace, fields })
     }
 
     /// Polls, because a tenant's team may have only the permission to get its Tenant.
-    pub fn tenant(&self, kubernetes: &Kubernetes, id: &TenantId) -> Loaded<Tenant> {
-        let (kubernetes, id) = (kubernetes.clone(), id.clone());
-        self.sources.read(format!("{id:?}"), |publisher| async move {
+    pub fn tenant_object(&self, tenant: &TenantRef) -> Option<Loaded<Tenant>> {
+        let (kubernetes, id) = (self.kubernetes()?.clone(), tenant.id.clone()?);
+        Some(self.sources.read(format!("{id:?}"), |publisher| async move {
             loop {
                 publisher.refresh(kubernetes.get::<Tenant>(&id.namespace, &id.name)).await;
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
-        })
+        }))
     }
 
     fn watch<K: Kind + Send + Sync + 'static>(&self, kubernetes: &Kubernetes, selection: Selection) -> Loaded<Objects<K>> {

@@ -27,6 +27,13 @@ pub(super) const REFRESH_RETRIES: Duration = Duration::from_secs(1);
 pub(super) type Connections = VecDeque<(TenantRef, Arc<OnceCell<TenantConnection>>)>;
 
 impl Data {
+    pub fn tenant_name<'a>(&'a self, tenant: &'a TenantRef) -> &'a str {
+        match &self.target {
+            Target::Tenant { name, .. } => name,
+            Target::Fleet(_) => tenant.id.as_ref().map_or("", |id| &id.name),
+        }
+    }
+
     pub async fn connection(&self, tenant: &TenantRef) -> Result<TenantConnection> {
         let (fleet, id) = match (&self.target, &tenant.id) {
             (Target::Tenant { connection, .. }, None) => return Ok(connection.clone()),
@@ -81,7 +88,8 @@ impl Data {
     {
         let (data, tenant) = (Arc::clone(self), tenant.clone());
         self.sources.read(format!("{tenant:?}"), |publisher| async move {
-            let read = |connection: TenantConnection| async move { Ok(read(connection.client().await?.with_retries(REFRESH_RETRIES)).await?) };
+            let read =
+                |connection: TenantConnection| async move { Ok(read(connection.client().await?.with_retries(REFRESH_RETRIES)).await?) };
             loop {
                 publisher.refresh::<T>(data.request(&tenant, read)).await;
                 tokio::time::sleep(interval).await;
@@ -98,11 +106,17 @@ impl Data {
     }
 
     pub fn tokens(self: &Arc<Self>, tenant: &TenantRef) -> Loaded<Listing<TokenInfo>> {
-        self.poll(tenant, ACCOUNTS_INTERVAL, |client| async move { client.list_tokens(&first_page()).await })
+        self.poll(tenant, ACCOUNTS_INTERVAL, |client| async move {
+            client.list_tokens(&first_page()).await
+        })
     }
 
     pub fn users(self: &Arc<Self>, tenant: &TenantRef) -> Loaded<Listing<UserInfo>> {
-        self.poll(tenant, ACCOUNTS_INTERVAL, |client| async move { client.list_users(&first_page()).await })
+        self.poll(
+            tenant,
+            ACCOUNTS_INTERVAL,
+            |client| async move { client.list_users(&first_page()).await },
+        )
     }
 
     pub fn audit(self: &Arc<Self>, tenant: &TenantRef) -> Loaded<Listing<AuditEntry>> {

@@ -1,14 +1,14 @@
 //! The forms of the edit dialogs. A submit button's value is the next action.
 
-use kvfleet_client::data::{Item, Record};
+use kvfleet_client::data::Record;
 use maud::{Markup, html};
 use similar::{ChangeTag, TextDiff};
 
-use super::draft::{DIFF_TIMEOUT, Draft, Encoding};
+use super::draft::{DIFF_TIMEOUT, Draft, Encoding, Stored};
 use crate::{
     console::view::{Icon, Tone, callout},
     error::{Error, Result},
-    output::{bytes, count, escape},
+    output::{bytes, count, escape, escape_lines},
 };
 
 pub const LISTED_KEYS: u32 = 5;
@@ -52,7 +52,12 @@ pub fn create(folder: &str) -> Markup {
         }
         label.field { "Value" textarea.editor.short name="value" spellcheck="false" {} }
     };
-    form("New key", None, &body, &html! { button.button.primary value="create" { "Create key" } })
+    form(
+        "New key",
+        None,
+        &body,
+        &html! { button.button.primary value="create" { "Create key" } },
+    )
 }
 
 pub fn edit(key: &str, draft: &Draft) -> Markup {
@@ -67,7 +72,7 @@ pub fn edit(key: &str, draft: &Draft) -> Markup {
     form("Edit value", Some(key), &body, &buttons)
 }
 
-pub fn review(key: &str, draft: &Draft, current: &Item) -> Result<Markup> {
+pub fn review(key: &str, draft: &Draft, current: &Stored) -> Result<Markup> {
     let (value, is_conflict) = (draft.to_bytes(&current.value)?, !draft.is_based_on(current));
     if value == current.value && !is_conflict {
         return Err(Error::usage("the value is unchanged"));
@@ -112,7 +117,7 @@ fn diff(old: &str, new: &str) -> Markup {
                         td.line { (number(change.new_index())) }
                         td.sign { (sign) }
                         td.text {
-                            (crate::output::escape_lines(change.value().trim_end_matches('\n')))
+                            (escape_lines(change.value().trim_end_matches('\n')))
                             @if change.missing_newline() && old.ends_with('\n') != new.ends_with('\n') { span.tag { "no final newline" } }
                         }
                     }
@@ -122,7 +127,7 @@ fn diff(old: &str, new: &str) -> Markup {
     }
 }
 
-pub fn delete(key: &str, current: &Item) -> Markup {
+pub fn delete(key: &str, current: &Stored) -> Markup {
     let body = html! {
         input type="hidden" name="revision" value=(current.revision);
         p { "This deletes revision " (current.revision) " of the key, with its value of " (bytes(current.value.len() as u64)) "." }

@@ -4,7 +4,6 @@
 
 use std::time::{Duration, Instant};
 
-use kvfleet_client::data::Item;
 use serde::Deserialize;
 use similar::{Algorithm, DiffTag};
 
@@ -24,6 +23,13 @@ pub const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
 pub enum Encoding {
     Text,
     Hex,
+}
+
+/// The current state of a record.
+pub struct Stored {
+    pub value: ::bytes::Bytes,
+    pub kind: String,
+    pub revision: u64,
 }
 
 #[derive(Clone, Deserialize)]
@@ -55,10 +61,14 @@ impl Encoding {
 }
 
 impl Draft {
-    pub fn of(item: &Item) -> Result<Self> {
+    pub fn of(item: &Stored) -> Result<Self> {
         // HTML cannot carry NUL.
         let is_text = str::from_utf8(&item.value).is_ok_and(|text| !text.contains('\0'));
-        let (encoding, limit) = if is_text { (Encoding::Text, MAX_TEXT_BYTES) } else { (Encoding::Hex, MAX_BINARY_BYTES) };
+        let (encoding, limit) = if is_text {
+            (Encoding::Text, MAX_TEXT_BYTES)
+        } else {
+            (Encoding::Hex, MAX_BINARY_BYTES)
+        };
         if item.value.len() > limit {
             let (size, limit) = (bytes(item.value.len() as u64), bytes(limit as u64));
             return Err(Error::usage(format!(
@@ -72,7 +82,7 @@ impl Draft {
         })
     }
 
-    pub fn is_based_on(&self, item: &Item) -> bool {
+    pub fn is_based_on(&self, item: &Stored) -> bool {
         self.revision == item.revision.to_string()
     }
 
@@ -88,7 +98,12 @@ impl Draft {
 pub fn parse_hex(text: &str) -> Result<Vec<u8>> {
     let mut value = Vec::new();
     for (index, line) in text.lines().enumerate() {
-        let invalid = || Error::usage(format!("line {} of the value is not hex; write each byte as two digits, such as 0f", index + 1));
+        let invalid = || {
+            Error::usage(format!(
+                "line {} of the value is not hex; write each byte as two digits, such as 0f",
+                index + 1
+            ))
+        };
         for word in line.split_whitespace() {
             let digits = word.strip_prefix("0x").unwrap_or(word).chars().map(|digit| digit.to_digit(16));
             for pair in digits.collect::<Vec<_>>().chunks(2) {
@@ -144,12 +159,18 @@ mod tests {
 
     #[test]
     fn unchanged_draft_has_the_original_bytes() {
-        for value in [&b""[..], b"\n", b"a\r\nb\r\n", b"a\rb\nc\r\n\r\rd", b"\xef\xbb\xbfa\n\r", b"\0\xff\r\n"] {
-            let item = Item {
+        for value in [
+            &b""[..],
+            b"\n",
+            b"a\r\nb\r\n",
+            b"a\rb\nc\r\n\r\rd",
+            b"\xef\xbb\xbfa\n\r",
+            b"\0\xff\r\n",
+        ] {
+            let item = Stored {
                 value: value.to_vec().into(),
-                content_type: None,
+                kind: "bytes".to_owned(),
                 revision: 1,
-                staleness: None,
             };
             assert_eq!(Draft::of(&item).unwrap().to_bytes(value).unwrap(), value);
         }

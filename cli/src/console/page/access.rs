@@ -1,0 +1,165 @@
+//! Who can use a tenant: its grants, tokens and users, and the audit trail. No secret is shown.
+
+use std::sync::Arc;
+
+use kvfleet_api::{access::Permissions, account::Listing};
+use kvfleet_crds::{
+    Tenant,
+    tenant::{Grant, GrantState},
+    variant_name,
+};
+use maud::{Markup, html};
+use serde::Serialize;
+
+use crate::{
+    console::{
+        data::Data,
+        route::{TenantPage, TenantRef},
+        source::Loaded,
+        view::{self, Icon, Tone, units},
+    },
+    output::escape,
+};
+
+pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
+    let (caller, object) = (data.caller(tenant), data.tenant_object(tenant));
+    let subtitle = html! { @match &caller.value {
+        Some(caller) => { "You act as " strong { (caller.subject) } " " (permissions(&caller.permissions)) },
+        None => "Grants, tokens, users and the audit trail.",
+    } };
+    let own = TenantRef {
+        grant: None,
+        ..tenant.clone()
+    };
+    let actions = html! { @if tenant.grant.is_some() { a.button href=(own.url(TenantPage::Access)) { "Use the default credential" } } };
+    let accounts = view::loaded(&caller, |caller| {
+        if caller.permissions.admin {
+            return html! { (tokens(data, tenant)) (users(data, tenant)) (audit(data, tenant)) };
+        }
+        let remedy = if object.is_some() {
+            "Use a grant with `admin: true`."
+        } else {
+            "Start the console with an admin's token."
+        };
+        let body = html! { "This credential lacks admin rights. " (view::message(remedy)) };
+        view::panel(
+            "accounts",
+            "Tokens, users and audit trail",
+            "",
+            &view::empty(Icon::Lock, "Permission needed", &body),
+        )
+    });
+    html! {
+        (view::heading("Access", &html! {}, &subtitle, &actions))
+        @if let Some(object) = &object { (view::panel("grants", "Grants", "From the Tenant's spec", &view::loaded(object, |object| grants(tenant, object)))) }
+        (accounts)
+    }
+}
+
+fn rule(scopes: &[impl Serialize], prefix: &str) -> Markup {
+    let scopes: Vec<_> = scopes.iter().map(|scope| variant_name(scope).to_lowercase()).collect();
+    html! { span.tag { (scopes.join(", ")) @if prefix.is_empty() { " all keys" } @else { span.mono.exact { (escape(prefix)) } } } }
+}
+
+fn permissions(permissions: &Permissions) -> Markup {
+    html! { span.tags {
+        @if permissions.admin { span.tag.primary { "admin" } }
+        @for one in &permissions.rules { (rule(&one.scopes, &one.prefix)) }
+    } }
+}
+
+fn holder(grant: &Grant) -> String {
+    let secret = grant.secret_name.as_ref().map(|name| format!("Secret {name}"));
+    let account = grant.service_account.as_ref().map(|name| format!("ServiceAccount {name}"));
+    let oidc = grant
+        .oidc
+        .as_ref()
+        .map(|oidc| format!("{}: {} = {}", oidc.issuer, oidc.claim, oidc.value));
+    secret.or(account).or(oidc).unwrap_or_default()
+}
+
+fn grants(tenant: &TenantRef, object: &Tenant) -> Markup {
+    if object.spec.grants.is_empty() {
+        return view::empty(
+            Icon::Lock,
+            "No grants",
+            &view::message("Add `spec.grants` to give a program its own permissions."),
+        );
+    }
+    let rows = html! { @for grant in &object.spec.grants {
+        @let status = object.status.iter().flat_map(|status| &status.grants).find(|status| status.name == grant.name);
+        @let with_grant = TenantRef { grant: Some(grant.name.clone()), ..tenant.clone() };
+        tr data-key=(grant.name) {
+            td { strong { (grant.name) } }
+            td title=[status.and_then(|status| status.message.as_ref())] { @match status.map(|status| &status.state) {
+                Some(GrantState::Active) => (view::status(Tone::Good, "Active")),
+                Some(state) => (view::status(Tone::Warning, &variant_name(state))),
+                None => (view::status(Tone::Unknown, "No status")),
+            } }
+            td { (holder(grant)) }
+            td { span.tags { @if grant.admin { span.tag.primary { "admin" } } @for one in &grant.rules { (rule(&one.scopes, &one.prefix)) } } }
+            td.muted { @match &grant.expires_at { Some(time) => (units::time_of(time)), None => "Never" } }
+            td.number {
+                @if with_grant == *tenant { span.muted { "In use" } }
+                @else if grant.secret_name.is_some() { a href=(with_grant.url(TenantPage::Access)) { "Use this grant" } }
+            }
+        }
+    } };
+    view::table(&["Grant", "State", "Holder", "Permissions", "Expires", ">Console"], &rows)
+}
+
+/// `command` lists all items.
+fn listing<T>(listing: &Loaded<Listing<T>>, header: &[&str], command: &str, row: impl Fn(&T) -> Markup) -> Markup {
+    view::loaded(listing, |listing| {
+        html! {
+            @if listing.items.is_empty() { p.footnote { "None yet." } }
+            @else { (view::table(header, &html! { @for item in &listing.items { tr { (row(item)) } } })) }
+            @if listing.cursor.is_some() {
+                p.footnote { span { "Showing the first " (listing.items.len()) ". For all of them, run " code { "kubectl kv " (command) } "." } }
+            }
+        }
+    })
+}
+
+fn tokens(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
+    let header = ["Name", "Permissions", "Created by", "Created", "Expires"];
+    let body = listing(&data.tokens(tenant), &header, "token ls", |token| {
+        html! {
+            td { strong { (token.name) } }
+            td { (permissions(&token.permissions)) }
+            td { (token.created_by) }
+            td.muted { (units::time_of(&token.created_at)) }
+            td.muted { (units::time_of(&token.expires_at)) }
+        }
+    });
+    view::panel("tokens", "Tokens", "", &body)
+}
+
+fn users(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
+    let body = listing(&data.users(tenant), &["Name", "Permissions", "Created"], "user ls", |user| {
+        html! {
+            td { strong { (user.username) } }
+            td { (permissions(&user.permissions)) }
+            td.muted { (units::time_of(&user.created_at)) }
+        }
+    });
+    view::panel("users", "Users", "", &body)
+}
+
+fn audit(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
+    let body = listing(
+        &data.audit(tenant),
+        &["Action", "Target", "Actor", "Time", ">Revision"],
+        "audit",
+        |entry| {
+            html! {
+                td.mono { (entry.action) }
+                td { (escape(&entry.target)) }
+                td { (escape(&entry.actor)) }
+                td.muted { (units::time_of(&entry.time)) }
+                td.number { (entry.revision) }
+            }
+        },
+    );
+    view::panel("audit", "Audit trail", "Newest first", &body)
+}

@@ -1,0 +1,144 @@
+//! One cluster: its health, topology, load, tenants and events.
+
+use maud::{Markup, html};
+
+use super::{health, load, tenants};
+use crate::{
+    connect::Kubernetes,
+    console::{
+        data::Data,
+        route::ClusterId,
+        view::{self, Tone, units},
+    },
+    error::Error,
+    fleet::{
+        related::is_event_of,
+        summary::{ClusterSummary, Health, MemberSummary, ShardSummary},
+    },
+    metrics::Sample,
+    output::count,
+};
+
+/// Renders a page of a cluster, or the reason why the cluster cannot be read.
+pub fn with_summary(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, render: impl FnOnce(&ClusterSummary) -> Markup) -> Markup {
+    view::loaded(&data.cluster(kubernetes, id), |objects| match objects.items.first() {
+        Some(object) => render(&ClusterSummary::of_guarded(object)),
+        None => view::failure(&Error::not_found(format!(
+            "namespace {} has no KvCluster {}",
+            id.namespace, id.name
+        ))),
+    })
+}
+
+pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
+    with_summary(data, kubernetes, id, |cluster| {
+        let (history, verdict) = (data.history(kubernetes, id), &cluster.verdict);
+        let (sample, tone) = (load::current(&history), health::tone(verdict.health));
+        let subtitle = html! {
+            span { "Namespace " (id.namespace) }
+            @if let Some(version) = &cluster.version { span { "Version " (version) } }
+            span { "Created " (units::time(cluster.created)) }
+        };
+        let members = format!("{}/{}", cluster.ready_members, cluster.desired_members);
+        let stored = cluster
+            .members()
+            .filter_map(|member| Some(member_disk(member, sample)).filter(|(used, _)| used.is_some()));
+        let fraction = |(used, free): &(Option<u64>, Option<u64>)| {
+            used.zip(*free)
+                .map(|(used, free)| used.saturating_mul(10_000) / (used.saturating_add(free)).max(1))
+        };
+        let (used, free) = stored.max_by_key(fraction).unwrap_or_default();
+        html! {
+            (view::heading(&id.name, &view::badge(tone, &verdict.health.to_string()), &subtitle, &html! {}))
+            @if verdict.health != Health::Healthy { (view::callout(tone, &verdict.reason, &view::message(&verdict.message))) }
+            @for warning in &cluster.warnings { (view::callout(Tone::Warning, "Warning", &view::message(warning))) }
+            .tiles #tiles {
+                (view::tile("Members ready", &members, &html! {
+                    (count(cluster.shards.len() as u64, "shard"))
+                    @if let Some(tenants) = cluster.tenant_count { " · " (count(tenants, "tenant")) }
+                }))
+                (load::tiles(sample.and_then(|sample| sample.total)))
+                (view::tile("Fullest volume", &units::or_none(used, units::size), &html! { (units::or_none(free, units::size)) " free" }))
+            }
+            (view::panel("topology", "Topology", "", &html! {
+                @if cluster.shards.is_empty() { (view::empty(view::Icon::Member, "No members yet", &html! { "The status lists no shard." })) }
+                @for one in &cluster.shards { (shard(id, one, sample)) }
+            }))
+            (load::panel(&history, |plotter| html! { .charts { (plotter.traffic(|sample| sample.total)) } (load::missing_members(sample)) }))
+            (tenants::of_cluster(data, kubernetes, id, sample))
+            .columns #details {
+                .stack { (health::conditions(&cluster.conditions)) (details(cluster)) }
+                (health::events(&data.events(kubernetes, &id.namespace), |event| is_event_of(event, &id.name)))
+            }
+        }
+    })
+}
+
+/// Returns the used and the free bytes from the metrics, or else the rounded ones from status.
+pub fn member_disk(member: &MemberSummary, sample: Option<&Sample>) -> (Option<u64>, Option<u64>) {
+    let measured = sample.and_then(|sample| sample.members.iter().find(|one| one.name == member.name)?.gauges.as_ref());
+    let exact = measured.map(|gauges| (gauges.storage_bytes, gauges.free_bytes));
+    exact
+        .filter(|(used, _)| used.is_some())
+        .unwrap_or((member.storage_bytes, member.free_bytes))
+}
+
+fn shard(id: &ClusterId, shard: &ShardSummary, sample: Option<&Sample>) -> Markup {
+    html! { .shard data-key=(shard.index) {
+        .about {
+            h3 { "Shard " (shard.index) }
+            @if let Some(term) = shard.term { span { "Term " (term) } }
+            @if let Some(level) = shard.level { span { "Feature level " (level) } }
+            @if shard.primary.is_none() { (view::status(Tone::Warning, "No primary")) }
+        }
+        .members { @for one in &shard.members { (member(id, one, sample)) } }
+        @if let Some(stuck) = &shard.stuck {
+            (view::callout(Tone::Warning, "The rollout is stuck", &html! { (view::message(&stuck.cause)) " (" (units::time(Some(stuck.since.0))) ")" }))
+        } @else if let Some(restart) = &shard.restarting {
+            (view::callout(Tone::Busy, "Rollout in progress", &html! { "The restart of " (restart.pod) " began " (units::time(Some(restart.since.0))) "." }))
+        }
+    } }
+}
+
+fn member(id: &ClusterId, member: &MemberSummary, sample: Option<&Sample>) -> Markup {
+    let measured = sample.and_then(|sample| sample.members.iter().find(|one| one.name == member.name));
+    let ((tone, state), (used, free)) = (health::of_member(member), member_disk(member, sample));
+    html! { a.member.row.(tone.class()) href=(id.member_url(&member.name)) data-key=(member.name) {
+        .line { strong { (member.name) } (health::role(member)) }
+        .line {
+            (view::status(tone, state))
+            span.muted {
+                @if let Some(rates) = measured.and_then(|measured| measured.rates) { (units::rate(rates.requests_per_second)) }
+                @if let Some(lag) = measured.and_then(|measured| measured.lag) { " · lag " (units::number(lag)) }
+            }
+        }
+        (health::disk(used, free))
+    } }
+}
+
+fn details(cluster: &ClusterSummary) -> Markup {
+    let window = cluster.maintenance_window.as_ref().map(|window| match &window.next_opening {
+        _ if window.open => "Open".to_owned(),
+        Some(time) => format!("Opens {}", units::relative(time.0)),
+        None => "Closed".to_owned(),
+    });
+    let certificates = cluster
+        .certificates
+        .iter()
+        .map(|one| (format!("Certificate of the {}", one.name), one.expires));
+    let certificates: Vec<_> = certificates.collect();
+    let mut facts = vec![
+        ("Endpoint", cluster.endpoint.clone()),
+        ("TLS", Some(cluster.tls.clone().unwrap_or_else(|| "Off".to_owned()))),
+        ("Image", cluster.shards.first().and_then(|shard| shard.image.clone())),
+        ("Volume size", cluster.volume_bytes.map(units::size)),
+        ("Maintenance window", window),
+        ("Cluster ID", cluster.cluster_id.clone()),
+    ];
+    facts.extend(
+        certificates
+            .iter()
+            .map(|(name, expires)| (name.as_str(), Some(format!("Expiry {}", units::relative(*expires))))),
+    );
+    view::panel("configuration", "Details", "", &view::facts(&facts))
+}

@@ -1,0 +1,115 @@
+//! All clusters, the least healthy first.
+
+use kvfleet_crds::cluster::MemberRole;
+use maud::{Markup, html};
+
+use super::health;
+use crate::{
+    connect::Kubernetes,
+    console::{
+        data::Data,
+        route::ClusterId,
+        view::{self, Icon, Tone, units},
+    },
+    fleet::summary::{ClusterSummary, Health},
+    output::count,
+};
+
+/// The filter finds the others.
+pub const MAX_ROWS: usize = 500;
+const MAX_PIPS: usize = 9;
+
+/// Whether each word of `filter` occurs in one of the fields, in any letter case.
+pub fn matches(filter: &str, fields: &[&str]) -> bool {
+    let text = fields.join(" ").to_lowercase();
+    filter.to_lowercase().split_whitespace().all(|word| text.contains(word))
+}
+
+pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
+    let objects = data.clusters(kubernetes);
+    let items = objects.value.iter().flat_map(|objects| &objects.items);
+    let mut clusters: Vec<_> = items.map(|object| ClusterSummary::of_guarded(object)).collect();
+    ClusterSummary::sort(&mut clusters);
+    let is_match = |cluster: &&ClusterSummary| {
+        let name = format!("{}/{}", cluster.namespace.as_deref().unwrap_or_default(), cluster.name);
+        let version = cluster.version.as_deref().unwrap_or_default();
+        matches(
+            filter,
+            &[&name, &cluster.verdict.health.to_string(), &cluster.verdict.reason, version],
+        )
+    };
+    let shown: Vec<_> = clusters.iter().filter(is_match).collect();
+    let list = view::loaded(&objects, |objects| {
+        html! {
+            @if clusters.is_empty() {
+                (view::empty(Icon::Cluster, "No clusters yet", &html! { "Create a KvCluster, and it appears here." }))
+            } @else if shown.is_empty() {
+                (view::empty(Icon::Search, "No cluster matches", &html! { "The filter searches names, namespaces, health and versions." }))
+            } @else {
+                (view::table(
+                    &["Cluster", "Health", "Members", ">Shards", ">Tenants", "Version", "Details"],
+                    &html! { @for cluster in shown.iter().take(MAX_ROWS) { (row(cluster)) } },
+                ))
+            }
+            @if shown.len() > MAX_ROWS { p.footnote { "Showing the first " (MAX_ROWS) ". Use the filter to find the others." } }
+            (health::scope_note(objects))
+        }
+    });
+    let note = if filter.is_empty() {
+        String::new()
+    } else {
+        format!("{} of {}", shown.len(), clusters.len())
+    };
+    html! {
+        (view::heading("Fleet", &html! {}, &html! { "Clusters that need attention come first." }, &view::search("q", filter, "Filter clusters")))
+        @if !clusters.is_empty() { (tiles(&clusters)) }
+        (view::panel("clusters", "Clusters", &note, &list))
+    }
+}
+
+fn tiles(clusters: &[ClusterSummary]) -> Markup {
+    let with = |health| clusters.iter().filter(|cluster| cluster.verdict.health == health).count() as u64;
+    let sum = |field: fn(&ClusterSummary) -> u64| clusters.iter().map(field).sum::<u64>();
+    let (ready, desired) = (
+        sum(|cluster| cluster.ready_members.into()),
+        sum(|cluster| cluster.desired_members.into()),
+    );
+    let problems = [Health::Unavailable, Health::Degraded, Health::Unknown].map(|health| (health, with(health)));
+    let affected = problems.iter().map(|(_, count)| count).sum();
+    html! { .tiles #tiles {
+        (view::tile("Clusters", &units::number(clusters.len() as u64), &view::status(Tone::Good, &format!("{} healthy", with(Health::Healthy)))))
+        (view::tile("Need attention", &units::number(affected), &html! {
+            @if affected == 0 { "No cluster reports a problem" }
+            @for (state, number) in problems.into_iter().filter(|(_, count)| *count > 0) {
+                @let name = state.to_string().to_lowercase();
+                a href=(format!("/?q={name}")) { (view::status(health::tone(state), &format!("{number} {name}"))) }
+            }
+        }))
+        (view::tile("Members ready", &units::number(ready), &html! { "of " (count(desired, "member")) }))
+        (view::tile("Tenants", &units::number(sum(|cluster| cluster.tenant_count.unwrap_or(0))), &html! {
+            "on " (count(sum(|cluster| cluster.shards.len() as u64), "shard"))
+        }))
+    } }
+}
+
+fn row(cluster: &ClusterSummary) -> Markup {
+    let (namespace, name) = (cluster.namespace.clone().unwrap_or_default(), cluster.name.clone());
+    let (id, verdict) = (ClusterId { namespace, name }, &cluster.verdict);
+    html! { tr data-key=(id.url()) {
+        td { a.row href=(id.url()) { (id.name) } span.sub { (id.namespace) } }
+        td { (view::status(health::tone(verdict.health), &verdict.health.to_string())) }
+        td { span.pips {
+            span { (cluster.ready_members) "/" (cluster.desired_members) }
+            @if cluster.members().count() <= MAX_PIPS { @for member in cluster.members() {
+                i.down[member.ready != Some(true)].leads[member.role == Some(MemberRole::Primary)] {}
+            } }
+        } }
+        td.number { (cluster.shards.len()) }
+        td.number { (units::or_none(cluster.tenant_count, units::number)) }
+        td { (cluster.version.as_deref().unwrap_or(units::NONE)) }
+        td.wide { @match cluster.warnings.first() {
+            Some(warning) if verdict.health == Health::Healthy => (view::status(Tone::Warning, warning)),
+            _ => span.muted { (verdict.message) },
+        } }
+    } }
+}

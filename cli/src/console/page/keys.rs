@@ -1,0 +1,138 @@
+//! The key browser: one page of a folder, the selected record, and the latest changes.
+
+use std::sync::Arc;
+
+use kvfleet_client::data::{Page, Record};
+use maud::{Markup, html};
+
+use super::record;
+use crate::{
+    console::{
+        access::Mode,
+        data::{Activity, Data},
+        route::{DEFAULT_DELIMITER, KeyQuery, TenantRef},
+        view::{self, Icon, units},
+    },
+    output::{count, escape},
+};
+
+pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Markup {
+    let actions = html! { @if mode == Mode::Write {
+        @if !query.prefix.is_empty() { button.button #delete-range data-action="open-delete-range" { (Icon::Trash) "Delete prefix" } }
+        button.button.primary #create data-action="open-create" { (Icon::Plus) "New key" }
+    } };
+    let usage = data.usage(tenant);
+    let subtitle = html! {
+        span { "Tenant " (data.tenant_name(tenant)) }
+        @if let Some(usage) = usage.value.as_ref().filter(|_| usage.error.is_none()) {
+            span { (count(usage.keys.used, "key")) }
+            span { (units::size(usage.storage.used)) }
+        }
+        @if let Some(grant) = &tenant.grant { span { "Using grant " (grant) } }
+    };
+    let (page, activity) = (data.keys(tenant, query), data.activity(tenant, &query.prefix));
+    html! {
+        (view::heading("Keys", &html! {}, &subtitle, &actions))
+        // Edits apply to what is on the screen, which may lag behind the address bar.
+        .browser #browser data-url=(tenant.keys_url(query.clone())) {
+            section.panel #keys aria-label="Keys" {
+                .toolbar { (view::search("prefix", &query.prefix, "Search by prefix")) (delimiters(tenant, query)) }
+                (folder_path(tenant, query))
+                (view::loaded(&page, |page| list(tenant, query, page)))
+            }
+            .stack {
+                section.panel #record aria-label="Record" { @match &query.key {
+                    Some(key) => (record::render(&data.record(tenant, key), mode, tenant, query)),
+                    None => (view::empty(Icon::Record, "Select a key", &html! { "Its value, metadata and expiry appear here." })),
+                } }
+                (view::panel("changes", "Live changes", "", &view::loaded(&activity, |activity| changes(tenant, query, activity))))
+            }
+        }
+    }
+}
+
+fn delimiters(tenant: &TenantRef, query: &KeyQuery) -> Markup {
+    let choices = [
+        (DEFAULT_DELIMITER, "/", "Folders by slash"),
+        (":", ":", "Folders by colon"),
+        ("", "Flat", "Flat list"),
+    ];
+    html! { .segments role="group" aria-label="Delimiter" { @for (delimiter, text, label) in choices {
+        @let choice = KeyQuery { delimiter: delimiter.to_owned(), cursor: None, ..query.clone() };
+        a href=(tenant.keys_url(choice)) title=(label) aria-label=(label) aria-current=[(query.delimiter == delimiter).then_some("true")] { (text) }
+    } } }
+}
+
+fn folder_path(tenant: &TenantRef, query: &KeyQuery) -> Markup {
+    let folder = query.folder_of(&query.prefix);
+    let steps = folder.split_inclusive(query.delimiter.as_str()).scan(0, |end, name| {
+        *end += name.len();
+        Some((name, folder.get(..*end)?))
+    });
+    html! { nav.path data-key="path" aria-label="Folder" {
+        a href=(tenant.keys_url(query.at(""))) { (Icon::Folder) "All keys" }
+        @for (name, prefix) in steps.filter(|(name, _)| !name.is_empty()) {
+            (Icon::Chevron) a.mono.exact href=(tenant.keys_url(query.at(prefix))) { (escape(name)) }
+        }
+    } }
+}
+
+fn list(tenant: &TenantRef, query: &KeyQuery, page: &Page) -> Markup {
+    let folder = query.folder_of(&query.prefix);
+    let name = |key: &str| escape(key.strip_prefix(folder).filter(|name| !name.is_empty()).unwrap_or(key)).into_owned();
+    let with_cursor = |cursor| tenant.keys_url(KeyQuery { cursor, ..query.clone() });
+    let key_row = |record: &Record| {
+        let is_selected = query.key.as_ref() == Some(&record.key);
+        html! { a.row href=(tenant.keys_url(query.select(Some(&record.key)))) aria-current=[is_selected.then_some("true")] data-key=(format!("{:?}", record.key)) {
+            (Icon::Record) span.name.mono.exact { (name(&record.key)) }
+            @if let Some(expiry) = &record.expires_at { span.expiry { (Icon::Clock) (units::time_of(expiry)) } }
+            span.kind { (record.kind) }
+        } }
+    };
+    let is_empty = page.items.is_empty() && page.prefixes.is_empty();
+    html! {
+        .list data-key=(format!("{:?} {:?}", query.prefix, query.cursor)) {
+            @for prefix in &page.prefixes {
+                a.row.folder href=(tenant.keys_url(query.at(prefix))) data-key=(format!("{prefix:?}/")) {
+                    (Icon::Folder) span.name.mono.exact { (name(prefix)) } (Icon::Chevron)
+                }
+            }
+            @for record in &page.items { (key_row(record)) }
+            @if is_empty && page.cursor.is_some() {
+                (view::empty(Icon::Clock, "Only expired or deleted keys here", &html! { "More keys may follow on the next page." }))
+            } @else if is_empty && query.cursor.is_some() {
+                (view::empty(Icon::Key, "No more keys", &html! { "This is the end of the folder." }))
+            } @else if is_empty && query.prefix.is_empty() {
+                (view::empty(Icon::Key, "No keys yet", &view::message("Write one with `kubectl kv put greeting hello`.")))
+            } @else if is_empty {
+                (view::empty(Icon::Search, "No key has this prefix", &html! { "The search matches the start of a key, in its exact letter case." }))
+            }
+        }
+        footer.pager data-key="pager" {
+            span {
+                @if !page.prefixes.is_empty() { (count(page.prefixes.len() as u64, "folder")) " · " }
+                (count(page.items.len() as u64, "key"))
+                @if page.cursor.is_some() || query.cursor.is_some() { " on this page" }
+            }
+            @if query.cursor.is_some() { a.button #first-page href=(with_cursor(None)) { "First page" } }
+            @if page.cursor.is_some() { a.button #next-page href=(with_cursor(page.cursor.clone())) { "Next page" (Icon::Chevron) } }
+        }
+    }
+}
+
+fn changes(tenant: &TenantRef, query: &KeyQuery, activity: &Activity) -> Markup {
+    html! {
+        @if activity.changes.is_empty() {
+            p.footnote { (Icon::Pulse) "Watching. Writes and deletes with this prefix appear here." }
+        } @else {
+            ul.changes { @for change in &activity.changes {
+                li data-key=(format!("{} {}", change.revision, change.kind)) {
+                    span.tag.(if change.kind == "put" { "good" } else { "bad" }) { (change.kind) }
+                    a.mono.exact href=(tenant.keys_url(query.select(Some(&change.key)))) { (escape(&change.key)) }
+                    (units::time_of(&change.time))
+                }
+            } }
+        }
+        @if activity.has_gaps { p.footnote { (Icon::Info) (view::message("Some changes were skipped. `kubectl kv watch` shows every one.")) } }
+    }
+}

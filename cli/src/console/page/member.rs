@@ -1,0 +1,74 @@
+//! One member: its role, lag, disk and load.
+
+use maud::{Markup, html};
+
+use super::{cluster, health, load};
+use crate::{
+    connect::Kubernetes,
+    console::{
+        data::Data,
+        route::ClusterId,
+        view::{self, Tone, chart::Unit, units},
+    },
+    error::Error,
+    metrics::{Gauges, MemberSample, Sample},
+};
+
+fn find<'a>(sample: &'a Sample, pod: &str) -> Option<&'a MemberSample> {
+    sample.members.iter().find(|member| member.name == pod)
+}
+
+pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -> Markup {
+    cluster::with_summary(data, kubernetes, id, |summary| {
+        let Some(member) = summary.members().find(|member| member.name == pod) else {
+            return view::failure(&Error::not_found(format!("the status of {} lists no member {pod}", id.name)));
+        };
+        let history = data.history(kubernetes, id);
+        let sample = load::current(&history);
+        let measured = sample.and_then(|sample| find(sample, pod));
+        let gauge = |field: fn(&Gauges) -> Option<u64>| measured.and_then(|measured| field(measured.gauges.as_ref()?)).map(units::number);
+        let ((tone, state), (used, free)) = (health::of_member(member), cluster::member_disk(member, sample));
+        let subtitle =
+            html! { span { "Shard " (member.shard) " of " a href=(id.url()) { (id.name) } } span { "Namespace " (id.namespace) } };
+        let facts = [
+            ("Member ID", member.id.clone()),
+            ("Votes", Some(if member.voter { "Yes" } else { "No" }.to_owned())),
+            ("Term", gauge(|gauges| gauges.term)),
+            ("Last log index", gauge(|gauges| gauges.last_log_index)),
+            ("Revision", gauge(|gauges| gauges.revision)),
+            ("Open connections", gauge(|gauges| gauges.connections)),
+            ("Open change feeds", gauge(|gauges| gauges.feeds)),
+        ];
+        let lag = units::or_none(measured.and_then(|measured| measured.lag), units::number);
+        let events = data.events(kubernetes, &id.namespace);
+        html! {
+            (view::heading(pod, &html! { (view::badge(tone, state)) (health::role(member)) }, &subtitle, &html! {}))
+            @if let Some(error) = measured.and_then(|measured| measured.error.as_ref()) {
+                (view::callout(Tone::Warning, "No metrics from this member", &view::message(error)))
+            }
+            .tiles #tiles {
+                (load::tiles(measured.and_then(|measured| measured.rates)))
+                (view::tile("Replication lag", &lag, &html! { "Log entries behind the primary" }))
+                (view::tile("Disk", &units::or_none(used, units::size), &health::disk(used, free)))
+            }
+            (load::panel(&history, |plotter| charts(plotter, pod)))
+            .columns #details {
+                (view::panel("configuration", "Details", "", &view::facts(&facts)))
+                (health::events(&events, |event| event.involved_object.name.as_deref() == Some(pod)))
+            }
+        }
+    })
+}
+
+fn charts(plotter: &load::Plotter<'_>, pod: &str) -> Markup {
+    let chart = |title, name, unit, color, field: fn(&MemberSample) -> Option<f64>| {
+        plotter.chart(title, unit, vec![plotter.series(name, color, |sample| field(find(sample, pod)?))])
+    };
+    html! { .charts {
+        (plotter.traffic(|sample| find(sample, pod)?.rates))
+        (chart("CPU in cores", "In use", Unit::Cores, "blue", |member| member.cpu_cores))
+        (chart("Memory", "Resident", Unit::Bytes, "violet", |member| Some(member.gauges.as_ref()?.memory_bytes? as f64)))
+        (chart("Replication lag in log entries", "Behind the primary", Unit::Entries, "blue", |member| Some(member.lag? as f64)))
+        (chart("Disk", "Data directory", Unit::Bytes, "violet", |member| Some(member.gauges.as_ref()?.storage_bytes? as f64)))
+    } }
+}

@@ -1,0 +1,155 @@
+//! The overview of a tenant: its quota, limits and load.
+
+use std::{sync::Arc, time::Duration};
+
+use kube::ResourceExt;
+use kvfleet_api::usage::Usage;
+use kvfleet_crds::{Tenant, variant_name};
+use maud::{Markup, html};
+
+use super::{health, load, tenants};
+use crate::{
+    connect::Kubernetes,
+    console::{
+        data::Data,
+        route::{ClusterId, KeyQuery, TenantRef},
+        view::{self, Icon, Tone, units},
+    },
+    fleet::related::TenantSummary,
+    metrics::{Sample, TenantMetrics},
+    output::age,
+};
+
+pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
+    match data.tenant_object(tenant).zip(data.kubernetes()) {
+        Some((object, kubernetes)) => view::loaded(&object, |object| with_object(data, kubernetes, tenant, object)),
+        None => {
+            let usage = data.usage(tenant);
+            let subtitle = html! { "Connected directly, with the rights of your token." };
+            html! {
+                (view::heading(data.tenant_name(tenant), &html! {}, &subtitle, &browse(tenant)))
+                (view::loaded(&usage, |usage| html! {
+                    .tiles #tiles {
+                        (quota_tiles(&with_usage(TenantSummary::default(), usage)))
+                        (view::tile("Change history", &units::size(usage.history.used), &html! { "Not part of the quota" }))
+                        (view::tile("Tombstones", &units::size(usage.tombstones.used), &html! { "Not part of the quota" }))
+                    }
+                    (view::panel("limits", "Limits", "", &limits(usage)))
+                }))
+            }
+        }
+    }
+}
+
+fn browse(tenant: &TenantRef) -> Markup {
+    html! { a.button.primary href=(tenant.keys_url(KeyQuery::default())) { (Icon::Key) "Browse keys" } }
+}
+
+/// Replaces the rounded usage of status with the exact one.
+fn with_usage(summary: TenantSummary, usage: &Usage) -> TenantSummary {
+    TenantSummary {
+        storage_bytes: Some(usage.storage.used),
+        storage_quota_bytes: Some(usage.storage.provisioned),
+        keys: Some(usage.keys.used),
+        key_quota: Some(usage.keys.provisioned),
+        ..summary
+    }
+}
+
+fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, object: &Tenant) -> Markup {
+    let (usage, cluster, namespace) = (
+        data.usage(tenant),
+        ClusterId::of_tenant(object),
+        object.namespace().unwrap_or_default(),
+    );
+    let mut summary = TenantSummary::of(object);
+    if let Some(usage) = usage.value.as_ref().filter(|_| usage.error.is_none()) {
+        summary = with_usage(summary, usage);
+    }
+    let (history, (tone, state)) = (data.history(kubernetes, &cluster), health::of_tenant(&summary.readiness));
+    let sample = load::current(&history);
+    // An absent tenant is idle, unless the members count some tenants together.
+    let rates = |sample: &Sample| {
+        let is_idle = sample.tenant_metrics == TenantMetrics::On && sample.complete;
+        let other = sample.tenants.get(crate::metrics::OTHER_TENANTS);
+        let idle = (is_idle && other.is_none_or(|other| other.requests_per_second == 0.0)).then(Default::default);
+        summary.shard.and(sample.tenants.get(&summary.name).copied().or(idle))
+    };
+    let subtitle = html! {
+        span { "Namespace " (namespace) }
+        span { @if let Some(shard) = summary.shard { "Shard " (shard) " of " } @else { "Cluster " } a href=(cluster.url()) { (cluster.name) } }
+        @if let Some(grant) = &tenant.grant { span { "Using grant " (grant) } }
+    };
+    let is_own_event = |event: &k8s_openapi::api::core::v1::Event| {
+        event.involved_object.kind.as_deref() == Some("Tenant") && event.involved_object.name == object.metadata.name
+    };
+    html! {
+        (view::heading(&object.name_any(), &view::badge(tone, state), &subtitle, &browse(tenant)))
+        @if !summary.readiness.ready { (view::callout(Tone::Warning, state, &view::message(&summary.readiness.message))) }
+        .tiles #tiles { (quota_tiles(&summary)) (load::tiles(sample.and_then(rates))) }
+        (load::panel(&history, |plotter| html! {
+            @let hint = sample.and_then(tenants::metrics_hint);
+            @if sample.is_some_and(|sample| matches!(sample.tenant_metrics, TenantMetrics::Off | TenantMetrics::Unsupported)) {
+                (view::empty(Icon::Pulse, "No metrics by tenant", &view::message(hint.unwrap_or_default())))
+            } @else {
+                .charts { (plotter.traffic(rates)) }
+                @if let Some(hint) = hint { p.footnote { (Icon::Info) (view::message(hint)) } }
+                (load::missing_members(sample))
+            }
+        }))
+        .columns #details {
+            (view::panel("limits", "Limits", "", &view::loaded(&usage, limits)))
+            .stack {
+                (health::conditions(object.status.as_ref().map_or(&[], |status| &status.conditions)))
+                (health::events(&data.events(kubernetes, &namespace), is_own_event))
+            }
+        }
+    }
+}
+
+fn quota_tiles(summary: &TenantSummary) -> Markup {
+    let tile =
+        |label, used, limit, format: fn(u64) -> String| view::tile(label, &units::or_none(used, format), &view::quota(used, limit, format));
+    html! {
+        (tile("Storage", summary.storage_bytes, summary.storage_quota_bytes, units::size))
+        (tile("Keys", summary.keys, summary.key_quota, units::number))
+    }
+}
+
+fn limits(usage: &Usage) -> Markup {
+    let (limits, rate) = (&usage.limits, &usage.limits.rate_limit);
+    let ttl = |milliseconds: Option<u64>| Some(milliseconds.map_or_else(|| "None".to_owned(), |ms| age(Duration::from_millis(ms))));
+    let (requests, burst) = (units::number(rate.requests_per_second), units::number(rate.burst));
+    let batch = format!(
+        "{} operations, {}",
+        units::number(limits.max_batch_operations),
+        units::size(limits.max_batch_size)
+    );
+    view::facts(&[
+        ("Access", Some(variant_name(&limits.access))),
+        (
+            "At the quota",
+            Some(
+                if limits.evicts() {
+                    "Evict the least recently used keys"
+                } else {
+                    "Reject writes"
+                }
+                .to_owned(),
+            ),
+        ),
+        ("Request rate", Some(format!("{requests}/s, burst {burst}"))),
+        ("Bandwidth", rate.bytes_per_second.map(|bytes| units::size(bytes) + "/s")),
+        (
+            "Key length",
+            Some(format!("{} characters", units::number(limits.max_key_length.into()))),
+        ),
+        ("Value size", Some(units::size(limits.max_value_size))),
+        ("Metadata size", Some(units::size(limits.max_metadata_size))),
+        ("List length", Some(units::number(limits.max_list_length))),
+        ("Batch", Some(batch)),
+        ("Default TTL", ttl(limits.ttl_default_ms)),
+        ("Maximum TTL", ttl(limits.ttl_max_ms)),
+        ("Change feeds per member", Some(units::number(limits.max_feeds))),
+    ])
+}

@@ -1,0 +1,94 @@
+"""Runs the console, and a browser that fails a test on any page error or external request."""
+
+import contextlib
+import json
+import os
+import shutil
+import subprocess
+from urllib.parse import urlsplit
+
+from playwright.sync_api import expect, sync_playwright
+
+from harness.kubernetes import resource
+from harness.programs import TIMEOUT
+
+CHROMIUM_FLAGS = [
+    *("--disable-gpu", "--disable-quic", "--no-first-run"),
+    *("--disable-background-networking", "--disable-component-update", "--disable-sync"),
+]
+
+
+class Console:
+    def __init__(self, process):
+        self.process = process
+        self.link = self.next_link()
+        self.origin = f"http://{urlsplit(self.link).netloc}"
+
+    def next_link(self):
+        line = self.process.stdout.readline()
+        assert line, f"the console exited: {self.process.stderr.read().decode()}"
+        return json.loads(line)["url"]
+
+
+@contextlib.contextmanager
+def console(command, *arguments):
+    with command.background("console", "--no-open", "-o", "json", *arguments, stdin=subprocess.DEVNULL) as process:
+        yield Console(process)
+
+
+@contextlib.contextmanager
+def chromium():
+    program = os.environ.get("CHROMIUM_BIN") or shutil.which("chromium")
+    assert program, "chromium is not on PATH: install it (Debian: apt-get install chromium), or set CHROMIUM_BIN"
+    expect.set_options(timeout=TIMEOUT * 1000)
+    with sync_playwright() as playwright, playwright.chromium.launch(executable_path=program, args=CHROMIUM_FLAGS) as browser:
+        yield browser
+
+
+@contextlib.contextmanager
+def signed_in(browser, running, **options):
+    """Yields a page in a new profile that has opened the console's link."""
+    problems = []
+
+    def check_request(request):
+        if not request.url.removeprefix("blob:").startswith(f"{running.origin}/"):
+            problems.append(f"external request: {request.url}")
+
+    def check_message(message):
+        # Chromium also logs each error status, such as that of a rejected edit. Violations of the CSP are not of that form.
+        if message.type == "error" and not message.text.startswith("Failed to load resource"):
+            problems.append(f"console error: {message.text}")
+
+    with browser.new_context(**{"viewport": {"width": 1440, "height": 900}, **options}) as context:
+        context.set_default_timeout(TIMEOUT * 1000)
+        context.on("request", check_request)
+        context.on("console", check_message)
+        context.on("weberror", lambda error: problems.append(f"page error: {error.error}"))
+        page = context.new_page()
+        page.goto(running.link)
+        expect(page.locator("#session .mode")).to_be_attached()
+        yield page
+    assert problems == []
+
+
+def condition(kind, status, reason, message=""):
+    times = {"lastTransitionTime": "2026-01-01T00:00:00Z", "observedGeneration": 1}
+    return {"type": kind, "status": status, "reason": reason, "message": message, **times}
+
+
+def cluster(name, ready=3, message=""):
+    """Builds a KvCluster with the status that the operator reports if `ready` of its three members are ready."""
+    members = [
+        {"pod": f"{name}-s0-{index}", "ready": index < ready, "voter": True, "role": "Follower" if index else "Primary"}
+        | {"storageUsed": "200Mi", "storageRoom": "800Mi"}
+        for index in range(3)
+    ]
+    message = message or f"{ready} of 3 members are ready"
+    conditions = [
+        condition("Available", str(ready >= 2), "QuorumAvailable" if ready >= 2 else "QuorumLost", message),
+        condition("Degraded", str(ready < 3), "MemberMissing" if ready < 3 else "Healthy", message),
+        condition("Ready", str(ready == 3), "Ready" if ready == 3 else "MemberMissing", message),
+    ]
+    shard = {"index": 0, "formation": "Formed", "primary": members[0]["pod"], "term": 4, "members": members}
+    status = {"observedGeneration": 1, "conditions": conditions, "version": "0.3.0", "tenants": 1, "shards": [shard]}
+    return resource("KvCluster", name, {"replicas": 3, "storage": {"size": "1Gi"}}, status)

@@ -9,6 +9,7 @@ const THEME = "kvfleet-theme";
 const RETRY_MS = 1000;
 /** The console sends a frame every second. */
 const SILENCE_MS = 5000;
+const FIRST_FRAME_MS = 20000;
 const SEARCH_DELAY_MS = 120;
 const NOTICE_MS = 5000;
 const FOCUSABLE = "a[href], button:enabled, input:not([type=hidden]), select, textarea, [tabindex='0']";
@@ -143,7 +144,7 @@ async function connect() {
   const { signal } = stream;
   while (!signal.aborted && !document.hidden) {
     const attempt = new AbortController();
-    let watchdog = setTimeout(() => attempt.abort(), SILENCE_MS);
+    let watchdog = setTimeout(() => attempt.abort(), FIRST_FRAME_MS);
     let cause = "The console does not respond. Check that kubectl kv console is still running.";
     try {
       const response = await request(`/api/page?url=${encodeURIComponent(here())}`, { signal: AbortSignal.any([signal, attempt.signal]) });
@@ -246,7 +247,8 @@ async function edit(action, fields = {}) {
   isSubmitting = true;
   dialog.ariaBusy = "true";
   showFormError("");
-  const options = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ ...fields, action, url: editUrl }) };
+  const body = JSON.stringify({ ...fields, action, url: editUrl });
+  const options = { method: "POST", headers: { "content-type": "application/json" }, body };
   const failure = "The console does not respond. If you were saving or deleting, check the key before you try again.";
   const reply = await replyOf(request("/api/edit", options), failure);
   isSubmitting = false;

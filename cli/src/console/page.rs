@@ -14,8 +14,6 @@ mod tenants;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use maud::html;
-
 use super::{
     access::Mode,
     data::Data,
@@ -40,7 +38,7 @@ pub fn render(data: &Arc<Data>, mode: Mode, route: Option<&Route>) -> BTreeMap<&
         (Some(Route::Tenant(tenant, TenantPage::Overview)), _) => tenant::render(data, tenant),
         (Some(Route::Tenant(tenant, TenantPage::Access)), _) => access::render(data, tenant),
         (Some(Route::Tenant(tenant, TenantPage::Keys(query))), _) => keys::render(data, mode, tenant, query),
-        _ => view::empty(Icon::Search, "No such page", &html! { a href="/" { "Go to the start page" } }),
+        _ => view::empty(Icon::Search, "No such page", "Choose a page in the sidebar."),
     };
     let mut regions = layout::render(data, mode, route);
     regions.insert("main", main.into_string());

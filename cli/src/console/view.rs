@@ -92,8 +92,8 @@ pub fn tile(label: &str, value: &str, detail: &Markup) -> Markup {
     html! { .tile { .label { (label) } .value { (value) } .detail { (detail) } } }
 }
 
-pub fn empty(icon: Icon, title: &str, body: &Markup) -> Markup {
-    html! { .empty { .glyph { (icon) } strong { (title) } p { (body) } } }
+pub fn empty(icon: Icon, title: &str, text: &str) -> Markup {
+    html! { .empty { .glyph { (icon) } strong { (title) } p { (message(text)) } } }
 }
 
 /// A header that starts with `>` belongs to a column of numbers.
@@ -149,7 +149,7 @@ pub fn quota(used: Option<u64>, limit: Option<u64>, format: fn(u64) -> String) -
     let (tone, percent) = (tone.map(|(_, tone)| tone), format!("{:.0}%", (fraction * 100.0).floor()));
     html! { .quota {
         .numbers {
-            span { (format(used)) span.muted { " of " (format(limit)) } }
+            span { span.used { (format(used)) } span.muted { " of " (format(limit)) } }
             @match tone { Some(tone) => (status(tone, &percent)), None => span.muted { (percent) } }
         }
         (bar(fraction, tone.map_or("accent", Tone::class)))
@@ -168,7 +168,7 @@ pub fn failure(error: &Error) -> Markup {
         ErrorKind::Unavailable => (Icon::Warning, "Unavailable"),
         _ => (Icon::Warning, "Cannot load this"),
     };
-    empty(icon, title, &message(&error.message))
+    empty(icon, title, &error.message)
 }
 
 /// Marks data that can no longer be refreshed with its age.

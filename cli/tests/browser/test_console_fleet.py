@@ -30,7 +30,9 @@ def test_fleet_lists_unhealthy_clusters_first_and_follows_changes(api, namespace
     page = open_console(kv, path=f"/?q={namespace}")
     names, states = page.locator("#clusters a.row"), page.locator("#clusters td:nth-child(2)")
     expect(names).to_have_text(["gamma", "beta", "alpha"])
-    expect(states).to_have_text([one["health"] for one in kv("status", "-A", "-o", "json", code=None).json()["items"] if one["namespace"] == namespace])
+    expect(states).to_have_text(["Unavailable", "Degraded", "Healthy"])
+    reports = [kv("status", name, "-n", namespace, "-o", "json", code=None).json() for name in ("gamma", "beta", "alpha")]
+    expect(states).to_have_text([report["health"] for report in reports])
     page.keyboard.press("j")
     api.apply(namespace, cluster("gamma"))
     expect(names).to_have_text(["beta", "alpha", "gamma"])

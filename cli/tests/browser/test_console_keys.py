@@ -141,7 +141,7 @@ def test_theme_follows_the_system_until_it_is_switched(kv, open_console):
 
 def test_folder_is_paged_by_cursor(group, kv, open_console):
     operations = [{"op": "put", "key": f"n/{index:03}", "value": "x"} for index in range(150)]
-    group.request("POST", "batch", json={"operations": operations}).raise_for_status()
+    group.request("POST", "batch", json={"ops": operations}).raise_for_status()
     page = open_console(kv, path="/tenant/keys?prefix=n/")
     expect(names(page)).to_have_text([f"{index:03}" for index in range(100)])
     page.get_by_role("link", name="Next page").click()

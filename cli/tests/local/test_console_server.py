@@ -112,7 +112,8 @@ def test_edit_keeps_the_kind_and_media_type_of_every_value(group, kv):
             reply = edit(http, "save", text=text, encoding=encoding, revision=before["etag"].strip('"'))
             assert "notice" in reply.json(), reply.text
             after = group.request("GET", "keys/a")
-            assert (after.content, after.headers["kv-kind"], after.headers["content-type"]) == (expected, before["kv-kind"], before["content-type"])
+            assert after.content == expected
+            assert [after.headers[name] for name in ("kv-kind", "content-type")] == [before["kv-kind"], before["content-type"]]
 
 
 def test_no_response_has_a_token_or_a_stored_media_type(group, kv):

@@ -2,17 +2,18 @@
 
 use kvfleet_client::data::Record;
 use maud::{Markup, html};
-use similar::{ChangeTag, TextDiff};
 
-use super::draft::{DIFF_TIMEOUT, Draft, Encoding, Stored};
+use super::{
+    diff,
+    draft::{Draft, Encoding, Stored},
+};
 use crate::{
     console::view::{Icon, Tone, callout},
     error::{Error, Result},
-    output::{bytes, count, escape, escape_lines},
+    output::{bytes, count, escape},
 };
 
 pub const LISTED_KEYS: u32 = 5;
-const CONTEXT_LINES: usize = 3;
 
 fn form(title: &str, subject: Option<&str>, body: &Markup, buttons: &Markup) -> Markup {
     html! {
@@ -21,7 +22,8 @@ fn form(title: &str, subject: Option<&str>, body: &Markup, buttons: &Markup) -> 
                 h2 #dialog-title { (title) }
                 @if let Some(subject) = subject { p.mono.exact { (escape(subject)) } }
             }
-            .dialog-body { (body) p.form-error role="alert" {} }
+            .dialog-body { (body) }
+            p.form-error role="alert" {}
             footer { button.button type="button" data-close { "Cancel" } (buttons) }
         }
     }
@@ -85,8 +87,8 @@ pub fn review(key: &str, draft: &Draft, current: &Stored) -> Result<Markup> {
                 " below. Saving replaces that revision."
             }))
         }
-        div hidden data-draft { (draft_fields(draft, &revision)) }
-        (diff(&draft.encoding.encode(&current.value), &draft.encoding.encode(&value)))
+        div hidden { (draft_fields(draft, &revision)) }
+        (diff::render(&draft.encoding.encode(&current.value), &draft.encoding.encode(&value)))
         p.hint { "Revision " (revision) " has " (bytes(current.value.len() as u64)) ". The new value has " (bytes(value.len() as u64)) "." }
     };
     let buttons = html! {
@@ -98,33 +100,6 @@ pub fn review(key: &str, draft: &Draft, current: &Stored) -> Result<Markup> {
         }
     };
     Ok(form("Review changes", Some(key), &body, &buttons))
-}
-
-fn diff(old: &str, new: &str) -> Markup {
-    let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(old, new);
-    let number = |index: Option<usize>| index.map(|index| (index + 1).to_string()).unwrap_or_default();
-    html! {
-        .diff tabindex="0" role="group" aria-label="Changes" { table {
-            @for group in diff.grouped_ops(CONTEXT_LINES) { tbody {
-                @for change in group.iter().flat_map(|operation| diff.iter_changes(operation)) {
-                    @let (class, sign) = match change.tag() {
-                        ChangeTag::Equal => ("same", ""),
-                        ChangeTag::Delete => ("removed", "−"),
-                        ChangeTag::Insert => ("added", "+"),
-                    };
-                    tr class=(class) {
-                        td.line { (number(change.old_index())) }
-                        td.line { (number(change.new_index())) }
-                        td.sign { (sign) }
-                        td.text {
-                            (escape_lines(change.value().trim_end_matches('\n')))
-                            @if change.missing_newline() && old.ends_with('\n') != new.ends_with('\n') { span.tag { "no final newline" } }
-                        }
-                    }
-                }
-            } }
-        } }
-    }
 }
 
 pub fn delete(key: &str, current: &Stored) -> Markup {

@@ -37,11 +37,11 @@ pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
             return html! { (tokens(data, tenant)) (users(data, tenant)) (audit(data, tenant)) };
         }
         let remedy = if object.is_some() {
-            "Use a grant with `admin: true`."
+            "Use a grant that has them."
         } else {
             "Start the console with an admin's token."
         };
-        let body = html! { "This credential lacks admin rights. " (view::message(remedy)) };
+        let body = format!("This credential lacks admin rights. {remedy}");
         view::panel(
             "accounts",
             "Tokens, users and audit trail",
@@ -51,7 +51,9 @@ pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
     });
     html! {
         (view::heading("Access", &html! {}, &subtitle, &actions))
-        @if let Some(object) = &object { (view::panel("grants", "Grants", "From the Tenant's spec", &view::loaded(object, |object| grants(tenant, object)))) }
+        @if let Some(object) = &object {
+            (view::panel("grants", "Grants", "From the Tenant's spec", &view::loaded(object, |object| grants(tenant, object))))
+        }
         (accounts)
     }
 }
@@ -80,11 +82,7 @@ fn holder(grant: &Grant) -> String {
 
 fn grants(tenant: &TenantRef, object: &Tenant) -> Markup {
     if object.spec.grants.is_empty() {
-        return view::empty(
-            Icon::Lock,
-            "No grants",
-            &view::message("Add `spec.grants` to give a program its own permissions."),
-        );
+        return view::empty(Icon::Lock, "No grants", "Add `spec.grants` to give a program its own permissions.");
     }
     let rows = html! { @for grant in &object.spec.grants {
         @let status = object.status.iter().flat_map(|status| &status.grants).find(|status| status.name == grant.name);
@@ -97,7 +95,10 @@ fn grants(tenant: &TenantRef, object: &Tenant) -> Markup {
                 None => (view::status(Tone::Unknown, "No status")),
             } }
             td { (holder(grant)) }
-            td { span.tags { @if grant.admin { span.tag.primary { "admin" } } @for one in &grant.rules { (rule(&one.scopes, &one.prefix)) } } }
+            td { span.tags {
+                @if grant.admin { span.tag.primary { "admin" } }
+                @for one in &grant.rules { (rule(&one.scopes, &one.prefix)) }
+            } }
             td.muted { @match &grant.expires_at { Some(time) => (units::time_of(time)), None => "Never" } }
             td.number {
                 @if with_grant == *tenant { span.muted { "In use" } }
@@ -115,7 +116,7 @@ fn listing<T>(listing: &Loaded<Listing<T>>, header: &[&str], command: &str, row:
             @if listing.items.is_empty() { p.footnote { "None yet." } }
             @else { (view::table(header, &html! { @for item in &listing.items { tr { (row(item)) } } })) }
             @if listing.cursor.is_some() {
-                p.footnote { span { "Showing the first " (listing.items.len()) ". For all of them, run " code { "kubectl kv " (command) } "." } }
+                p.footnote { span { "Showing the first " (listing.items.len()) ". See " code { "kubectl kv " (command) } "." } }
             }
         }
     })

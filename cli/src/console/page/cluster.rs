@@ -1,5 +1,6 @@
 //! One cluster: its health, topology, load, tenants and events.
 
+use k8s_openapi::jiff::Timestamp;
 use maud::{Markup, html};
 
 use super::{health, load, tenants};
@@ -13,7 +14,7 @@ use crate::{
     error::Error,
     fleet::{
         related::is_event_of,
-        summary::{ClusterSummary, Health, MemberSummary, ShardSummary},
+        summary::{CertificateSummary, ClusterSummary, Health, MemberSummary, ShardSummary},
     },
     metrics::Sample,
     output::count,
@@ -40,14 +41,9 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
             span { "Created " (units::time(cluster.created)) }
         };
         let members = format!("{}/{}", cluster.ready_members, cluster.desired_members);
-        let stored = cluster
-            .members()
-            .filter_map(|member| Some(member_disk(member, sample)).filter(|(used, _)| used.is_some()));
-        let fraction = |(used, free): &(Option<u64>, Option<u64>)| {
-            used.zip(*free)
-                .map(|(used, free)| used.saturating_mul(10_000) / (used.saturating_add(free)).max(1))
-        };
-        let (used, free) = stored.max_by_key(fraction).unwrap_or_default();
+        let disks = cluster.members().map(|member| member_disk(member, sample));
+        let fullest = disks.min_by_key(|(used, free)| (used.is_none(), free.unwrap_or(u64::MAX)));
+        let (used, free) = fullest.unwrap_or_default();
         html! {
             (view::heading(&id.name, &view::badge(tone, &verdict.health.to_string()), &subtitle, &html! {}))
             @if verdict.health != Health::Healthy { (view::callout(tone, &verdict.reason, &view::message(&verdict.message))) }
@@ -58,14 +54,17 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
                     @if let Some(tenants) = cluster.tenant_count { " · " (count(tenants, "tenant")) }
                 }))
                 (load::tiles(sample.and_then(|sample| sample.total)))
-                (view::tile("Fullest volume", &units::or_none(used, units::size), &html! { (units::or_none(free, units::size)) " free" }))
+                (view::tile("Fullest volume", &units::or_none(used, units::size), &health::disk(used, free)))
             }
             (view::panel("topology", "Topology", "", &html! {
-                @if cluster.shards.is_empty() { (view::empty(view::Icon::Member, "No members yet", &html! { "The status lists no shard." })) }
+                @if cluster.shards.is_empty() { (view::empty(view::Icon::Member, "No members yet", "The status lists no shard.")) }
                 @for one in &cluster.shards { (shard(id, one, sample)) }
             }))
-            (load::panel(&history, |plotter| html! { .charts { (plotter.traffic(|sample| sample.total)) } (load::missing_members(sample)) }))
-            (tenants::of_cluster(data, kubernetes, id, sample))
+            (load::panel(&history, |plotter| html! {
+                .charts { (plotter.traffic(|sample| sample.total)) }
+                (load::missing_members(sample))
+            }))
+            (tenants::of_cluster(data, kubernetes, id, None, sample))
             .columns #details {
                 .stack { (health::conditions(&cluster.conditions)) (details(cluster)) }
                 (health::events(&data.events(kubernetes, &id.namespace), |event| is_event_of(event, &id.name)))
@@ -77,10 +76,18 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
 /// Returns the used and the free bytes from the metrics, or else the rounded ones from status.
 pub fn member_disk(member: &MemberSummary, sample: Option<&Sample>) -> (Option<u64>, Option<u64>) {
     let measured = sample.and_then(|sample| sample.members.iter().find(|one| one.name == member.name)?.gauges.as_ref());
-    let exact = measured.map(|gauges| (gauges.storage_bytes, gauges.free_bytes));
-    exact
-        .filter(|(used, _)| used.is_some())
-        .unwrap_or((member.storage_bytes, member.free_bytes))
+    let Some((used, free)) = measured.and_then(|gauges| Some((gauges.storage_bytes?, gauges.free_bytes))) else {
+        return (member.storage_bytes, member.free_bytes);
+    };
+    // A volume that shares a file system reports the free space of all of it. Status is limited to the volume's size.
+    let capacity = member
+        .storage_bytes
+        .zip(member.free_bytes)
+        .map(|(used, free)| used.saturating_add(free));
+    (
+        Some(used),
+        free.map(|free| free.min(capacity.unwrap_or(u64::MAX).saturating_sub(used))),
+    )
 }
 
 fn shard(id: &ClusterId, shard: &ShardSummary, sample: Option<&Sample>) -> Markup {
@@ -93,9 +100,13 @@ fn shard(id: &ClusterId, shard: &ShardSummary, sample: Option<&Sample>) -> Marku
         }
         .members { @for one in &shard.members { (member(id, one, sample)) } }
         @if let Some(stuck) = &shard.stuck {
-            (view::callout(Tone::Warning, "The rollout is stuck", &html! { (view::message(&stuck.cause)) " (" (units::time(Some(stuck.since.0))) ")" }))
+            (view::callout(Tone::Warning, "The rollout is stuck", &html! {
+                (view::message(&stuck.cause)) " (" (units::time(Some(stuck.since.0))) ")"
+            }))
         } @else if let Some(restart) = &shard.restarting {
-            (view::callout(Tone::Busy, "Rollout in progress", &html! { "The restart of " (restart.pod) " began " (units::time(Some(restart.since.0))) "." }))
+            (view::callout(Tone::Busy, "Rollout in progress", &html! {
+                "The restart of " (restart.pod) " began " (units::time(Some(restart.since.0))) "."
+            }))
         }
     } }
 }
@@ -122,11 +133,18 @@ fn details(cluster: &ClusterSummary) -> Markup {
         Some(time) => format!("Opens {}", units::relative(time.0)),
         None => "Closed".to_owned(),
     });
-    let certificates = cluster
-        .certificates
-        .iter()
-        .map(|one| (format!("Certificate of the {}", one.name), one.expires));
-    let certificates: Vec<_> = certificates.collect();
+    let describe = |certificate: &CertificateSummary| {
+        let verb = if certificate.expires < Timestamp::now() {
+            "Expired"
+        } else {
+            "Expires"
+        };
+        (
+            format!("Certificate of the {}", certificate.name),
+            format!("{verb} {}", units::relative(certificate.expires)),
+        )
+    };
+    let certificates: Vec<_> = cluster.certificates.iter().map(describe).collect();
     let mut facts = vec![
         ("Endpoint", cluster.endpoint.clone()),
         ("TLS", Some(cluster.tls.clone().unwrap_or_else(|| "Off".to_owned()))),
@@ -135,10 +153,6 @@ fn details(cluster: &ClusterSummary) -> Markup {
         ("Maintenance window", window),
         ("Cluster ID", cluster.cluster_id.clone()),
     ];
-    facts.extend(
-        certificates
-            .iter()
-            .map(|(name, expires)| (name.as_str(), Some(format!("Expiry {}", units::relative(*expires))))),
-    );
+    facts.extend(certificates.iter().map(|(name, expiry)| (name.as_str(), Some(expiry.clone()))));
     view::panel("configuration", "Details", "", &view::facts(&facts))
 }

@@ -42,9 +42,9 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     let list = view::loaded(&objects, |objects| {
         html! {
             @if clusters.is_empty() {
-                (view::empty(Icon::Cluster, "No clusters yet", &html! { "Create a KvCluster, and it appears here." }))
+                (view::empty(Icon::Cluster, "No clusters yet", "Create a KvCluster, and it appears here."))
             } @else if shown.is_empty() {
-                (view::empty(Icon::Search, "No cluster matches", &html! { "The filter searches names, namespaces, health and versions." }))
+                (view::empty(Icon::Search, "No cluster matches", "The filter searches names, namespaces, health and versions."))
             } @else {
                 (view::table(
                     &["Cluster", "Health", "Members", ">Shards", ">Tenants", "Version", "Details"],
@@ -61,7 +61,8 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
         format!("{} of {}", shown.len(), clusters.len())
     };
     html! {
-        (view::heading("Fleet", &html! {}, &html! { "Clusters that need attention come first." }, &view::search("q", filter, "Filter clusters")))
+        @let subtitle = html! { "Clusters that need attention come first." };
+        (view::heading("Fleet", &html! {}, &subtitle, &view::search("q", filter, "Filter clusters")))
         @if !clusters.is_empty() { (tiles(&clusters)) }
         (view::panel("clusters", "Clusters", &note, &list))
     }
@@ -77,7 +78,8 @@ fn tiles(clusters: &[ClusterSummary]) -> Markup {
     let problems = [Health::Unavailable, Health::Degraded, Health::Unknown].map(|health| (health, with(health)));
     let affected = problems.iter().map(|(_, count)| count).sum();
     html! { .tiles #tiles {
-        (view::tile("Clusters", &units::number(clusters.len() as u64), &view::status(Tone::Good, &format!("{} healthy", with(Health::Healthy)))))
+        @let healthy = view::status(Tone::Good, &format!("{} healthy", with(Health::Healthy)));
+        (view::tile("Clusters", &units::number(clusters.len() as u64), &healthy))
         (view::tile("Need attention", &units::number(affected), &html! {
             @if affected == 0 { "No cluster reports a problem" }
             @for (state, number) in problems.into_iter().filter(|(_, count)| *count > 0) {

@@ -72,7 +72,7 @@ pub fn conditions(conditions: &[Condition]) -> Markup {
         _ => Tone::Warning,
     };
     let body = html! {
-        @if conditions.is_empty() { (view::empty(Icon::Question, "No status yet", &html! { "The operator has not reported on this object." })) }
+        @if conditions.is_empty() { (view::empty(Icon::Question, "No status yet", "The operator has not reported on this object.")) }
         ul.feed { @for condition in conditions {
             li {
                 .what {
@@ -93,11 +93,7 @@ pub fn events(events: &Loaded<Objects<Event>>, is_relevant: impl Fn(&Event) -> b
         let mut events: Vec<_> = relevant.map(|event| EventSummary::of(event)).collect();
         events.sort_by_key(|event| Reverse(event.time));
         if events.is_empty() {
-            return view::empty(
-                Icon::Clock,
-                "No recent events",
-                &html! { "Kubernetes keeps events for about an hour." },
-            );
+            return view::empty(Icon::Clock, "No recent events", "Kubernetes keeps events for about an hour.");
         }
         html! {
             ul.feed.bounded tabindex="0" aria-label="Events, newest first" { @for event in events.iter().take(MAX_EVENTS) {

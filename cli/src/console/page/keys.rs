@@ -43,7 +43,7 @@ pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery
             .stack {
                 section.panel #record aria-label="Record" { @match &query.key {
                     Some(key) => (record::render(&data.record(tenant, key), mode, tenant, query)),
-                    None => (view::empty(Icon::Record, "Select a key", &html! { "Its value, metadata and expiry appear here." })),
+                    None => (view::empty(Icon::Record, "Select a key", "Its value, metadata and expiry appear here.")),
                 } }
                 (view::panel("changes", "Live changes", "", &view::loaded(&activity, |activity| changes(tenant, query, activity))))
             }
@@ -59,7 +59,8 @@ fn delimiters(tenant: &TenantRef, query: &KeyQuery) -> Markup {
     ];
     html! { .segments role="group" aria-label="Delimiter" { @for (delimiter, text, label) in choices {
         @let choice = KeyQuery { delimiter: delimiter.to_owned(), cursor: None, ..query.clone() };
-        a href=(tenant.keys_url(choice)) title=(label) aria-label=(label) aria-current=[(query.delimiter == delimiter).then_some("true")] { (text) }
+        @let current = (query.delimiter == delimiter).then_some("true");
+        a href=(tenant.keys_url(choice)) title=(label) aria-label=(label) aria-current=[current] { (text) }
     } } }
 }
 
@@ -83,7 +84,8 @@ fn list(tenant: &TenantRef, query: &KeyQuery, page: &Page) -> Markup {
     let with_cursor = |cursor| tenant.keys_url(KeyQuery { cursor, ..query.clone() });
     let key_row = |record: &Record| {
         let is_selected = query.key.as_ref() == Some(&record.key);
-        html! { a.row href=(tenant.keys_url(query.select(Some(&record.key)))) aria-current=[is_selected.then_some("true")] data-key=(format!("{:?}", record.key)) {
+        let url = tenant.keys_url(query.select(Some(&record.key)));
+        html! { a.row href=(url) aria-current=[is_selected.then_some("true")] data-key=(format!("{:?}", record.key)) {
             (Icon::Record) span.name.mono.exact { (name(&record.key)) }
             @if let Some(expiry) = &record.expires_at { span.expiry { (Icon::Clock) (units::time_of(expiry)) } }
             span.kind { (record.kind) }
@@ -99,13 +101,13 @@ fn list(tenant: &TenantRef, query: &KeyQuery, page: &Page) -> Markup {
             }
             @for record in &page.items { (key_row(record)) }
             @if is_empty && page.cursor.is_some() {
-                (view::empty(Icon::Clock, "Only expired or deleted keys here", &html! { "More keys may follow on the next page." }))
+                (view::empty(Icon::Clock, "Only expired or deleted keys here", "More keys may follow on the next page."))
             } @else if is_empty && query.cursor.is_some() {
-                (view::empty(Icon::Key, "No more keys", &html! { "This is the end of the folder." }))
+                (view::empty(Icon::Key, "No more keys", "This is the end of the folder."))
             } @else if is_empty && query.prefix.is_empty() {
-                (view::empty(Icon::Key, "No keys yet", &view::message("Write one with `kubectl kv put greeting hello`.")))
+                (view::empty(Icon::Key, "No keys yet", "Write one with `kubectl kv put greeting hello`."))
             } @else if is_empty {
-                (view::empty(Icon::Search, "No key has this prefix", &html! { "The search matches the start of a key, in its exact letter case." }))
+                (view::empty(Icon::Search, "No key has this prefix", "The search matches the start of a key, in its exact letter case."))
             }
         }
         footer.pager data-key="pager" {
@@ -133,6 +135,8 @@ fn changes(tenant: &TenantRef, query: &KeyQuery, activity: &Activity) -> Markup 
                 }
             } }
         }
-        @if activity.has_gaps { p.footnote { (Icon::Info) (view::message("Some changes were skipped. `kubectl kv watch` shows every one.")) } }
+        @if activity.has_gaps {
+            p.footnote { (Icon::Info) (view::message("Some changes were skipped. `kubectl kv watch` shows every one.")) }
+        }
     }
 }

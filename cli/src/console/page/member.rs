@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::{cluster, health, load};
+use super::{cluster, health, load, tenants};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -52,6 +52,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -
                 (view::tile("Disk", &units::or_none(used, units::size), &health::disk(used, free)))
             }
             (load::panel(&history, |plotter| charts(plotter, pod)))
+            (tenants::of_cluster(data, kubernetes, id, Some(member.shard), sample))
             .columns #details {
                 (view::panel("configuration", "Details", "", &view::facts(&facts)))
                 (health::events(&events, |event| event.involved_object.name.as_deref() == Some(pod)))

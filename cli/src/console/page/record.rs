@@ -27,8 +27,9 @@ pub fn render(record: &Loaded<Option<Record>>, mode: Mode, tenant: &TenantRef, q
             } }
         }
         (view::loaded(record, |record| match record {
-            Some(record) => details(record, tenant, query),
-            None => view::empty(Icon::Search, "This key does not exist", &html! { "It may have been deleted, or have expired." }),
+            // The key resets the scroll position for another record.
+            Some(record) => html! { div data-key=(format!("{:?}", record.key)) { (details(record, tenant, query)) } },
+            None => view::empty(Icon::Search, "This key does not exist", "It may have been deleted, or have expired."),
         }))
     }
 }

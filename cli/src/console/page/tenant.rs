@@ -77,7 +77,8 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
     };
     let subtitle = html! {
         span { "Namespace " (namespace) }
-        span { @if let Some(shard) = summary.shard { "Shard " (shard) " of " } @else { "Cluster " } a href=(cluster.url()) { (cluster.name) } }
+        span { "Cluster " a href=(cluster.url()) { (cluster.name) } }
+        @if let Some(shard) = summary.shard { span { "Shard " (shard) } }
         @if let Some(grant) = &tenant.grant { span { "Using grant " (grant) } }
     };
     let is_own_event = |event: &k8s_openapi::api::core::v1::Event| {
@@ -90,7 +91,7 @@ fn with_object(data: &Arc<Data>, kubernetes: &Kubernetes, tenant: &TenantRef, ob
         (load::panel(&history, |plotter| html! {
             @let hint = sample.and_then(tenants::metrics_hint);
             @if sample.is_some_and(|sample| matches!(sample.tenant_metrics, TenantMetrics::Off | TenantMetrics::Unsupported)) {
-                (view::empty(Icon::Pulse, "No metrics by tenant", &view::message(hint.unwrap_or_default())))
+                (view::empty(Icon::Pulse, "No metrics by tenant", hint.unwrap_or_default()))
             } @else {
                 .charts { (plotter.traffic(rates)) }
                 @if let Some(hint) = hint { p.footnote { (Icon::Info) (view::message(hint)) } }

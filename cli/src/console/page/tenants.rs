@@ -63,9 +63,9 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
         } };
         html! {
             @if objects.items.is_empty() {
-                (view::empty(Icon::Tenant, "No tenants yet", &html! { "Create a Tenant, and it appears here." }))
+                (view::empty(Icon::Tenant, "No tenants yet", "Create a Tenant, and it appears here."))
             } @else if rows.is_empty() {
-                (view::empty(Icon::Search, "No tenant matches", &html! { "The filter searches names, namespaces, clusters and states." }))
+                (view::empty(Icon::Search, "No tenant matches", "The filter searches names, namespaces, clusters and states."))
             } @else {
                 (view::table(&["Tenant", "State", "Cluster", "Storage", "Keys"], &body))
             }
@@ -79,8 +79,8 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     }
 }
 
-/// Lists the tenants of a cluster, the busiest first. `sample` must be current.
-pub fn of_cluster(data: &Data, kubernetes: &Kubernetes, cluster: &ClusterId, sample: Option<&Sample>) -> Markup {
+/// Lists the tenants of a cluster or of one of its shards, the busiest first. `sample` must be current.
+pub fn of_cluster(data: &Data, kubernetes: &Kubernetes, cluster: &ClusterId, shard: Option<u32>, sample: Option<&Sample>) -> Markup {
     let objects = data.tenants(kubernetes, &cluster.namespace);
     let measured = sample.filter(|sample| matches!(sample.tenant_metrics, TenantMetrics::On | TenantMetrics::Partial));
     let mut rates = measured.map(|sample| sample.tenants.clone()).unwrap_or_default();
@@ -109,6 +109,7 @@ pub fn of_cluster(data: &Data, kubernetes: &Kubernetes, cluster: &ClusterId, sam
             Some(load),
         )
     }));
+    rows.retain(|(_, summary, _)| shard.is_none() || summary.shard == shard);
     let requests = |load: &Option<Rates>| load.map_or(0.0, |load| load.requests_per_second);
     rows.sort_by(|a, b| requests(&b.2).total_cmp(&requests(&a.2)));
     let body = html! { @for (id, summary, load) in rows.iter().take(MAX_ROWS) {
@@ -129,17 +130,13 @@ pub fn of_cluster(data: &Data, kubernetes: &Kubernetes, cluster: &ClusterId, sam
     let list = html! {
         @if !rows.is_empty() { (view::table(header, &body)) }
         (view::loaded(&objects, |objects| html! {
-            @if rows.is_empty() { (view::empty(Icon::Tenant, "No tenants yet", &html! { "Create a Tenant that refers to this cluster." })) }
+            @if rows.is_empty() { (view::empty(Icon::Tenant, "No tenants yet", "A Tenant appears once it is placed here.")) }
             (footnotes(objects, rows.len()))
         }))
         @if let Some(hint) = sample.and_then(metrics_hint) { p.footnote { (Icon::Info) (view::message(hint)) } }
     };
-    view::panel(
-        "tenants",
-        "Tenants",
-        if measured.is_some() { "Who is loading this cluster" } else { "" },
-        &list,
-    )
+    let title = shard.map_or_else(|| "Tenants".to_owned(), |shard| format!("Tenants of shard {shard}"));
+    view::panel("tenants", &title, measured.map_or("", |_| "Who is loading this cluster"), &list)
 }
 
 fn load_cells(load: Option<Rates>, total: f64) -> Markup {

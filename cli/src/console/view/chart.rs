@@ -127,6 +127,9 @@ impl Chart<'_> {
                         g class=(series.color) { path.area d=(area) {} path.line d=(line) {} }
                     }
                 }
+                @if self.series.iter().flat_map(visible).next().is_none() {
+                    text x="50%" y="30%" text-anchor="middle" { "No data in this period" }
+                }
                 (self.readouts(&scale))
             }
             ul.legend { @for series in &self.series {

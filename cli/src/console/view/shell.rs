@@ -60,9 +60,7 @@ pub fn document() -> Markup {
                 dialog #dialog aria-labelledby="dialog-title" {}
                 div #toast role="status" {}
                 template #signed-out {
-                    (empty(Icon::Lock, "This browser is not signed in", &html! {
-                        "Open the latest link that " code { "kubectl kv console" } " printed. Each link works once."
-                    }))
+                    (empty(Icon::Lock, "This browser is not signed in", "Open the latest link that `kubectl kv console` printed."))
                 }
             }
         }

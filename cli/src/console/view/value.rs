@@ -43,7 +43,9 @@ pub fn render(value: &[u8], format: ValueFormat) -> Markup {
             @for line in lines { div { (line) } }
         }
         @if shown < value.len() {
-            p.footnote { "Showing the first " (units::size(shown as u64)) " of " (units::size(value.len() as u64)) ". Download the value to see all of it." }
+            p.footnote {
+                "Showing the first " (units::size(shown as u64)) " of " (units::size(value.len() as u64)) ". Download it to see the rest."
+            }
         }
     }
 }

@@ -10,7 +10,7 @@ mod tenant;
 mod tunnel;
 
 pub use self::{
-    kubernetes::{ApiCall, Kubernetes, Scope},
+    kubernetes::{ApiCall, Kind, Kubernetes, Scope},
     options::{ConnectOptions, read_text},
     tenant::{TenantConnection, send},
     tunnel::Tunnel,

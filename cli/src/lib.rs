@@ -17,7 +17,7 @@ mod records;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::{
     connect::ConnectOptions,
@@ -67,7 +67,11 @@ pub fn main() -> ExitCode {
     if let Some(code) = completion::respond(Arguments::command) {
         return code;
     }
-    let arguments = match Arguments::try_parse() {
+    let mut command = Arguments::command();
+    if completion::is_called(completion::SHORT_NAME) {
+        command = command.bin_name(completion::SHORT_NAME);
+    }
+    let arguments = match command.try_get_matches().and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
         Err(error) if error.use_stderr() && wants_json() => return Output::new(Format::Json).report(&Error::usage(error)),
         Err(error) => error.exit(),

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+#[cfg(target_os = "linux")]
 use procfs::process::{LimitValue, Process};
 use prometheus_client::{
     collector::Collector,
@@ -34,7 +35,15 @@ pub enum SampleValue {
 pub struct ProcessMetrics;
 
 impl ProcessMetrics {
+    /// Returns no metrics. `kubectl-kv` links the operator, and also compiles for systems without `/proc`.
+    #[cfg(not(target_os = "linux"))]
+    #[must_use]
+    pub fn samples() -> Vec<ProcessSample> {
+        Vec::new()
+    }
+
     /// Reads all metrics.
+    #[cfg(target_os = "linux")]
     #[must_use]
     pub fn samples() -> Vec<ProcessSample> {
         let process = Process::myself().ok();
@@ -88,6 +97,7 @@ impl Collector for ProcessMetrics {
 }
 
 /// Resident memory in bytes, including mapped files. `None` without `/proc`.
+#[cfg(target_os = "linux")]
 #[must_use]
 pub fn resident_bytes() -> Option<u64> {
     Some(Process::myself().ok()?.statm().ok()?.resident * procfs::page_size())

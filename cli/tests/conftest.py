@@ -4,7 +4,6 @@ import os
 from pathlib import Path
 
 import pytest
-
 from harness.command import Command
 from harness.group import Group
 from harness.kubernetes import Kubernetes, api_server

@@ -4,7 +4,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-
 from harness.kubernetes import Kubernetes, resource
 
 

@@ -13,6 +13,7 @@ export CLUSTER KIND_CACHE
 # Tests and the demo use only this file and ignore KUBECONFIG, so they never touch the user's current context.
 OWN_KUBECONFIG := $(KIND_CACHE)/$(CLUSTER).kubeconfig
 HELM := PATH="$(KIND_CACHE)/helm:$$PATH"
+CLI_DIRECTORY = $(patsubst ~/%,$(HOME)/%,$(or $(BIN),$(KIND_CACHE)/cli))
 # All debug builds go through dev/cargo, which selects the whole workspace. So the name of a test binary must be unique in the workspace.
 TEST := dev/cargo test
 programs_in = $(basename $(notdir $(wildcard $(1)/tests/*.rs) $(patsubst %/main.rs,%,$(wildcard $(1)/tests/*/main.rs))))
@@ -26,24 +27,24 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-21s %s\n", $$1, $$2}' Makefile
 
 .PHONY: demo demo-local test test-all
-demo: ## create a kind cluster, install kvfleet and examples/quickstart.yaml, then write and read a key
+demo: ## create a kind cluster, install kvfleet, kubectl kv and examples/quickstart.yaml, then write and read a key
 	@dev/preflight rust cluster disk=3
-	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install cli
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/demo
 demo-local: ## run three members without Kubernetes or root: write a key, kill the leader, read the key
 	@dev/preflight rust curl disk=3
 	dev/cargo build --bin kvnode
 	@dev/demo-local
-test: ## run the script, unit, process and client tests; needs no root or cluster
+test: ## run the script, unit, process, client and command-line tests; needs no root or cluster
 	@dev/preflight rust python nginx backup disk=10
-	@dev/steps test-scripts backup-tools build-tests unit+test-clients
-test-all: ## run make test and the compatibility, fuzz, simulation, fault, upgrade, integration, image, installation and e2e tests
-	@dev/preflight rust python nginx backup fuzz faults api cluster disk=25
+	@dev/steps test-scripts backup-tools build-tests unit+test-clients test-cli
+test-all: ## run make test and the compatibility, fuzz, simulation, fault, upgrade, integration, console, image, installation and e2e tests
+	@dev/preflight rust python nginx backup fuzz faults api browser cluster disk=25
 	@dev/steps cluster-downloads test test-compat-clients test-compat-members fuzz
-	@dev/beside 'dev/steps cluster-programs image-binaries test-simulation' -- dev/steps faults upgrade integration
-	@dev/steps images test-image test-push test-install e2e
+	@dev/beside 'dev/steps cluster-programs image-binaries test-simulation' -- dev/steps faults upgrade integration test-cli-servers
+	@dev/steps images test-image test-push test-install e2e test-cli-kind
 
-.PHONY: build build-tests run member images push
+.PHONY: build build-tests run member cli images push
 build: ## compile everything (dev profile)
 	dev/cargo build --all-targets
 build-tests:
@@ -52,6 +53,11 @@ run: ## run a single member with a demo tenant, and print a curl command to try
 	@dev/cargo run kvnode --dev
 member: ## run a single member that keeps its data (DATA=kvnode-dev; FLAGS='--listen=…': see docs/node-flags.md)
 	@dev/cargo run kvnode --name=dev --data-dir=$(or $(DATA),kvnode-dev) $(FLAGS)
+cli: ## build kubectl-kv, and install it with its completion links in BIN (default: the tool cache, which make demo adds to PATH)
+	cargo build --locked --release -p kvfleet-cli
+	@mkdir -p "$(CLI_DIRECTORY)"
+	install "$(BUILT)/release/kubectl-kv" "$(CLI_DIRECTORY)/"
+	@"$(CLI_DIRECTORY)/kubectl-kv" completion install > /dev/null
 images: ## build localhost/kvfleet-{operator,node,backup}:dev, each under 25 MiB (BUILD=container: compile in a container)
 	@dev/images/build
 push: ## build the images, push them to REGISTRY=host/path (TAG=tag), and print the helm install command
@@ -104,10 +110,10 @@ SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforce
 	access::pod_uses_tls_and_its_service_account_until_the_grant_is_removed uninstalling_the_operator_leaves_data_alone \
 	guides::a_wrong_delete_is_undone_while_another_tenant_is_served guides::manifests_bucket_and_key_recover_a_deleted_namespace \
 	backups::drill_passes_and_a_stopped_backup_is_not_current
-smoke: ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, access, backup, restore, uninstall
+smoke: cli-programs ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, access, backup, restore, uninstall
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe s3
 	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e --test uninstall -- --test-threads=3 --exact $(SMOKE_TESTS)
-e2e: ## run all end-to-end tests on kind, with freshly built images
+e2e: cli-programs ## run all end-to-end tests on kind, with freshly built images
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe s3
 	@dev/cluster/run $(TEST) $(call select,$(filter-out nodes cluster_upgrade lost_cluster,$(call programs_in,e2e))) -- --test-threads=4
 
@@ -130,6 +136,24 @@ test-clients: ## test the REST API, both clients, a generated client, the exampl
 	$(TEST) --quiet --test conformance
 	clients/tests/run . "$(CURDIR)/compat/tests"
 
+.PHONY: cli-programs test-cli test-cli-servers test-cli-kind bench-cli
+cli-programs:
+	dev/cargo build --bin kubectl-kv --bin kvnode
+test-cli: cli-programs ## test kubectl kv against kvnode processes
+	cli/tests/run local
+test-cli-servers: cli-programs ## test kubectl kv against an API server, its importers against other stores, and the console in Chromium
+	@dev/preflight python api browser
+	@dev/cluster/build kubectl kube-apiserver etcd
+	cli/tests/run api stores browser
+test-cli-kind: cli-programs ## test kubectl kv and its documented examples on kind
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe s3
+	@dev/cluster/run cli/tests/run kind
+bench-cli: ## measure export, import, status beside a dead node, and the console (ONLY=transfer: one part)
+	@dev/preflight rust python api browser cluster
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install cli
+	@KUBECTL_KV_BIN=$(abspath $(BUILT))/release/kubectl-kv KVNODE_BIN=$(abspath $(BUILT))/release/kvnode \
+	  dev/cluster/run cli/tests/run bench --capture=no $(if $(ONLY),-k '$(ONLY)')
+
 .PHONY: test-compat-clients test-compat-members
 test-compat-clients: ## test the Rust and Python clients of each release in compat/releases against this kvnode
 	dev/cargo build --bin kvnode
@@ -144,7 +168,7 @@ test-image: ## test the node image without Kubernetes, started as in docs/instal
 .PHONY: test-push test-install
 test-push: ## test make push against a registry on loopback, and run the pulled images
 	@dev/images/test
-test-install: ## package the workspace, install kvnode from the packages and from a Git URL, and test a put and a get
+test-install: ## package the workspace, install kvnode and kubectl-kv from the packages and from a Git URL, and test a put and a get
 	@dev/preflight rust curl fuzz disk=6
 	@dev/test-install
 
@@ -299,6 +323,7 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, th
 	cargo fmt --all --check
 	$(LINT) dev/lint/scripts
 	$(LINT) python3 dev/lint/scripts_test.py --quiet
+	dev/lint/console
 	python3 dev/imports_test.py --quiet
 	python3 dev/messages_test.py --quiet
 	dev/imports $(foreach source,$(wildcard */src) clients/rust/src,--most $(source:/src=)=0,0,0)

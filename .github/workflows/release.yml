@@ -3,6 +3,7 @@
 #   images     ghcr.io/OWNER/kvfleet-{operator,node,backup}:VERSION, for amd64 and arm64
 #   chart      oci://ghcr.io/OWNER/charts/kvfleet, and a release asset
 #   binaries   one release asset for each architecture, and SHA256SUMS
+#   cli        one archive of kubectl-kv for each platform, and the krew manifest kv.yaml
 name: release
 on:
   push:
@@ -71,8 +72,29 @@ jobs:
       - uses: actions/upload-artifact@v4
         with: {name: 'asset-${{ matrix.architecture }}', path: target/dist, if-no-files-found: error, overwrite: true}
 
+  cli:
+    needs: chart
+    strategy:
+      matrix:
+        include:
+          # An older Ubuntu, so that the binary needs an older glibc.
+          - {platform: linux-amd64, runner: ubuntu-22.04}
+          - {platform: linux-arm64, runner: ubuntu-22.04-arm}
+          - {platform: darwin-amd64, runner: macos-15-intel}
+          - {platform: darwin-arm64, runner: macos-15}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    permissions: {contents: read}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - run: cargo build --locked --release -p kvfleet-cli
+      - run: dev/release/cli target/release/kubectl-kv target/dist
+      - uses: actions/upload-artifact@v4
+        with: {name: 'asset-cli-${{ matrix.platform }}', path: target/dist, if-no-files-found: error, overwrite: true}
+
   registry:
-    needs: [chart, images]
+    needs: [chart, images, cli]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions: {packages: write}
@@ -107,6 +129,7 @@ jobs:
       - uses: actions/download-artifact@v5
         with: {pattern: 'asset-*', merge-multiple: true, path: target/dist}
       - run: dev/release/checksums target/dist
+      - run: dev/release/krew "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" target/dist
       - name: Create the release
         env:
           GH_TOKEN: ${{ github.token }}
@@ -117,6 +140,7 @@ jobs:
           See the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md). To install:
 
               helm install kvfleet oci://$REGISTRY/charts/kvfleet --version $VERSION --namespace kvfleet-system --create-namespace --wait
+              kubectl krew install --manifest-url=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME/kv.yaml
           NOTES
           options=(--verify-tag --title "kvfleet $VERSION" --notes-file target/notes.md)
           if [[ $VERSION = *-* ]]; then options+=(--prerelease); fi

@@ -1,7 +1,7 @@
 //! The `sh` blocks of the README, the tutorial and the backup guides work as pasted, and so does the ServiceAccount example. They use
 //! the local ports 8080 and 18080 to 18082.
 
-use std::{fs, process::Command};
+use std::{env, fs, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_e2e::{
@@ -44,7 +44,11 @@ fn run(commands: &str, namespace: &Namespace) -> Result<String> {
         "trap 'kill $(jobs -p) 2> /dev/null || true' EXIT\nkubectl config set-context --current --namespace {} > /dev/null\n{commands}",
         namespace.name
     );
+    // Test binaries are in `deps`, below the directory of kubectl-kv.
+    let program = env::current_exe()?;
+    let built = program.ancestors().nth(2).context("the test binary is not in a target directory")?;
     let mut bash = Command::new("bash");
+    bash.env("PATH", format!("{}:{}", built.display(), env::var("PATH")?));
     bash.args(["-e", "-c", &script]).env("KUBECONFIG", &kubeconfig).current_dir(&folder);
     let output = bash.output().context("bash cannot be started")?;
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());

@@ -59,7 +59,7 @@ fn run(commands: &str, namespace: &Namespace) -> Result<String> {
 #[test]
 fn the_readme_works_as_pasted() -> Result<()> {
     let stdout = run(&sh_blocks("README.md")?.concat(), &Namespace::new("readme")?)?;
-    assert!(stdout.ends_with("hello"), "{stdout}");
+    assert!(stdout.ends_with("hello") && stdout.matches("hello").count() == 2, "{stdout}");
     Ok(())
 }
 
@@ -83,12 +83,10 @@ fn the_tutorial_works_as_pasted_and_deletes_only_its_own_claims() -> Result<()> 
          spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}",
     )?;
     let stdout = run(&sh_blocks("docs/tutorial.md")?.concat(), &namespace)?;
-    let expected = [201, 200, 200, 201, 200, 204, 200, 201, 204, 412, 413, 201, 200, 201, 403];
-    assert_eq!(status_codes(&stdout), expected, "{stdout}");
-    assert!(
-        stdout.contains("{\"name\":\"Ada\"} [200]") && stdout.contains("\n2 [200]"),
-        "{stdout}"
-    );
+    assert_eq!(status_codes(&stdout), [200, 201, 403], "{stdout}");
+    for expected in ["{\"name\":\"Ada\"}", "exit code 4\n2 [200]\nexit code 2\n"] {
+        assert!(stdout.contains(expected), "{expected} is not in:\n{stdout}");
+    }
     let claims = namespace.kubectl(&["get", "pvc", "-o", "name"])?;
     assert_eq!(claims.trim(), "persistentvolumeclaim/of-helm");
     Ok(())

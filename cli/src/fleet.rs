@@ -1,11 +1,34 @@
-//! Shows the health and the load of clusters.
+//! Shows the health and the load of clusters, and collects support bundles. Nothing here changes a cluster.
 
+mod bundle;
+mod interrupt;
+mod members;
+mod page;
 pub mod related;
+mod status;
 pub mod summary;
+mod target;
+mod top;
 
 use crate::{context::Context, error::Result};
+
 #[derive(Debug, clap::Subcommand)]
-pub enum Command {}
-pub async fn run(command: Command, _: &Context) -> Result<()> {
-    match command {}
+pub enum Command {
+    /// Show the health of a cluster, or list all clusters
+    Status(status::Args),
+    /// List the members of a cluster
+    Members(target::TargetOptions),
+    /// Show the request rates, errors and latency of members and tenants
+    Top(top::Args),
+    /// Collect a cluster's resources, events, logs and metrics in an archive, without Secrets, keys or values
+    SupportBundle(bundle::Args),
+}
+
+pub async fn run(command: Command, context: &Context) -> Result<()> {
+    match command {
+        Command::Status(args) => Box::pin(status::run(&args, context)).await,
+        Command::Members(target) => Box::pin(members::run(&target, context)).await,
+        Command::Top(args) => Box::pin(top::run(&args, context)).await,
+        Command::SupportBundle(args) => Box::pin(bundle::run(&args, context)).await,
+    }
 }

@@ -38,6 +38,10 @@ pub struct AdminOptions {
 }
 
 impl AdminOptions {
+    pub fn is_given(&self) -> bool {
+        !self.admin.is_empty()
+    }
+
     /// Checks the flags and loads the certificates. Returns `None` without `--admin`. Sends no request, but blocks on files.
     pub fn connect(&self) -> Result<Option<Admin>> {
         let Some(directory) = &self.tls_dir else { return Ok(None) };

@@ -1,0 +1,60 @@
+//! `status`: the health of one cluster, or a list of clusters. With Kubernetes it contacts no member, so a dead node cannot delay it.
+
+mod detail;
+mod list;
+mod overview;
+mod report;
+
+pub use self::report::StatusReport;
+use super::{
+    summary,
+    target::{self, Access, Target, TargetOptions},
+};
+use crate::{
+    connect::Scope,
+    context::Context,
+    error::{Error, ErrorKind, Result},
+};
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    #[command(flatten)]
+    target: TargetOptions,
+    /// List the clusters of all namespaces, the least healthy first
+    #[arg(short = 'A', long, conflicts_with_all = ["cluster", "admin"])]
+    all_namespaces: bool,
+}
+
+pub async fn run(args: &Args, context: &Context) -> Result<()> {
+    let target = if args.target.cluster.is_some() || args.target.admin.is_given() {
+        args.target.find(context).await?
+    } else {
+        let kubernetes = target::kubernetes(context).await?;
+        if args.all_namespaces {
+            return list::print(&summary::list(kubernetes, Scope::AllNamespaces).await?, context.output);
+        }
+        let namespace = &kubernetes.namespace;
+        let listed = summary::list(kubernetes, Scope::Namespace(namespace)).await;
+        let mut clusters = listed.map_err(|error| match error.kind {
+            ErrorKind::Denied => error.context("cannot find the KvCluster without the argument CLUSTER"),
+            _ => error,
+        })?;
+        if clusters.len() > 1 {
+            return list::print(&clusters, context.output);
+        }
+        let missing = || {
+            Error::not_found(format!(
+                "namespace {namespace:?} has no KvCluster; choose another with -n, or list all with -A"
+            ))
+        };
+        Target {
+            summary: clusters.pop().ok_or_else(missing)?,
+            access: Access::Kubernetes(kubernetes),
+        }
+    };
+    let report = Box::pin(StatusReport::gather(&target)).await;
+    if context.output.is_json() {
+        return context.output.json(&report);
+    }
+    detail::page(&report).print(context.output)
+}

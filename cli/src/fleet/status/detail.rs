@@ -1,0 +1,164 @@
+//! Lays out the status of one cluster: the overview, and then a table per subject.
+
+use std::cmp::Reverse;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kvfleet_crds::conditions::{self, ConditionType};
+
+use super::{overview, report::StatusReport};
+use crate::{
+    fleet::{
+        members,
+        page::{Page, Row, Tone, age, number, or_unknown, relative, share},
+        related::{BackupSummary, EventSummary, Readiness, TenantSummary},
+        summary::ShardSummary,
+    },
+    output,
+};
+
+const SHOWN_TENANTS: usize = 10;
+const SHOWN_EVENTS: usize = 5;
+
+pub fn page(report: &StatusReport) -> Page {
+    let (mut page, cluster) = (Page::default(), &report.cluster);
+    page.table(&[], overview::rows(report));
+    page.section(
+        &["CONDITION", "STATUS", "REASON", "AGE", "MESSAGE"],
+        cluster.conditions.iter().map(condition).collect(),
+    );
+    if cluster.shards.len() > 1 {
+        page.section(
+            &["SHARD", "PRIMARY", "TERM", "LEVEL", "IMAGE", "PROBLEM"],
+            cluster.shards.iter().map(shard).collect(),
+        );
+    }
+    page.section(&members::HEADER, members::rows(cluster));
+
+    let mut tenants: Vec<_> = report.tenants.iter().collect();
+    tenants.sort_by_key(|tenant| (tenant.readiness.ready, Reverse(quota_percent(tenant))));
+    let rows = tenants.iter().copied().take(SHOWN_TENANTS).map(tenant).collect();
+    page.section(&["TENANT", "NAMESPACE", "SHARD", "STORAGE", "KEYS", "STATE"], rows);
+    if tenants.len() > SHOWN_TENANTS {
+        page.line(
+            Tone::Plain,
+            format_args!("… and {} more; -o json lists all", tenants.len() - SHOWN_TENANTS),
+        );
+    }
+
+    let rows = report.backups.iter().flatten().map(backup).collect();
+    page.section(&["BACKUP", "LAST FULL", "LAST DRILL", "BEHIND", "STATE"], rows);
+    page.section(
+        &["EVENT", "TYPE", "AGE", "OBJECT", "MESSAGE"],
+        events(report.events.as_deref().unwrap_or_default()),
+    );
+    page
+}
+
+fn condition(condition: &Condition) -> Row {
+    let is_positive = [ConditionType::AVAILABLE, ConditionType::READY]
+        .map(ConditionType::as_str)
+        .contains(&condition.type_.as_str());
+    let is_failure = [ConditionType::DEGRADED, ConditionType::STALLED]
+        .map(ConditionType::as_str)
+        .contains(&condition.type_.as_str());
+    let tone = match condition.status.as_str() {
+        "True" if is_positive => Tone::Plain,
+        "True" if is_failure => Tone::Bad,
+        "False" if !is_positive => Tone::Plain,
+        _ => Tone::Warning,
+    };
+    let Condition {
+        type_,
+        status,
+        reason,
+        message,
+        ..
+    } = condition.clone();
+    (tone, vec![type_, status, reason, age(condition.last_transition_time.0), message])
+}
+
+fn shard(shard: &ShardSummary) -> Row {
+    let problem = conditions::find(&shard.conditions, ConditionType::READY).filter(|ready| ready.status != "True");
+    let tone = if problem.is_some() || shard.primary.is_none() {
+        Tone::Warning
+    } else {
+        Tone::Plain
+    };
+    let cells = vec![
+        shard.index.to_string(),
+        or_unknown(shard.primary.as_ref()),
+        or_unknown(shard.term),
+        or_unknown(overview::level(shard)),
+        shard.image.clone().unwrap_or_default(),
+        problem
+            .map(|ready| format!("{}: {}", ready.reason, ready.message))
+            .unwrap_or_default(),
+    ];
+    (tone, cells)
+}
+
+/// Returns the use of the fuller quota.
+fn quota_percent(tenant: &TenantSummary) -> Option<u64> {
+    let percent = |used: Option<u64>, quota: Option<u64>| used?.saturating_mul(100).checked_div(quota?);
+    percent(tenant.storage_bytes, tenant.storage_quota_bytes).max(percent(tenant.keys, tenant.key_quota))
+}
+
+fn state(readiness: &Readiness) -> (Tone, String) {
+    match readiness.ready {
+        true => (Tone::Plain, readiness.reason.clone()),
+        false => (Tone::Warning, format!("{}: {}", readiness.reason, readiness.message)),
+    }
+}
+
+fn tenant(tenant: &TenantSummary) -> Row {
+    let (tone, state) = state(&tenant.readiness);
+    let cells = vec![
+        tenant.name.clone(),
+        tenant.namespace.clone().unwrap_or_default(),
+        or_unknown(tenant.shard),
+        share(tenant.storage_bytes, tenant.storage_quota_bytes, output::bytes),
+        share(tenant.keys, tenant.key_quota, number),
+        state,
+    ];
+    (if quota_percent(tenant) >= Some(90) { Tone::Warning } else { tone }, cells)
+}
+
+fn backup(backup: &BackupSummary) -> Row {
+    let (tone, state) = state(&backup.readiness);
+    let cells = vec![
+        backup.name.clone(),
+        or_unknown(backup.last_full.map(relative)),
+        or_unknown(backup.last_drill.map(relative)),
+        backup.behind_since.map(age).unwrap_or_default(),
+        state,
+    ];
+    (tone, cells)
+}
+
+/// Selects the newest warnings and events of the KvCluster. The kubelet's normal events would displace them.
+fn events(events: &[EventSummary]) -> Vec<Row> {
+    let is_warning = |event: &EventSummary| event.type_ == "Warning";
+    let row = |event: &EventSummary| {
+        let repeats = if event.count > 1 {
+            format!(" (x{})", event.count)
+        } else {
+            String::new()
+        };
+        let EventSummary {
+            reason,
+            type_,
+            object,
+            message,
+            ..
+        } = event.clone();
+        let tone = if is_warning(event) { Tone::Warning } else { Tone::Plain };
+        (
+            tone,
+            vec![reason, type_, or_unknown(event.time.map(age)) + &repeats, object, message],
+        )
+    };
+    let notable = events
+        .iter()
+        .filter(|event| is_warning(event) || event.object.starts_with("KvCluster/"));
+    notable.take(SHOWN_EVENTS).map(row).collect()
+}

@@ -1,0 +1,64 @@
+//! Prints one line per cluster.
+
+use serde_json::json;
+
+use crate::{
+    error::Result,
+    fleet::{
+        page::{Page, Row, Tone, age, or_unknown},
+        summary::{ClusterSummary, Health},
+    },
+    output::Output,
+};
+
+const HEADER: [&str; 9] = [
+    "NAMESPACE",
+    "NAME",
+    "HEALTH",
+    "READY",
+    "PRIMARY",
+    "VERSION",
+    "TENANTS",
+    "AGE",
+    "DETAIL",
+];
+const DETAIL_WIDTH: usize = 100;
+
+pub fn print(clusters: &[ClusterSummary], output: Output) -> Result<()> {
+    if output.is_json() {
+        return output.json(&json!({"items": clusters}));
+    }
+    if clusters.is_empty() {
+        output.note("No KvCluster was found.");
+    }
+    let mut page = Page::default();
+    page.table(&HEADER, clusters.iter().map(row).collect());
+    page.print(output)
+}
+
+fn row(cluster: &ClusterSummary) -> Row {
+    let verdict = &cluster.verdict;
+    let (tone, detail) = match (verdict.health, cluster.warnings.first()) {
+        (Health::Healthy, None) => (Tone::Plain, String::new()),
+        (Health::Healthy, Some(warning)) => (Tone::Warning, warning.clone()),
+        (health, _) => (Tone::of(health), format!("{}: {}", verdict.reason, verdict.message)),
+    };
+    let mut primaries = cluster.shards.iter().filter_map(|shard| shard.primary.as_ref());
+    let primary = match cluster.shards.len() {
+        0 | 1 => or_unknown(primaries.next()),
+        shards => format!("{}/{shards} shards", primaries.count()),
+    };
+    let ready = (cluster.desired_members > 0).then(|| format!("{}/{}", cluster.ready_members, cluster.desired_members));
+    let cells = vec![
+        cluster.namespace.clone().unwrap_or_default(),
+        cluster.name.clone(),
+        verdict.health.to_string(),
+        or_unknown(ready),
+        primary,
+        or_unknown(cluster.version.as_ref()),
+        or_unknown(cluster.tenant_count),
+        or_unknown(cluster.created.map(age)),
+        terminal::truncate_str(&crate::output::escape(&detail), DETAIL_WIDTH, "…").into_owned(),
+    ];
+    (tone, cells)
+}

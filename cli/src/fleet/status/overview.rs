@@ -1,0 +1,166 @@
+//! The block at the top of `status`: one line per subject.
+
+use kvfleet_crds::cluster::WindowStatus;
+
+use super::report::StatusReport;
+use crate::{
+    fleet::{
+        page::{Row, Tone, age, or_unknown, relative, share},
+        summary::{CertificateSummary, ClusterSummary, ShardSummary},
+    },
+    output,
+};
+
+/// The tone and the text of a line. `None` omits it.
+type Fact = Option<(Tone, String)>;
+
+pub fn rows(report: &StatusReport) -> Vec<Row> {
+    let cluster = &report.cluster;
+    let name = cluster
+        .namespace
+        .iter()
+        .chain([&cluster.name])
+        .map(String::as_str)
+        .collect::<Vec<_>>()
+        .join("/");
+    let mut facts = vec![("Cluster", Some((Tone::Heading, name))), ("Health", health(cluster))];
+    facts.extend(
+        cluster
+            .warnings
+            .iter()
+            .map(|warning| ("Warning", Some((Tone::Warning, warning.clone())))),
+    );
+    facts.extend([
+        ("Members", members(cluster)),
+        ("Primary", primary(cluster)),
+        ("Version", version(cluster)),
+        ("Endpoint", endpoint(cluster)),
+        ("Volumes", volumes(cluster)),
+        ("Certificates", certificates(cluster)),
+    ]);
+    facts.extend(cluster.shards.iter().map(|shard| ("Rollout", rollout(shard))));
+    facts.extend([
+        ("Window", cluster.maintenance_window.as_ref().map(window)),
+        ("Tenants", tenants(report)),
+        ("Backups", backups(report)),
+        ("Events", report.missing.get("events").map(|reason| not_listed(reason))),
+    ]);
+    let row = |(label, fact): (&str, Fact)| fact.map(|(tone, text)| (tone, vec![format!("{label}:"), text]));
+    facts.into_iter().filter_map(row).collect()
+}
+
+fn not_listed(reason: &str) -> (Tone, String) {
+    (Tone::Warning, format!("not listed: {reason}"))
+}
+
+fn health(cluster: &ClusterSummary) -> Fact {
+    let verdict = &cluster.verdict;
+    let since = verdict.since.map(|since| format!(" for {}", age(since))).unwrap_or_default();
+    Some((Tone::of(verdict.health), format!("{}{since}: {}", verdict.health, verdict.message)))
+}
+
+fn members(cluster: &ClusterSummary) -> Fact {
+    let (ready, desired) = (cluster.ready_members, cluster.desired_members);
+    let tone = if ready < desired { Tone::Warning } else { Tone::Plain };
+    (desired > 0).then(|| (tone, format!("{ready} of {desired} ready")))
+}
+
+/// Several shards have a table of their own.
+fn only_shard(cluster: &ClusterSummary) -> Option<&ShardSummary> {
+    cluster.shards.first().filter(|_| cluster.shards.len() == 1)
+}
+
+fn primary(cluster: &ClusterSummary) -> Fact {
+    let shard = only_shard(cluster)?;
+    Some(match &shard.primary {
+        Some(primary) => (Tone::Plain, format!("{primary}, term {}", or_unknown(shard.term))),
+        None => (Tone::Warning, "none".to_owned()),
+    })
+}
+
+pub fn level(shard: &ShardSummary) -> Option<String> {
+    let supported = shard.supported_level.map(|level| format!(" (members support {level})"));
+    Some(format!("{}{}", shard.level?, supported.unwrap_or_default()))
+}
+
+fn version(cluster: &ClusterSummary) -> Fact {
+    let shard = only_shard(cluster);
+    let level = shard.and_then(level).map(|level| format!("feature level {level}"));
+    let image = shard.and_then(|shard| Some(format!("image {}", shard.image.as_ref()?)));
+    let version = cluster.version.clone().unwrap_or_else(|| "mixed or unknown".to_owned());
+    let parts: Vec<_> = [version].into_iter().chain(level).chain(image).collect();
+    (cluster.version.is_some() || parts.len() > 1).then(|| (Tone::Plain, parts.join(", ")))
+}
+
+fn endpoint(cluster: &ClusterSummary) -> Fact {
+    let tls = cluster.tls.as_deref().unwrap_or("Off");
+    Some((Tone::Plain, format!("{}, TLS {tls}", cluster.endpoint.as_ref()?)))
+}
+
+fn volumes(cluster: &ClusterSummary) -> Fact {
+    let size = cluster.volume_bytes?;
+    let fullest = cluster.members().filter_map(|member| member.storage_bytes).max();
+    let used = fullest.map(|_| format!(", at most {} used", share(fullest, Some(size), output::bytes)));
+    Some((Tone::Plain, format!("{} each{}", output::bytes(size), used.unwrap_or_default())))
+}
+
+fn certificates(cluster: &ClusterSummary) -> Fact {
+    let describe = |certificate: &CertificateSummary| {
+        let rotation = certificate.rotation.as_ref().map(|step| format!(" (being replaced: {step})"));
+        format!(
+            "{} {}{}",
+            certificate.name,
+            relative(certificate.expires),
+            rotation.unwrap_or_default()
+        )
+    };
+    let parts: Vec<_> = cluster.certificates.iter().map(describe).collect();
+    (!parts.is_empty()).then(|| (Tone::Plain, format!("expiry of {}", parts.join(", "))))
+}
+
+fn rollout(shard: &ShardSummary) -> Fact {
+    if let Some(stuck) = &shard.stuck {
+        let place = stuck.pod.clone().unwrap_or_else(|| format!("shard {}", shard.index));
+        return Some((Tone::Bad, format!("stuck at {place} for {}: {}", age(stuck.since.0), stuck.cause)));
+    }
+    let restart = shard.restarting.as_ref()?;
+    Some((Tone::Warning, format!("restarting {} for {}", restart.pod, age(restart.since.0))))
+}
+
+fn window(window: &WindowStatus) -> (Tone, String) {
+    let text = match &window.next_opening {
+        _ if window.open => "open".to_owned(),
+        Some(opening) => format!("closed, opens {}", relative(opening.0)),
+        None => "closed".to_owned(),
+    };
+    (Tone::Plain, text)
+}
+
+fn readiness(total: usize, ready: usize) -> (Tone, String) {
+    match total {
+        0 => (Tone::Plain, "none".to_owned()),
+        _ => (
+            if ready < total { Tone::Warning } else { Tone::Plain },
+            format!("{ready} of {total} ready"),
+        ),
+    }
+}
+
+fn tenants(report: &StatusReport) -> Fact {
+    let Some(reason) = report.missing.get("tenants") else {
+        let ready = report.tenants.iter().filter(|tenant| tenant.readiness.ready).count();
+        return Some(readiness(report.tenants.len(), ready));
+    };
+    let count = report.cluster.tenant_count.map(|count| format!(" of {count}")).unwrap_or_default();
+    Some((Tone::Warning, format!("{}{count} listed: {reason}", report.tenants.len())))
+}
+
+fn backups(report: &StatusReport) -> Fact {
+    let Some(backups) = &report.backups else {
+        return report.missing.get("backups").map(|reason| not_listed(reason));
+    };
+    Some(readiness(
+        backups.len(),
+        backups.iter().filter(|backup| backup.readiness.ready).count(),
+    ))
+}

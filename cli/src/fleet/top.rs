@@ -1,0 +1,108 @@
+//! `top`: the load of members and tenants, once, as a stream, or live on a terminal.
+
+mod frame;
+mod layout;
+
+use std::time::Duration;
+
+use self::frame::{Frame, Frames};
+use super::{
+    interrupt,
+    page::{Page, Tone, age},
+    target::TargetOptions,
+};
+use crate::{
+    context::Context,
+    error::{Error, Result},
+    output::Output,
+};
+
+const ENTER_ALTERNATE_SCREEN: &[u8] = b"\x1b[?1049h";
+const LEAVE_ALTERNATE_SCREEN: &[u8] = b"\x1b[?1049l";
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    #[command(flatten)]
+    target: TargetOptions,
+    /// Print one sample and exit. The default with -o json, or without a terminal
+    #[arg(long)]
+    once: bool,
+    /// Print one sample after another until interrupted
+    #[arg(short, long, conflicts_with = "once")]
+    watch: bool,
+    /// The time between scrapes, over which rates are averaged
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = interval)]
+    interval: Duration,
+}
+
+fn interval(text: &str) -> std::result::Result<Duration, String> {
+    let interval = kvfleet_units::duration::parse(text).map_err(|error| error.to_string())?;
+    let is_valid = (Duration::from_millis(200)..=Duration::from_secs(3_600)).contains(&interval);
+    is_valid.then_some(interval).ok_or_else(|| "use 200ms to 1h".to_owned())
+}
+
+pub async fn run(args: &Args, context: &Context) -> Result<()> {
+    let output = context.output;
+    let mut frames = Frames::new(args.target.find(context).await?, args.interval);
+    let first = frames.next().await?;
+    let is_live = output.is_terminal() && !terminal::is_dumb() && !output.is_json();
+    if !args.watch && (args.once || !is_live) {
+        return print_once(&frames.next().await?, output);
+    }
+    let interrupted = interrupt::listen()?;
+    let endless = async {
+        match args.watch {
+            true => stream(&mut frames, output).await,
+            false => draw_live(&mut frames, first, output).await,
+        }
+    };
+    tokio::select! {
+        () = interrupted => Ok(()),
+        result = Box::pin(endless) => result,
+    }
+}
+
+fn print_once(frame: &Frame, output: Output) -> Result<()> {
+    match output.is_json() {
+        true => output.json(frame)?,
+        false => layout::page(frame, Page::default()).print(output)?,
+    }
+    match frame.members.iter().all(|member| member.error.is_some()) {
+        true => Err(Error::unavailable("no member responded; see `kubectl kv status`")),
+        false => Ok(()),
+    }
+}
+
+async fn stream(frames: &mut Frames<'_>, output: Output) -> Result<()> {
+    loop {
+        match frames.next().await {
+            Ok(frame) if output.is_json() => output.json_line(&frame)?,
+            Ok(frame) => layout::page(&frame, Page::default()).print(output).and_then(|()| output.text(""))?,
+            Err(error) if error.kind == crate::error::ErrorKind::Unavailable => output.note(format_args!("warning: no sample: {error}")),
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Restores the terminal's previous content when it is dropped.
+struct AlternateScreen(Output);
+
+impl Drop for AlternateScreen {
+    fn drop(&mut self) {
+        // It fails only if the terminal has gone.
+        let _ = self.0.raw(LEAVE_ALTERNATE_SCREEN);
+    }
+}
+
+async fn draw_live(frames: &mut Frames<'_>, mut frame: Frame, output: Output) -> Result<()> {
+    output.raw(ENTER_ALTERNATE_SCREEN)?;
+    let _screen = AlternateScreen(output);
+    let mut banner = Page::default();
+    loop {
+        layout::page(&frame, std::mem::take(&mut banner)).draw(output)?;
+        match frames.next().await {
+            Ok(next) => frame = next,
+            Err(error) => banner.line(Tone::Bad, format_args!("This sample is {} old: {error}", age(frame.time))),
+        }
+    }
+}

@@ -1,0 +1,135 @@
+"""status and members on statuses that the tests write."""
+
+import json
+import re
+
+import pexpect
+import pytest
+from harness.kubernetes import VIEW, resource
+from harness.statuses import DEGRADED, TIME, UNAVAILABLE, cluster, conditions, event, shard, tenant
+
+HOSTILE = "disk\x1b[2J\nHealth: Healthy"
+
+
+@pytest.fixture
+def kv(command, api, namespace, tmp_path):
+    return command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
+
+
+def fact(text, label):
+    [found] = re.findall(rf"^{label}: +(.*)$", text, re.MULTILINE)
+    return found
+
+
+def test_status_shows_every_subject_of_a_degraded_cluster(kv, api, namespace):
+    stuck = {"generation": 1, "hash": "1", "pod": "prod-s0-2", "cause": "ImagePullBackOff", "since": TIME}
+    trust = {"authorityExpiresAt": "2099-01-01T00:00:00Z", "certificatesExpireAt": "2020-01-01T00:00:00Z"}
+    backup = {"clusterRef": {"name": "prod"}, "repository": {"volume": {"claimName": "backups"}}}
+    api.apply(
+        namespace,
+        cluster("prod", conditions=conditions(*DEGRADED, message=HOSTILE), shards=[shard("prod", ready=2, rollout={"stuck": stuck})], trust=trust),
+        tenant("acme", {"name": "prod"}),
+        tenant("elsewhere", {"name": "prod", "namespace": "another"}),
+        resource("KvBackup", "nightly", backup, {"conditions": conditions("Ready False Behind"), "behindSince": TIME}),
+        event("own", "Pod", "prod-s0-2", "cannot pull", namespace=namespace),
+        event("foreign", "Pod", "prod-s0-s0-2", "of another cluster", namespace=namespace),
+    )
+    with api.namespace() as team:
+        api.apply(team, tenant("remote", {"name": "prod", "namespace": namespace}, "Ready False ExceedsCeiling"))
+        text, status = kv("status").text, kv("status", "kvcluster/prod", "-o", "json").json()
+    assert fact(text, "Health").startswith("Degraded for ")
+    assert "\x1b" not in text
+    assert (fact(text, "Members"), fact(text, "Primary")) == ("2 of 3 ready", "prod-s0-0, term 7")
+    assert (fact(text, "Tenants"), fact(text, "Backups")) == ("1 of 2 ready", "0 of 1 ready")
+    assert "expired" in fact(text, "Warning")
+    assert "feature level 6" in fact(text, "Version")
+    assert "(25%)" in fact(text, "Volumes")
+    assert re.match("stuck at prod-s0-2 .*ImagePullBackOff", fact(text, "Rollout"))
+    assert "cannot pull" in text
+    assert (status["health"], status["reason"], status["message"], status["missing"]) == ("Degraded", "MemberMissing", HOSTILE, {})
+    assert [one["name"] for one in status["tenants"]] == ["acme", "remote"]
+    assert [one["object"] for one in status["events"]] == ["Pod/prod-s0-2"]
+
+    members = kv("members")
+    assert re.search(r"^prod-s0-2 +0 +Follower +no ", members.text, re.MULTILINE)
+    assert "Degraded" in members.stderr
+    assert "\x1b[31mHealth:" in kv.on_terminal("status").read()
+    plain = kv.with_env(NO_COLOR=1).on_terminal("status")
+    assert plain.expect(["\x1b", pexpect.EOF]) == 1
+
+
+def test_list_puts_the_least_healthy_first_and_needs_evidence_of_health(kv, api, namespace):
+    api.apply(
+        namespace,
+        cluster("a-fine"),
+        cluster("b-asleep", ["Available False Hibernated", "Ready False Hibernated"], {"maintenance": {"hibernated": True}}),
+        cluster("c-paused", spec={"maintenance": {"paused": True}}),
+        cluster("d-deleted"),
+        resource("KvCluster", "e-new", {"storage": {"size": "1Gi"}}),
+        cluster("f-stale"),
+        # The schema allows a count that the type does not.
+        cluster("g-unreadable", tenants=2**40),
+        cluster("h-degraded", DEGRADED),
+        cluster("i-down", UNAVAILABLE),
+    )
+
+    def patch(name, change):
+        api.kubectl("patch", "-n", namespace, "kvcluster", name, "--type=merge", "-p", json.dumps(change))
+
+    patch("f-stale", {"spec": {"replicas": 5}})
+    patch("d-deleted", {"metadata": {"finalizers": ["example.com/hold"]}})
+    api.kubectl("delete", "-n", namespace, "kvcluster", "d-deleted", "--wait=false")
+    listed = [one for one in kv("status", "-A", "-o", "json").json()["items"] if one["namespace"] == namespace]
+    assert [(one["name"], one["health"], one["reason"]) for one in listed] == [
+        ("i-down", "Unavailable", "QuorumLost"),
+        ("h-degraded", "Degraded", "MemberMissing"),
+        ("e-new", "Unknown", "NoStatus"),
+        ("f-stale", "Unknown", "StaleStatus"),
+        ("g-unreadable", "Unknown", "Unreadable"),
+        ("d-deleted", "Deleting", "Deleting"),
+        ("c-paused", "Paused", "Paused"),
+        ("b-asleep", "Hibernated", "Hibernated"),
+        ("a-fine", "Healthy", "Ready"),
+    ]
+    assert [line.split()[1] for line in kv("status").text.splitlines()[1:]] == [one["name"] for one in listed]
+    assert "generation 1, and the spec is at 2" in fact(kv("status", "f-stale").text, "Warning")
+    assert "cannot read" in fact(kv("status", "g-unreadable").text, "Health")
+    assert "CLUSTER" in kv("members", code=2).stderr
+
+
+def test_several_shards_have_a_table(kv, api, namespace):
+    second = shard("wide", 1, ready=1, conditions=conditions("Ready False QuorumLost"))
+    api.apply(namespace, cluster("wide", UNAVAILABLE, {"shards": 2}, shards=[shard("wide"), second]))
+    text = kv("status").text
+    assert fact(text, "Members") == "4 of 6 ready"
+    assert re.search(r"^1 +wide-s1-0 +7 +6 +QuorumLost", text, re.MULTILINE)
+
+
+def test_forbidden_part_is_named_and_the_rest_is_shown(command, api, namespace, tmp_path):
+    api.apply(namespace, cluster("prod", tenants=2), tenant("acme", {"name": "prod"}))
+    viewer = command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, VIEW))
+    status = viewer("status", "-o", "json").json()
+    assert ([one["name"] for one in status["tenants"]], list(status["missing"])) == (["acme"], ["tenants"])
+    assert re.match("1 of 2 listed: .*list tenants.kvfleet.dev in all namespaces", fact(viewer("status").text, "Tenants"))
+    assert len(viewer("members", "-o", "json").json()["items"]) == 3
+    assert "list kvclusters.kvfleet.dev in all namespaces" in viewer("status", "-A", code=5).stderr
+    assert f'pods/portforward in namespace "{namespace}"' in viewer("top", code=5).stderr
+
+    rules = [{"apiGroups": ["kvfleet.dev"], "resources": ["kvclusters"], "verbs": ["get"]}]
+    text = command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, rules))("status", "prod").text
+    assert fact(text, "Health").startswith("Healthy")
+    assert f'list events in namespace "{namespace}"' in fact(text, "Events")
+    assert "list kvbackups" in fact(text, "Backups")
+
+
+def test_missing_cluster_is_not_found(kv):
+    assert "-A" in kv("status", code=3).stderr
+    for name in ("status", "members", "top", "support-bundle"):
+        assert "absent" in kv(name, "absent", code=3).stderr
+
+
+def test_top_fails_if_no_member_responds(kv, api, namespace):
+    api.apply(namespace, cluster("prod"), tenant("acme", {"name": "prod"}))
+    top = kv("top", "--interval=200ms", "-o", "json", code=6).json()
+    assert [(bool(member["error"]), member["rates"]) for member in top["members"]] == [(True, None)] * 3
+    assert [(one["name"], one["keys"], one["rates"]) for one in top["tenants"]] == [("acme", 1200, None)]

@@ -1,0 +1,45 @@
+"""Times status and support-bundle while the members' node does not respond. It stops a kubelet, so nothing else may use the cluster."""
+
+import contextlib
+import os
+import subprocess
+import time
+
+from harness.bundle import read_bundle
+from kind.conftest import kind_demo  # noqa: F401
+
+
+@contextlib.contextmanager
+def frozen_kubelet(node):
+    """Requests for logs and port-forwards then hang, while the node's pods still count as ready."""
+
+    def send(signal):
+        command = [os.environ.get("KVFLEET_E2E_ENGINE", "docker"), "exec", node, "systemctl", "kill", f"--signal={signal}", "kubelet"]
+        subprocess.run(command, check=True)
+
+    try:
+        send("SIGSTOP")
+        yield
+    finally:
+        send("SIGCONT")
+
+
+def timed(kv, *arguments, code=0):
+    started = time.monotonic()
+    document = kv(*arguments, "-o", "json", code=code).json()
+    print(f"\n{arguments[0]} beside a dead node: {time.monotonic() - started:.2f} s")
+    return document
+
+
+def test_dead_node(command, kind_demo, tmp_path):  # noqa: F811
+    kv = command.with_env(KUBECONFIG=kind_demo.kubeconfig)
+    node = kind_demo.kind.get(kind_demo.namespace, "pod", "demo-s0-0")["spec"]["nodeName"]
+    with frozen_kubelet(node):
+        status = timed(kv, "status")
+        bundle = timed(kv, "support-bundle")
+        top = timed(kv, "top", code=None)
+    assert (status["desiredMembers"], status["missing"]) == (3, {})
+    assert {"pods/demo-s0-0/kvnode.log", "pods/demo-s0-0/kvnode.metrics"} <= {gap["path"] for gap in bundle["missing"]}
+    assert "demo-s0-0" in read_bundle(tmp_path / bundle["file"])["resources/pods.yaml"]
+    assert top["members"][0]["error"]
+    kind_demo.wait_until_ready()

@@ -1,0 +1,64 @@
+"""status, members, top and support-bundle with the real operator and pods."""
+
+import base64
+import json
+
+from harness.bundle import files_with, read_bundle
+from harness.kubernetes import VIEW
+from harness.programs import wait_for
+
+PODS = ["demo-s0-0", "demo-s0-1", "demo-s0-2"]
+
+
+def test_status_and_members_agree_with_the_resource(kv, kind_demo):
+    def healthy():
+        status = kv("status", "-o", "json").json()
+        return status["health"] == "Healthy" and status
+
+    status = wait_for("a healthy cluster", healthy)
+    assert status["clusterId"] == kind_demo.kind.get(kind_demo.namespace, "kvcluster", "demo")["status"]["clusterId"]
+    assert ("acme", True) in [(tenant["name"], tenant["ready"]) for tenant in status["tenants"]]
+    assert status["events"]
+    assert [member["name"] for member in kv("members", "-o", "json").json()["items"]] == PODS
+    assert kind_demo.namespace in kv("status", "-A").text
+
+
+def test_top_scrapes_every_pod(kv):
+    def complete():
+        top = kv("top", "--interval=500ms", "-o", "json").json()
+        return top["complete"] and top
+
+    top = wait_for("rates of all members", complete)
+    assert [member["name"] for member in top["members"]] == PODS
+    assert sum(member["gauges"]["primary"] for member in top["members"]) == 1
+    assert all(member["gauges"]["storageBytes"] > 0 and member["lag"] is not None for member in top["members"])
+    assert "acme" in [tenant["name"] for tenant in top["tenants"]]
+
+
+def test_bundle_has_logs_and_metrics_and_no_secret(kv, kind_demo, tmp_path):
+    kv("put", "-t", "acme", "planted-key", "planted-value")
+    kv("del", "-t", "acme", "planted-key")
+    result = kv("support-bundle", "-f", "bundle.tar.gz", "--timeout=80s", "--request-timeout=60s", "-o", "json").json()
+    files = read_bundle(tmp_path / "bundle.tar.gz")
+    # The kubelet may have removed the log of a previous container.
+    assert [gap for gap in result["missing"] if "previous" not in gap["path"]] == []
+    for pod in PODS:
+        assert "the member is open" in files[f"pods/{pod}/kvnode.log"]
+        assert "kvfleet_raft_term" in files[f"pods/{pod}/kvnode.metrics"]
+    assert any(path.endswith("/operator.log") and text for path, text in files.items())
+    assert files_with(files, "planted") == []
+    secrets = json.loads(kind_demo.kind.kubectl("get", "secrets", "-n", kind_demo.namespace, "-o", "json"))["items"]
+    private = [value for secret in secrets for key, value in secret["data"].items() if key == "token" or key.endswith((".key", ".pem"))]
+    assert len(private) > 3
+    for value in private:
+        assert files_with(files, value) == files_with(files, max(base64.b64decode(value).decode().split(), key=len)) == []
+
+
+def test_viewer_gets_everything_but_metrics(command, kind_demo, tmp_path):
+    viewer = command.with_env(KUBECONFIG=kind_demo.kind.kubeconfig_for(kind_demo.namespace, tmp_path, VIEW))
+    assert viewer("status", "-o", "json").json()["missing"] == {}
+    assert PODS[2] in viewer("members").text
+    assert "pods/portforward" in viewer("top", code=5).stderr
+    result = viewer("support-bundle", "--timeout=80s", "--request-timeout=60s", "-o", "json").json()
+    assert "pods/demo-s0-0/kvnode.log" in result["files"]
+    assert "pods/portforward" in {gap["path"]: gap["reason"] for gap in result["missing"]}["pods/demo-s0-0/kvnode.metrics"]

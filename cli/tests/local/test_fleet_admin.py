@@ -1,0 +1,198 @@
+"""status, members and top through the admin ports of bare processes."""
+
+import contextlib
+import json
+import shutil
+import signal
+import threading
+
+import pytest
+from harness.group import Group
+from harness.programs import wait_for
+
+FAST = ("--interval", "300ms")
+
+
+def admin(group, members=None):
+    return [*(f"--admin=127.0.0.1:{member.admin}" for member in members or group.members), "--tls-dir", group.certs]
+
+
+def await_json(command, arguments, condition):
+    """Repeats a command, because a member of an overloaded machine can miss its deadline."""
+
+    def attempt():
+        result = command(*arguments, "-o", "json", code=None)
+        return result.code == 0 and condition(document := result.json()) and document
+
+    return wait_for(f"the expected output of {arguments[0]}", attempt)
+
+
+def await_text(command, arguments, *parts):
+    def attempt():
+        text = command(*arguments, code=None).text
+        return all(part in text for part in parts) and text
+
+    return wait_for(f"{parts} in the output of {arguments[0]}", attempt)
+
+
+def await_health(command, flags, health):
+    return await_json(command, ["status", *flags], lambda status: status["health"] == health and not status["missing"])
+
+
+def row(text, name):
+    return next(line.split() for line in text.splitlines() if line.startswith(f"{name} "))
+
+
+@contextlib.contextmanager
+def frozen(member):
+    member.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        member.process.send_signal(signal.SIGCONT)
+
+
+@contextlib.contextmanager
+def reading(group, tenant, member):
+    """Reads a missing key in a loop."""
+    stop = threading.Event()
+
+    def read():
+        while not stop.wait(0.01):
+            group.request("GET", "keys/missing", tenant=tenant, member=member)
+
+    thread = threading.Thread(target=read)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+
+
+@pytest.fixture(scope="module")
+def trio(tmp_path_factory):
+    tenants = [{"name": "acme"}, {"name": "busy"}]
+    with Group(tmp_path_factory.mktemp("trio"), tenants, size=3, flags=["--tenant-metrics=5"]) as group:
+        yield group
+
+
+def test_status_and_members_describe_the_group(command, trio):
+    trio.request("PUT", "keys/a", content=b"1").raise_for_status()
+    status = await_health(command, admin(trio), "Healthy")
+    assert (status["clusterId"], status["readyMembers"], status["warnings"]) == (trio.cluster_id, 3, [])
+    assert status["shards"][0]["primary"] == trio.leader().name
+    assert {tenant["name"]: tenant["keys"] for tenant in status["tenants"]} == {"acme": 1, "busy": 0}
+    assert "\x1b" not in await_text(command, ["status", *admin(trio)], "Healthy", "3 of 3 ready", "acme")
+    members = await_json(command, ["members", *admin(trio)], lambda members: not members["warnings"])["items"]
+    assert sorted(member["role"] for member in members) == ["Follower", "Follower", "Primary"]
+
+
+def test_members_that_were_not_asked_are_not_called_ready(command, trio):
+    leader = trio.leader()
+    status = await_health(command, [f"--admin=https://127.0.0.1:{leader.admin}/", "--tls-dir", trio.certs], "Healthy")
+    assert (status["readyMembers"], status["desiredMembers"]) == (1, 3)
+    assert "pass --admin for every member" in status["warnings"][0]
+    follower = next(member for member in trio.members if member is not leader)
+    assert await_health(command, admin(trio, [follower]), "Unknown")["reason"] == "PrimaryNotReached"
+
+
+def test_frozen_member_is_marked_and_the_rest_is_shown(command, trio):
+    leader = trio.leader()
+    follower = next(member for member in trio.members if member is not leader)
+    with frozen(follower):
+        status = await_health(command, admin(trio), "Degraded")
+        assert f"--admin 127.0.0.1:{follower.admin}: no response" in status["warnings"]
+        await_json(command, ["status", *admin(trio, [leader])], lambda status: "not replicating" in status["message"])
+        text = await_text(command, ["top", *admin(trio), *FAST], "at least")
+        assert row(text, follower.name)[1:] == ["unreachable", *"-" * 9]
+    await_health(command, admin(trio), "Healthy")
+
+
+def test_group_without_quorum_is_unavailable(command, tmp_path):
+    with Group(tmp_path / "group", size=3) as group:
+        leader = group.leader()
+        for member in group.members:
+            if member is not leader:
+                member.kill()
+        status = await_json(command, ["status", *admin(group)], lambda status: status["health"] == "Unavailable")
+        assert len(status["warnings"]) == 2
+        leader.kill()
+        for name in ("status", "members", "top"):
+            assert f"127.0.0.1:{leader.admin}" in command(name, *admin(group), code=6).stderr
+
+
+def test_top_names_the_tenant_that_causes_the_load(command, trio):
+    def is_loaded(top):
+        return top["complete"] and all(member["rates"]["requestsPerSecond"] > 0 for member in top["members"][:2])
+
+    with reading(trio, "busy", trio.members[0]), reading(trio, "busy", trio.members[1]):
+        top = await_json(command, ["top", *admin(trio), "--interval=1s"], lambda top: is_loaded(top) and len(top["tenants"]) == 2)
+    busy, idle = top["tenants"]
+    assert (busy["name"], idle["rates"]["requestsPerSecond"]) == ("busy", 0)
+    assert busy["rates"]["clientErrorsPerSecond"] == pytest.approx(top["total"]["requestsPerSecond"], abs=6)
+    assert busy["rates"]["p99Seconds"] > 0
+    assert (top["total"]["errorsPerSecond"], top["members"][2]["rates"]["requestsPerSecond"]) == (0, 0)
+
+
+def test_top_says_how_to_turn_on_tenant_metrics(command, group):
+    text = await_text(command, ["top", *admin(group), *FAST], "--tenant-metrics", "acme")
+    assert row(text, "TENANT") == ["TENANT", "STORAGE", "KEYS"]
+
+
+def test_stream_continues_across_a_restart(command, group):
+    member = group.members[0]
+    for _ in range(50):
+        group.request("GET", "usage")
+    with command.background("top", *admin(group), *FAST, "--watch", "-o", "json") as top:
+        assert json.loads(top.stdout.readline())["members"][0]["name"] == "a"
+        member.kill()
+        assert b"no sample" in top.stderr.readline()
+        group.start(member)
+        wait_for("the restart", lambda: group.serves(member))
+        with reading(group, "acme", member):
+            while not (rate := (json.loads(top.stdout.readline())["total"] or {}).get("requestsPerSecond")):
+                pass
+        assert rate > 0
+        top.terminate()
+        assert top.wait() == 0
+
+
+def test_live_top_marks_an_old_sample_and_restores_the_terminal(command, group):
+    top = command.on_terminal("top", *admin(group), *FAST)
+    top.expect_exact("\x1b[?1049h")
+    top.expect("requests/s")
+    group.members[0].kill()
+    top.expect(r"\x1b\[31mThis sample is \d+s old")
+    top.sendintr()
+    top.expect_exact("\x1b[?1049l")
+    assert top.wait() == 0
+
+
+def test_wrong_flags_name_the_remedy(command, group, trio, tmp_path):
+    port = f"--admin=127.0.0.1:{group.members[0].admin}"
+    assert "--tls-dir" in command("status", port, code=2).stderr
+    assert "ca.crt" in command("status", port, "--tls-dir", tmp_path, code=2).stderr
+    assert trio.cluster_id in command("status", port, "--tls-dir", trio.certs, code=5).stderr
+    assert "hunter2" not in command("top", "--admin=https://me:hunter2@127.0.0.1:1", "--tls-dir", group.certs, code=2).stderr
+    assert "--admin" in command("members", code=2).stderr
+
+
+def test_certificate_of_a_member_can_read(command, group, tmp_path):
+    for name in ("ca.crt", "tls.crt", "tls.key"):
+        shutil.copy(group.certs / name, tmp_path)
+    await_health(command, [f"--admin=localhost:{group.members[0].admin}", "--tls-dir", tmp_path], "Healthy")
+
+
+def test_member_logs_no_key_value_or_credential(tmp_path):
+    """A support bundle includes the members' logs at any level."""
+    with Group(tmp_path, flags=["--log-level=trace"]) as group:
+        group.request("PUT", "keys/planted", content=b"planted").raise_for_status()
+        group.request("POST", "users", json={"username": "ada", "password": "planted-password"}).raise_for_status()
+        group.request("DELETE", "keys?prefix=planted/")
+        group.request("POST", "counters/planted", json={"by": "planted"})
+        group.request("GET", "planted")
+        log = tmp_path / "a.log"
+        wait_for("the last request in the log", lambda: "route-not-found" in log.read_text())
+        for secret in ("planted", str(list(b"planted"))[1:-1], group.token(grant="admin")):
+            assert secret not in log.read_text()

@@ -2,11 +2,14 @@
 
 import base64
 import json
+import signal
+import socket
 
 import pytest
 import yaml
 from harness.bundle import files_with, read_bundle
 from harness.kubernetes import VIEW
+from harness.programs import wait_for
 from harness.statuses import cluster, event, shard, tenant
 
 SECRET = "planted"
@@ -72,3 +75,36 @@ def test_viewer_is_told_what_is_missing_and_no_file_is_overwritten(command, api,
         assert "--file" in kv("support-bundle", "prod", "-f", file, code=2).stderr
     assert (tmp_path / "my bundle.tgz").read_bytes() == written
     assert not list(tmp_path.glob(".kvfleet-bundle-*"))
+
+
+@pytest.fixture
+def pod_on_silent_node(api, namespace):
+    """The node's kubelet accepts connections and never responds."""
+    with socket.create_server(("127.0.0.1", 0), backlog=64) as kubelet:
+        endpoints = {"kubeletEndpoint": {"Port": kubelet.getsockname()[1]}}
+        status = {"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}], "daemonEndpoints": endpoints}
+        container = {"name": "kvnode", "image": "kvnode", "ports": [{"name": "metrics", "containerPort": 9090}]}
+        spec = {"nodeName": namespace, "containers": [container]}
+        api.apply(
+            namespace,
+            cluster("prod"),
+            {"apiVersion": "v1", "kind": "Node", "metadata": {"name": namespace}, "status": status},
+            {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}},
+            {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "prod-s0-0", "labels": LABELS}, "spec": spec},
+        )
+        yield
+        api.kubectl("delete", "node", namespace)
+
+
+@pytest.mark.usefixtures("pod_on_silent_node")
+def test_silent_node_ends_in_a_whole_bundle_or_in_none(command, api, namespace, tmp_path):
+    kv = command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
+    with kv.background("support-bundle", "-f", "bundle.tgz") as process:
+        wait_for("the unfinished file", lambda: list(tmp_path.glob(".kvfleet-bundle-*")))
+        process.send_signal(signal.SIGINT)
+        assert process.wait() == 1
+    assert not list(tmp_path.glob("*bundle*"))
+
+    missing = kv("support-bundle", "-f", "bundle.tgz", "-o", "json").json()["missing"]
+    assert {"pods/prod-s0-0/kvnode.log", "pods/prod-s0-0/kvnode.metrics"} <= {gap["path"] for gap in missing}
+    assert namespace in read_bundle(tmp_path / "bundle.tgz")["resources/pods.yaml"]

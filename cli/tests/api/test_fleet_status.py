@@ -43,7 +43,7 @@ def test_status_shows_every_subject_of_a_degraded_cluster(kv, api, namespace):
     assert (fact(text, "Tenants"), fact(text, "Backups")) == ("1 of 2 ready", "0 of 1 ready")
     assert "expired" in fact(text, "Warning")
     assert "feature level 6" in fact(text, "Version")
-    assert "(25%)" in fact(text, "Volumes")
+    assert "the fullest at 25%" in fact(text, "Volumes")
     assert re.match("stuck at prod-s0-2 .*ImagePullBackOff", fact(text, "Rollout"))
     assert "cannot pull" in text
     assert (status["health"], status["reason"], status["message"], status["missing"]) == ("Degraded", "MemberMissing", HOSTILE, {})

@@ -4,7 +4,7 @@ import base64
 import json
 
 from harness.bundle import files_with, read_bundle
-from harness.kubernetes import VIEW
+from harness.kubernetes import VIEW, resource
 from harness.programs import wait_for
 
 PODS = ["demo-s0-0", "demo-s0-1", "demo-s0-2"]
@@ -62,3 +62,27 @@ def test_viewer_gets_everything_but_metrics(command, kind_demo, tmp_path):
     result = viewer("support-bundle", "--timeout=80s", "--request-timeout=60s", "-o", "json").json()
     assert "pods/demo-s0-0/kvnode.log" in result["files"]
     assert "pods/portforward" in {gap["path"]: gap["reason"] for gap in result["missing"]}["pods/demo-s0-0/kvnode.metrics"]
+
+
+def test_bundle_has_the_log_of_a_crashed_container(command, kind_demo, tmp_path):
+    kind = kind_demo.kind
+    image = kind.get(kind_demo.namespace, "pod", PODS[0])["spec"]["containers"][0]["image"]
+    labels = {"app.kubernetes.io/instance": "idle", "app.kubernetes.io/managed-by": "kvfleet-operator"}
+    spec = {"containers": [{"name": "kvnode", "image": image, "imagePullPolicy": "Never", "args": ["--no-such-flag"]}]}
+    with kind.namespace() as namespace:
+        kv = command.with_env(KUBECONFIG=kind.kubeconfig_for(namespace, tmp_path))
+        kind.apply(
+            namespace,
+            resource("KvCluster", "idle", {"storage": {"size": "1Gi"}, "maintenance": {"paused": True}}),
+            {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}},
+            {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "crashing", "labels": labels}, "spec": spec},
+        )
+        kind.kubectl("wait", "-n", namespace, "pod/crashing", "--timeout=3m", "--for=jsonpath={.status.containerStatuses[0].lastState.terminated}")
+
+        def has_previous_log():
+            path = tmp_path / kv("support-bundle", "-o", "json").json()["file"]
+            files = read_bundle(path)
+            path.unlink()
+            return "no-such-flag" in files.get("pods/crashing/kvnode.previous.log", "")
+
+        wait_for("the previous log", has_previous_log)

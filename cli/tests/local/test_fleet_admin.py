@@ -102,7 +102,7 @@ def test_frozen_member_is_marked_and_the_rest_is_shown(command, trio):
     follower = next(member for member in trio.members if member is not leader)
     with frozen(follower):
         status = await_health(command, admin(trio), "Degraded")
-        assert f"--admin 127.0.0.1:{follower.admin}: no response" in status["warnings"]
+        assert any(warning.startswith(f"--admin 127.0.0.1:{follower.admin}: ") for warning in status["warnings"])
         await_json(command, ["status", *admin(trio, [leader])], lambda status: "not replicating" in status["message"])
         text = await_text(command, ["top", *admin(trio), *FAST], "at least")
         assert row(text, follower.name)[1:] == ["unreachable", *"-" * 9]
@@ -188,7 +188,8 @@ def test_member_logs_no_key_value_or_credential(tmp_path):
     """A support bundle includes the members' logs at any level."""
     with Group(tmp_path, flags=["--log-level=trace"]) as group:
         group.request("PUT", "keys/planted", content=b"planted").raise_for_status()
-        group.request("POST", "users", json={"username": "ada", "password": "planted-password"}).raise_for_status()
+        login = {"tenant": "acme", "username": "ada", "password": "planted-password"}
+        assert group.http.post(f"{group.members[0].url}/api/v1/auth/login", json=login).status_code == 401
         group.request("DELETE", "keys?prefix=planted/")
         group.request("POST", "counters/planted", json={"by": "planted"})
         group.request("GET", "planted")

@@ -95,7 +95,7 @@ async fn log(collector: &Collector<'_>, pod: &Pod, params: LogParams, path: Stri
     let text = collector.within_deadline(kubernetes.call(&call, read)).await;
     // The API server has responded to other requests, and relays this one.
     let text = text.map_err(|error| match error.message.contains("no response from the API server") {
-        true => Error::unavailable("no response from the pod's node"),
+        true => Error::unavailable("the pod's node did not send it within --request-timeout"),
         false => error,
     });
     Entry::text(path, text)

@@ -5,7 +5,7 @@ use kvfleet_crds::cluster::WindowStatus;
 use super::report::StatusReport;
 use crate::{
     fleet::{
-        page::{Row, Tone, age, or_unknown, relative, share},
+        page::{Row, Tone, age, or_unknown, relative},
         summary::{CertificateSummary, ClusterSummary, ShardSummary},
     },
     output,
@@ -100,7 +100,8 @@ fn endpoint(cluster: &ClusterSummary) -> Fact {
 fn volumes(cluster: &ClusterSummary) -> Fact {
     let size = cluster.volume_bytes?;
     let fullest = cluster.members().filter_map(|member| member.storage_bytes).max();
-    let used = fullest.map(|_| format!(", at most {} used", share(fullest, Some(size), output::bytes)));
+    let percent = fullest.and_then(|used| used.saturating_mul(100).checked_div(size));
+    let used = percent.map(|percent| format!(", the fullest at {percent}%"));
     Some((Tone::Plain, format!("{} each{}", output::bytes(size), used.unwrap_or_default())))
 }
 

@@ -5,6 +5,7 @@
 mod kubernetes;
 mod location;
 mod options;
+mod retry;
 mod session;
 mod tenant;
 mod tunnel;
@@ -12,6 +13,7 @@ mod tunnel;
 pub use self::{
     kubernetes::{ApiCall, Kubernetes, Scope},
     options::{ConnectOptions, read_text},
+    retry::{Backoff, parse_response},
     tenant::{TenantConnection, send},
     tunnel::Tunnel,
 };

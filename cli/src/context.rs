@@ -34,7 +34,11 @@ impl Context {
         if self.options.is_direct() {
             return TenantConnection::direct(&self.options);
         }
-        let kubernetes = self.kubernetes().await?;
+        let kubernetes = match self.kubernetes().await {
+            // On a machine without Kubernetes, `-t` only names the tenant at the endpoint.
+            Err(_) if self.options.may_be_direct() => return TenantConnection::direct(&self.options),
+            kubernetes => kubernetes?,
+        };
         let tenant = kubernetes.named_or_only(self.options.tenant.as_deref(), "-t NAME").await?;
         Box::pin(TenantConnection::of_tenant(kubernetes, &tenant, &self.options)).await
     }

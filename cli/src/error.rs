@@ -2,7 +2,10 @@
 
 use std::{fmt::Display, io};
 
-use kvfleet_api::{Problem, error::Outcome};
+use kvfleet_api::{
+    Problem,
+    error::{ExtendedCode, Outcome},
+};
 use kvfleet_client::data;
 use serde_json::{Value, json};
 
@@ -125,6 +128,12 @@ impl Error {
         let is_closed = error.kind() == io::ErrorKind::BrokenPipe;
         let kind = if is_closed { ErrorKind::ClosedPipe } else { ErrorKind::Other };
         Error::new(kind, format!("cannot write the output: {error}"))
+    }
+
+    /// Whether a member rejected the token, as opposed to a password or the token's permissions.
+    pub fn is_unauthenticated(&self) -> bool {
+        let is_about_token = |problem: &Problem| problem.status == 401 && problem.code_text() != ExtendedCode::LOGIN_FAILED.text;
+        self.problem.as_deref().is_some_and(is_about_token)
     }
 
     /// Prefixes the message with what was being done.

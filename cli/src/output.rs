@@ -15,7 +15,7 @@ use serde::Serialize;
 
 pub use self::{
     prompt::Confirmation,
-    text::{age, bytes, count, escape, escape_json, escape_lines, table},
+    text::{age, bytes, count, escape, escape_json, escape_lines, table, whole_seconds},
 };
 use crate::error::{Error, ErrorKind, Result};
 

@@ -70,6 +70,11 @@ impl ConnectOptions {
         self.endpoint().is_some() && self.grant.is_none() && (self.tenant.is_none() || self.given_token().is_some())
     }
 
+    /// Whether there is an endpoint, and no flag that only Kubernetes can serve.
+    pub fn may_be_direct(&self) -> bool {
+        self.endpoint().is_some() && self.grant.is_none() && self.kubeconfig.is_none() && self.context.is_none()
+    }
+
     pub(super) fn endpoint(&self) -> Option<String> {
         let from_environment = || variable("KVFLEET_TLS_ENDPOINT").or_else(|| variable("KVFLEET_ENDPOINT"));
         self.endpoint.clone().or_else(from_environment)

@@ -15,7 +15,7 @@ use std::{
 use kvfleet_api::account::{Secret, SessionTokens};
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, Result};
 
 const VERSION: u32 = 1;
 
@@ -123,20 +123,25 @@ impl SessionFiles {
         Ok(session.access_token)
     }
 
-    pub(super) async fn save(&self, tokens: SessionTokens) -> Result<()> {
+    /// Stores a session, and returns the refresh token of the previous one, if that was readable.
+    pub(super) async fn replace(&self, tokens: SessionTokens) -> Result<Option<Secret>> {
         let _lock = self.lock().await?;
-        self.store(tokens).map(drop)
+        let previous = self.load().ok();
+        self.store(tokens)?;
+        Ok(previous.map(|session| session.refresh_token))
     }
 
-    pub(super) async fn remove(&self) -> Result<()> {
+    /// Deletes the session, and returns its refresh token, if that was readable. The empty lock file stays, because others may wait on it.
+    pub(super) async fn remove(&self) -> Result<Option<Secret>> {
         let _lock = self.lock().await?;
+        let previous = self.load().ok();
         for extension in ["json", "token"] {
             match fs::remove_file(self.path(extension)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(self.failed(error)),
                 _ => {}
             }
         }
-        Ok(())
+        Ok(previous.map(|session| session.refresh_token))
     }
 
     /// Returns the access token. In the last third of its lifetime, `refresh` first exchanges the refresh token.
@@ -157,9 +162,6 @@ impl SessionFiles {
         match refresh(session.refresh_token).await {
             Ok(tokens) => self.store(tokens),
             // The files stay, so that the next command does not silently use the Secret's wider rights.
-            Err(error) if error.kind == ErrorKind::Denied => {
-                Err(error.context("the session has ended; run `kubectl kv login` or `kubectl kv logout`"))
-            }
             Err(error) => Err(error.context("cannot refresh the session")),
         }
     }

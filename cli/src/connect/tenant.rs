@@ -7,7 +7,11 @@ use std::{
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
-use kvfleet_api::{Problem, account::SessionTokens, path};
+use kvfleet_api::{
+    Problem,
+    account::{self, SessionTokens},
+    path,
+};
 use kvfleet_client::data::{self, Client};
 use kvfleet_crds::Tenant;
 use reqwest::{Method, RequestBuilder, Response, Url};
@@ -53,6 +57,7 @@ struct Connection {
     http: reqwest::Client,
     credential: Credential,
     session: Option<SessionFiles>,
+    overrides_session: bool,
     timeout: Duration,
     tunnel: Option<Tunnel>,
 }
@@ -121,6 +126,7 @@ impl TenantConnection {
             http,
             credential,
             session,
+            overrides_session: options.grant.is_some() || options.given_token().is_some(),
             timeout: options.request_timeout,
             tunnel,
         });
@@ -151,6 +157,38 @@ impl TenantConnection {
         matches!(self.0.credential, Credential::Session(_))
     }
 
+    /// Whether a token or a grant was given, which takes precedence over a session.
+    pub fn overrides_session(&self) -> bool {
+        self.0.overrides_session
+    }
+
+    /// Names the origin of the token, such as `Secret acme-credentials`.
+    pub fn credential_source(&self) -> String {
+        match &self.0.credential {
+            Credential::Given(GivenToken::File(_), _) => "the token file".to_owned(),
+            Credential::Given(GivenToken::Value(_), _) => "KVFLEET_TOKEN".to_owned(),
+            Credential::Session(_) => "the session of `login`".to_owned(),
+            Credential::Secret(secret) => format!("Secret {}", secret.name),
+            Credential::Missing(_) => "no token".to_owned(),
+        }
+    }
+
+    /// Adds the origin of a rejected token to an error, or the remedy for a session that has ended.
+    pub fn explain(&self, error: Error) -> Error {
+        if !error.is_unauthenticated() {
+            error
+        } else if self.uses_session() {
+            error.context("the session has ended; run `kubectl kv login` or `kubectl kv logout`")
+        } else {
+            error.context(format_args!("{} was rejected", self.credential_source()))
+        }
+    }
+
+    /// Returns `--request-timeout`.
+    pub fn timeout(&self) -> Duration {
+        self.0.timeout
+    }
+
     /// Returns a client with a current token, which retries for `--request-timeout`. Call it again after a 401.
     pub async fn client(&self) -> Result<Client> {
         let client = Client::with_http(self.0.url.as_str(), &self.0.token().await?, self.0.http.clone())?.with_retries(self.0.timeout);
@@ -172,18 +210,26 @@ impl TenantConnection {
         self.0.anonymous_request(method, path)
     }
 
-    /// Stores a session, which later connections to this tenant use.
+    /// Stores a session, which later connections to this tenant use, and ends the one that it replaces.
     pub async fn save_session(&self, tokens: SessionTokens) -> Result<()> {
         let homeless = || Error::usage("cannot store the session: set HOME or XDG_STATE_HOME");
-        self.0.session.as_ref().ok_or_else(homeless)?.save(tokens).await
+        if let Some(replaced) = self.0.session.as_ref().ok_or_else(homeless)?.replace(tokens).await? {
+            // If this fails, the session expires without anyone holding its tokens.
+            let _ = self.0.log_out(&replaced).await;
+        }
+        Ok(())
     }
 
-    /// Deletes the stored session. It does not end it on the server.
-    pub async fn remove_session(&self) -> Result<()> {
-        match &self.0.session {
-            Some(session) if session.exists() => session.remove().await,
-            _ => Ok(()),
+    /// Deletes the stored session, and ends it on the server. Returns whether there was one.
+    pub async fn end_session(&self) -> Result<bool> {
+        let Some(session) = self.0.session.as_ref().filter(|session| session.exists()) else {
+            return Ok(false);
+        };
+        if let Some(token) = session.remove().await? {
+            let ended = self.0.log_out(&token).await;
+            ended.map_err(|error| error.context("the session's files are deleted, but the server may not have ended it"))?;
         }
+        Ok(true)
     }
 }
 
@@ -194,8 +240,21 @@ impl Connection {
         self.http.request(method, url).timeout(self.timeout)
     }
 
+    /// Succeeds if the session has already ended.
+    async fn log_out(&self, refresh_token: &account::Secret) -> Result<()> {
+        let request = self.anonymous_request(Method::POST, path::LOGOUT);
+        match send(request.bearer_auth(refresh_token.expose())).await.map_err(Error::of_write) {
+            Err(error) if !error.is_unauthenticated() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     async fn token(&self) -> Result<String> {
         match &self.credential {
+            // A projected token is rotated in its file. A pipe can be read only once.
+            Credential::Given(given @ GivenToken::File(file), first) if file.is_file() => {
+                Ok(given.read().unwrap_or_else(|_| first.clone()))
+            }
             Credential::Given(_, token) => Ok(token.clone()),
             Credential::Secret(secret) => secret.token().await,
             Credential::Missing(error) => Err(error.clone()),

@@ -96,6 +96,12 @@ pub fn age(duration: Duration) -> String {
     }
 }
 
+/// Removes the fraction of a second from a time of the API, which is in UTC.
+pub fn whole_seconds(time: &str) -> String {
+    time.split_once('.')
+        .map_or_else(|| time.to_owned(), |(seconds, _)| format!("{seconds}Z"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,7 +1,52 @@
-//! Placeholder.
+//! Commands for the tokens, users, sessions and audit trail of a tenant.
+
+mod audit;
+mod listing;
+mod login;
+mod password;
+mod permissions;
+mod tokens;
+mod users;
+mod whoami;
+
+use kvfleet_api::Code;
+
 use crate::{context::Context, error::Result};
+
 #[derive(Debug, clap::Subcommand)]
-pub enum Command {}
-pub async fn run(command: Command, _: &Context) -> Result<()> {
-    match command {}
+pub enum Command {
+    /// Show the identity and the permissions of the credential in use
+    Whoami,
+    /// List changes of tokens, users, grants and limits, and logins, newest first
+    Audit(audit::Args),
+    /// Create, list and revoke tokens
+    #[command(subcommand, alias = "tokens")]
+    Token(tokens::Command),
+    /// Add, list, change and remove users
+    #[command(subcommand, alias = "users")]
+    User(users::Command),
+    /// Start a session with a password. Later commands for this tenant use it
+    Login(login::Args),
+    /// End the session, and delete its files
+    Logout,
+}
+
+pub async fn run(command: Command, context: &Context) -> Result<()> {
+    let (tenant, output) = (context.tenant().await?, context.output);
+    let result = match command {
+        Command::Whoami => whoami::run(&tenant, output).await,
+        Command::Audit(args) => audit::run(&args, &tenant, output).await,
+        Command::Token(command) => tokens::run(command, &tenant, output).await,
+        Command::User(command) => users::run(command, &tenant, output).await,
+        Command::Login(args) => login::login(args, &tenant, output).await,
+        Command::Logout => login::logout(&tenant, output).await,
+    };
+    result.map_err(|mut error| {
+        if error.problem.as_ref().is_some_and(|problem| problem.code == Code::ScopeMissing) {
+            error
+                .message
+                .push_str("; choose one with --grant, --token-file or `kubectl kv login`");
+        }
+        tenant.explain(error)
+    })
 }

@@ -1,0 +1,33 @@
+//! Reads and prints the paged lists of tokens, users and audit entries.
+
+use kvfleet_api::account::Listing;
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::json;
+
+use crate::{connect::TenantConnection, error::Result, output::Output};
+
+/// More than a tenant can have of any of these lists.
+pub const ALL: usize = 10_000;
+
+/// Returns the first `limit` entries of `resource`.
+pub async fn read<T: DeserializeOwned>(tenant: &TenantConnection, resource: &str, limit: usize) -> Result<Vec<T>> {
+    let (mut items, mut cursor) = (Vec::new(), None);
+    loop {
+        let page_size = (limit - items.len()).min(1_000).to_string();
+        let page: Listing<T> = tenant
+            .read_json(resource, &[("limit", Some(page_size)), ("cursor", cursor)])
+            .await?;
+        items.extend(page.items);
+        cursor = page.cursor;
+        if cursor.is_none() || items.len() >= limit {
+            return Ok(items);
+        }
+    }
+}
+
+pub fn print<T: Serialize, const N: usize>(output: Output, items: &[T], header: [&str; N], row: impl Fn(&T) -> [String; N]) -> Result<()> {
+    if output.is_json() {
+        return output.json(&json!({"items": items}));
+    }
+    output.table(&header, &items.iter().map(|item| row(item).into()).collect::<Vec<_>>())
+}

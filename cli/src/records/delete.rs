@@ -1,0 +1,164 @@
+//! `del`: deletes a key, or a range after showing it.
+
+use clap::builder::NonEmptyStringValueParser;
+use kvfleet_api::header;
+use kvfleet_client::data::{Client, ScanOptions};
+use reqwest::{Method, RequestBuilder};
+use serde_json::json;
+
+use super::{
+    get::name_key,
+    put::{at_revision, revision_of},
+};
+use crate::{
+    connect::TenantConnection,
+    error::{Error, ErrorKind, Result},
+    output::{self, Confirmation, Output, escape},
+};
+
+/// The number of keys that are shown before a range is deleted.
+const EXAMPLES: u32 = 5;
+
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("selection").required(true))]
+pub struct Args {
+    /// The key. Put `--` before one that starts with `-`
+    #[arg(group = "selection", allow_negative_numbers = true, value_parser = NonEmptyStringValueParser::new())]
+    key: Option<String>,
+    /// Delete all keys that start with this text
+    #[arg(long, group = "selection", value_parser = parse_prefix)]
+    prefix: Option<String>,
+    /// Delete all keys of the tenant
+    #[arg(long, group = "selection")]
+    all: bool,
+    /// Show what would be deleted, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Delete the key only if it has this revision
+    #[arg(long, value_name = "REVISION", conflicts_with_all = ["prefix", "all", "dry_run"])]
+    if_revision: Option<u64>,
+    /// Succeed if the key does not exist
+    #[arg(long)]
+    ignore_not_found: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+fn parse_prefix(text: &str) -> std::result::Result<String, &'static str> {
+    if text.is_empty() {
+        return Err("an empty prefix matches every key; to delete them all, use --all");
+    }
+    Ok(text.to_owned())
+}
+
+pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
+    let Some(key) = &args.key else {
+        return delete_range(args, tenant, output).await;
+    };
+    let (existed, revision) = if args.dry_run {
+        match tenant.read("keys", &[("key", key)]).await {
+            Err(error) if error.kind == ErrorKind::NotFound => (false, None),
+            result => result.map(|_| (true, None))?,
+        }
+    } else {
+        let build = |request: RequestBuilder| match args.if_revision {
+            Some(revision) => request.query(&[("key", key)]).header(header::IF_REVISION, revision),
+            None => request.query(&[("key", key)]),
+        };
+        let response = tenant.write(Method::DELETE, "keys", build).await?;
+        let existed = response.headers().get(header::EXISTED).is_none_or(|existed| existed != "false");
+        (existed, revision_of(&response).filter(|_| existed))
+    };
+    if !existed && !args.ignore_not_found {
+        return Err(name_key(Error::not_found(""), key));
+    }
+    let action = match (existed, args.dry_run) {
+        (false, _) => "does not exist".to_owned(),
+        (true, true) => "would be deleted".to_owned(),
+        (true, false) => format!("deleted{}", at_revision(revision)),
+    };
+    let document = if args.dry_run {
+        json!({"would_delete": u8::from(existed)})
+    } else {
+        json!({"deleted": u8::from(existed), "revision": revision})
+    };
+    output.result(&document, format_args!("{} {action}", escape(key)))
+}
+
+async fn delete_range(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
+    let client = tenant.client().await?;
+    let (count, examples) = preview(&client, args.prefix.as_deref()).await?;
+    let selection = args.prefix.as_ref().map(|prefix| format!(" with the prefix {prefix:?}"));
+    let describe = |count| {
+        let (keys, selection) = (output::count(count, "key"), selection.as_deref().unwrap_or_default());
+        format!("{keys}{selection} of {}", tenant.label())
+    };
+    if args.dry_run {
+        let text = format!("would delete {}{examples}", describe(count));
+        return output.result(&json!({"would_delete": count}), text);
+    }
+    if count == 0 {
+        return output.result(&json!({"deleted": 0, "revision": null}), format_args!("deleted {}", describe(0)));
+    }
+    let all = if args.all { "all " } else { "" };
+    args.confirmation.ask(&format!("delete {all}{}{examples}", describe(count)))?;
+    // The question may have outlasted the token.
+    let client = tenant.client().await?;
+    let deletion = match &args.prefix {
+        Some(prefix) => client.delete_range(prefix).await,
+        None => client.delete_all().await,
+    };
+    let deletion = deletion.map_err(Error::of_write)?;
+    // A member does not count a large range, so the preview's count is the best that is known.
+    let deleted = deletion.deleted.map_or_else(|| format!("about {}", describe(count)), describe);
+    output.result(
+        &json!({"deleted": deletion.deleted, "revision": deletion.revision}),
+        format_args!("deleted {deleted}{}", at_revision(deletion.revision)),
+    )
+}
+
+/// Counts the keys of a range, and names the first ones in parentheses if the caller may read them.
+async fn preview(client: &Client, prefix: Option<&str>) -> Result<(u64, String)> {
+    let options = ScanOptions {
+        prefix: prefix.map(str::to_owned),
+        limit: Some(EXAMPLES),
+        keys_only: true,
+        ..ScanOptions::default()
+    };
+    let page = match (client.scan(&options).await.map_err(Error::from), prefix) {
+        // A dry run needs only the scope `write`, but must count within the timeout of one request.
+        (Err(error), Some(prefix)) if error.kind == ErrorKind::Denied => return Ok((client.would_delete(prefix).await?, String::new())),
+        (Err(error), None) if error.kind == ErrorKind::Denied && client.caller().await?.whoami.scope == ["write"] => {
+            return Ok((client.usage().await?.keys.used, String::new()));
+        }
+        (page, _) => page?,
+    };
+    let count = client.count(&options).await?;
+    let mut keys: Vec<_> = page.items.iter().map(|record| escape(&record.key)).collect();
+    if keys.is_empty() {
+        return Ok((count, String::new()));
+    }
+    keys.extend((count > keys.len() as u64).then(|| "…".into()));
+    Ok((count, format!(" ({})", keys.join(", "))))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Debug, Parser)]
+    struct Line {
+        #[command(flatten)]
+        args: Args,
+    }
+
+    #[test]
+    fn empty_argument_selects_nothing() {
+        for line in [&["del", "--prefix", "", "--yes"][..], &["del", "", "--yes"], &["del", "--yes"]] {
+            assert!(Line::try_parse_from(line).is_err(), "{line:?}");
+        }
+        assert!(Line::try_parse_from(["del", "--prefix", "a"]).is_ok());
+    }
+}

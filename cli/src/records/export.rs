@@ -1,0 +1,235 @@
+//! `export`: copies the member's lines to a file or to stdout, and resumes after the last complete one.
+
+mod destination;
+mod lines;
+
+use std::{
+    io::{self, IsTerminal},
+    path::PathBuf,
+    time::Duration,
+};
+
+use indicatif::ProgressBar;
+use kvfleet_client::data;
+use reqwest::Method;
+use serde::Serialize;
+use tokio::time::{Instant, timeout};
+
+use self::{destination::Destination, lines::ExportLines};
+use super::{
+    list::Page,
+    put::revision_of,
+    resume::{Outage, ResumeOptions},
+    watch::ChangesPage,
+};
+use crate::{
+    connect::{TenantConnection, send},
+    error::{Error, Result},
+    output::{self, Output},
+};
+
+/// Replaces the time limit of a whole response, which an export does not need.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3_600);
+/// A member reports an error if it cannot produce a chunk in 10 s.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Export only keys that start with this text
+    #[arg(allow_negative_numbers = true)]
+    prefix: Option<String>,
+    /// Write to this file instead of stdout. It is replaced only by a complete export
+    #[arg(short, long)]
+    file: Option<PathBuf>,
+    #[command(flatten)]
+    resume: ResumeOptions,
+}
+
+#[derive(Serialize)]
+struct Summary {
+    count: u64,
+    /// The change feed has every write since the start of the export after this revision.
+    revision: u64,
+    /// Whether no exported key changed during the export. `None` if that could not be checked.
+    snapshot: Option<bool>,
+    /// The number of responses that continued an interrupted one.
+    resumed: u64,
+}
+
+struct Export<'a> {
+    tenant: &'a TenantConnection,
+    prefix: Option<&'a str>,
+    destination: Destination,
+    bar: ProgressBar,
+    outage: Outage,
+    lines: ExportLines,
+    revision: Option<u64>,
+    resumed: u64,
+}
+
+pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
+    let file = args.file.as_deref().filter(|path| path.as_os_str() != "-");
+    // The handlers precede the temporary file, which is removed when the export is dropped.
+    let interrupt = file.map(|_| interrupt()).transpose().map_err(Error::other)?;
+    let bar = match file {
+        None if output.is_terminal() => ProgressBar::hidden(),
+        _ => output.progress(expected_count(args, tenant).await, Some("records")),
+    };
+    let export = Export {
+        tenant,
+        prefix: args.prefix.as_deref(),
+        destination: file.map_or(Ok(Destination::Stdout(output)), Destination::create)?,
+        bar: bar.clone(),
+        outage: Outage::new(args.resume, tenant.timeout()),
+        lines: ExportLines::default(),
+        revision: None,
+        resumed: 0,
+    };
+    let result = match interrupt {
+        Some(interrupt) => tokio::select! {
+            result = export.run(output) => result,
+            () = interrupt => Err(Error::other("interrupted")),
+        },
+        None => export.run(output).await,
+    };
+    bar.finish_and_clear();
+    let summary = result.map_err(|error| error.context("the export is incomplete"))?;
+    match file {
+        Some(_) if !args.file.as_deref().is_some_and(destination::is_stream) => output.result(&summary, summary.text()),
+        _ if output.is_json() => serde_json::to_string(&summary).map(|json| output.note(json)).map_err(Error::other),
+        _ => {
+            output.note(summary.text());
+            Ok(())
+        }
+    }
+}
+
+/// Returns the length of the progress bar, if one is drawn and the length takes only one request.
+async fn expected_count(args: &Args, tenant: &TenantConnection) -> Option<u64> {
+    if !io::stderr().is_terminal() || args.prefix.is_some() {
+        return None;
+    }
+    let response = send(tenant.request(Method::GET, "usage").await.ok()?).await.ok()?;
+    Some(response.json::<data::Usage>().await.ok()?.keys.used)
+}
+
+/// Installs handlers for SIGINT and SIGTERM, and returns a future that completes at the first signal.
+#[cfg(unix)]
+fn interrupt() -> io::Result<impl Future<Output = ()>> {
+    use tokio::signal::unix::{SignalKind, signal};
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    Ok(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    })
+}
+
+#[cfg(windows)]
+fn interrupt() -> io::Result<impl Future<Output = ()>> {
+    let mut interrupt = tokio::signal::windows::ctrl_c()?;
+    Ok(async move { interrupt.recv().await.unwrap_or_default() })
+}
+
+impl Export<'_> {
+    async fn run(mut self, output: Output) -> Result<Summary> {
+        while let Err(error) = self.copy_response().await {
+            self.wait(error, output).await?;
+        }
+        let (count, revision) = (self.lines.count(), self.revision.unwrap_or_default());
+        let snapshot = loop {
+            let error = match self.is_unchanged_since(revision).await {
+                Ok(is_unchanged) => break Some(is_unchanged),
+                Err(error) => error,
+            };
+            // A member detects a restore only within one response. Between two, only the change feed shows it.
+            if self.resumed == 0 {
+                break None;
+            }
+            let waited = self.wait(error, output).await;
+            waited.map_err(|error| error.context("cannot verify that no restore happened while it was interrupted; export again"))?;
+        };
+        let end = format!("{{\"end\":true,\"count\":{count},\"revision\":{revision}}}\n");
+        self.destination.write(end.as_bytes())?;
+        self.destination.finish()?;
+        Ok(Summary {
+            count,
+            revision,
+            snapshot,
+            resumed: self.resumed,
+        })
+    }
+
+    async fn wait(&mut self, error: Error, output: Output) -> Result<()> {
+        let warn = |error: &Error| self.bar.suspend(|| output.note(format_args!("warning: {error}; resuming")));
+        self.outage.wait(error, warn).await
+    }
+
+    /// Requests the remaining records, and copies them until the end line.
+    async fn copy_response(&mut self) -> Result<()> {
+        let start_after = self.lines.restart();
+        let request = self.tenant.request(Method::GET, "export").await?;
+        let request = request.query(&[("prefix", self.prefix), ("start_after", start_after.as_deref())]);
+        let response = timeout(self.tenant.timeout(), send(request.timeout(RESPONSE_TIMEOUT))).await;
+        let mut response = response.map_err(|_| Error::unavailable("no response within --request-timeout"))??;
+        if start_after.is_some() {
+            self.resumed += 1;
+        } else {
+            let missing = || Error::other("the response has no KV-Revision header; check the endpoint and any proxy before it");
+            self.revision = Some(revision_of(&response).ok_or_else(missing)?);
+        }
+        let mut records = Vec::new();
+        while !self.lines.is_complete() {
+            let chunk = timeout(CHUNK_TIMEOUT, response.chunk()).await.map_err(|_| data::Error::BrokenOff)?;
+            let chunk = chunk.ok().flatten().ok_or(data::Error::BrokenOff)?;
+            // The records before an error are counted, so they must be written.
+            let parsed = self.lines.push(&chunk, &mut records);
+            if !records.is_empty() {
+                self.destination.write(&records)?;
+                self.bar.set_position(self.lines.count());
+                self.outage.end();
+                records.clear();
+            }
+            parsed?;
+        }
+        Ok(())
+    }
+
+    /// Whether the change feed has no change of the exported keys between `start` and now.
+    async fn is_unchanged_since(&self, start: u64) -> Result<bool> {
+        let first = [("prefix", self.prefix), ("limit", Some("1"))];
+        // The feed of a lagging member ends early, so a linearizable read sets the revision that it must reach.
+        let now: Page = self
+            .tenant
+            .read_json("keys", &[&first[..], &[("keys_only", Some("true"))]].concat())
+            .await?;
+        let (mut since, deadline) = (start, Instant::now() + self.tenant.timeout());
+        while since < now.revision {
+            if Instant::now() > deadline {
+                return Err(Error::unavailable("the change feed lags"));
+            }
+            let since_text = since.to_string();
+            let query = [&first[..], &[("since", Some(&since_text)), ("timeout", Some("100ms"))]].concat();
+            let page: ChangesPage = self.tenant.read_json("changes", &query).await?;
+            if !page.changes.is_empty() {
+                return Ok(false);
+            }
+            since = page.revision;
+        }
+        Ok(true)
+    }
+}
+
+impl Summary {
+    fn text(&self) -> String {
+        let (records, revision) = (output::count(self.count, "record"), self.revision);
+        match self.snapshot {
+            Some(true) => format!("exported {records}: a snapshot at revision {revision}"),
+            Some(false) => {
+                format!("exported {records}: not a snapshot, because keys changed; `watch --since {revision}` prints the changes")
+            }
+            None => format!("exported {records}: possibly not a snapshot, because the changes after revision {revision} are unavailable"),
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! `ls`: prints keys and folders, one page at a time.
+
+use std::num::NonZeroU64;
+
+use clap::builder::NonEmptyStringValueParser;
+use kvfleet_client::data::ScanOptions;
+use serde::Deserialize;
+use serde_json::{json, value::RawValue};
+
+use crate::{
+    connect::{TenantConnection, parse_response},
+    error::Result,
+    output::{Output, escape, whole_seconds},
+};
+
+const PAGE_SIZE: u64 = 1_000;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// List only keys that start with this text
+    #[arg(allow_negative_numbers = true)]
+    prefix: Option<String>,
+    /// The text that ends the name of a folder
+    #[arg(long, value_name = "TEXT", default_value = "/", allow_hyphen_values = true, value_parser = NonEmptyStringValueParser::new())]
+    delimiter: String,
+    /// List all keys instead of folders
+    #[arg(short, short_alias = 'R', long, conflicts_with = "delimiter")]
+    recursive: bool,
+    /// Also show kind, revision, time of the last write and expiry
+    #[arg(short, long)]
+    long: bool,
+    /// Print only the number of keys, including those in folders
+    #[arg(long, conflicts_with_all = ["long", "limit", "delimiter"])]
+    count: bool,
+    /// Stop after this many entries
+    #[arg(long, value_name = "N")]
+    limit: Option<NonZeroU64>,
+}
+
+/// A page of a scan, with its entries as the member encoded them.
+#[derive(Deserialize)]
+pub(super) struct Page {
+    pub items: Vec<Box<RawValue>>,
+    #[serde(default)]
+    prefixes: Vec<Box<RawValue>>,
+    pub cursor: Option<String>,
+    pub revision: u64,
+}
+
+/// A record, or a folder, which has only its name.
+#[derive(Deserialize)]
+struct Entry {
+    #[serde(alias = "prefix")]
+    key: String,
+    kind: Option<String>,
+    revision: Option<u64>,
+    updated_at: Option<String>,
+    expires_at: Option<String>,
+}
+
+pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
+    if args.count {
+        let options = ScanOptions {
+            prefix: args.prefix.clone(),
+            ..ScanOptions::default()
+        };
+        let count = tenant.client().await?.count(&options).await?;
+        return output.result(&json!({"count": count}), count);
+    }
+    let limit = args.limit.map_or(u64::MAX, NonZeroU64::get);
+    let (mut cursor, mut listed) = (None, 0);
+    loop {
+        // One more than the limit shows whether the list is cut short.
+        let page_size = (limit - listed).saturating_add(1).min(PAGE_SIZE);
+        let query = [
+            ("prefix", args.prefix.clone()),
+            ("delimiter", (!args.recursive).then(|| args.delimiter.clone())),
+            ("keys_only", Some("true".to_owned())),
+            ("limit", Some(page_size.to_string())),
+            ("cursor", cursor),
+        ];
+        let page: Page = tenant.read_json("keys", &query).await?;
+        let entries = page.items.iter().chain(&page.prefixes);
+        let entries = entries.map(|json| Ok((parse_response::<Entry>(json.get().as_bytes())?, json.get())));
+        let mut entries = entries.collect::<Result<Vec<_>>>()?;
+        entries.sort_by(|(left, _), (right, _)| left.key.cmp(&right.key));
+        let is_cut = entries.len() as u64 > limit - listed;
+        entries.truncate(usize::try_from(limit - listed).unwrap_or(usize::MAX));
+        if listed == 0 && !entries.is_empty() && args.long && !output.is_json() {
+            output.text(row(["KIND", "REVISION", "UPDATED", "EXPIRES", "KEY"]))?;
+        }
+        print(&entries, args, output)?;
+        listed += entries.len() as u64;
+        if is_cut {
+            output.note(format_args!("There are more entries than --limit {limit}."));
+        } else if listed == 0 && page.cursor.is_none() && output.is_terminal() {
+            output.note("No keys found.");
+        }
+        cursor = page.cursor;
+        if is_cut || cursor.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+fn print(entries: &[(Entry, &str)], args: &Args, output: Output) -> Result<()> {
+    let join = |line: &dyn Fn(&Entry, &str) -> String| entries.iter().map(|(entry, json)| line(entry, json)).collect::<Vec<_>>().join("\n");
+    match entries {
+        [] => Ok(()),
+        _ if output.is_json() => output.json_text(&join(&|_, json| json.to_owned())),
+        _ if args.long => output.text(join(&|entry, _| long_row(entry))),
+        _ => output.text(join(&|entry, _| escape(&entry.key).into_owned())),
+    }
+}
+
+fn long_row(entry: &Entry) -> String {
+    let time = |time: &Option<String>| time.as_deref().map_or("-".to_owned(), whole_seconds);
+    row([
+        entry.kind.as_deref().unwrap_or("folder"),
+        &entry.revision.map_or("-".to_owned(), |revision| revision.to_string()),
+        &time(&entry.updated_at),
+        &time(&entry.expires_at),
+        &escape(&entry.key),
+    ])
+}
+
+/// The widths are fixed, so that the columns of all pages align.
+fn row([kind, revision, updated, expires, key]: [&str; 5]) -> String {
+    format!("{kind:<7}   {revision:<10}   {updated:<20}   {expires:<20}   {key}")
+}

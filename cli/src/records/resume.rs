@@ -1,0 +1,64 @@
+//! Decides whether a stream continues after a failure.
+
+use std::time::Duration;
+
+use crate::{
+    connect::Backoff,
+    error::{Error, Result},
+};
+
+const MAX_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3_600);
+
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct ResumeOptions {
+    /// Fail if the stream stays interrupted for this long
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_timeout)]
+    resume_timeout: Duration,
+}
+
+fn parse_timeout(text: &str) -> std::result::Result<Duration, String> {
+    let timeout = kvfleet_units::duration::parse(text).map_err(|error| error.to_string())?;
+    (timeout <= MAX_TIMEOUT)
+        .then_some(timeout)
+        .ok_or_else(|| "use at most 7d".to_owned())
+}
+
+/// The failures of a stream since it last made progress.
+pub(super) struct Outage {
+    options: ResumeOptions,
+    /// Until the first progress this is `--request-timeout`, so that a wrong endpoint fails as in any command.
+    timeout: Duration,
+    backoff: Option<Backoff>,
+    may_renew_token: bool,
+}
+
+impl Outage {
+    pub fn new(options: ResumeOptions, request_timeout: Duration) -> Self {
+        Outage {
+            options,
+            timeout: request_timeout,
+            backoff: Some(Backoff::new(request_timeout)),
+            may_renew_token: false,
+        }
+    }
+
+    /// Records progress.
+    pub fn end(&mut self) {
+        (self.timeout, self.backoff, self.may_renew_token) = (self.options.resume_timeout, None, true);
+    }
+
+    /// Waits until the stream may be requested again, or returns the error. `on_start` is called at the first failure of an outage.
+    pub async fn wait(&mut self, error: Error, on_start: impl FnOnce(&Error)) -> Result<()> {
+        // The token may have expired during a response. The next request has the current one.
+        if error.is_unauthenticated() && std::mem::take(&mut self.may_renew_token) {
+            return Ok(());
+        }
+        let is_first = self.backoff.is_none();
+        let backoff = self.backoff.get_or_insert_with(|| Backoff::new(self.timeout));
+        backoff.wait(error.clone()).await?;
+        if is_first {
+            on_start(&error);
+        }
+        Ok(())
+    }
+}

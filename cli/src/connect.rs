@@ -11,7 +11,7 @@ mod tenant;
 mod tunnel;
 
 pub use self::{
-    kubernetes::{ApiCall, Kubernetes, Scope},
+    kubernetes::{ApiCall, Kind, Kubernetes, Scope},
     options::{ConnectOptions, read_text},
     retry::{Backoff, parse_response},
     tenant::{TenantConnection, send},

@@ -4,6 +4,7 @@ mod delete;
 mod export;
 mod get;
 mod list;
+mod pages;
 mod put;
 mod resume;
 mod usage;

@@ -2,6 +2,7 @@
 
 mod destination;
 mod lines;
+mod snapshot;
 
 use std::{
     io::{self, IsTerminal},
@@ -13,14 +14,12 @@ use indicatif::ProgressBar;
 use kvfleet_client::data;
 use reqwest::Method;
 use serde::Serialize;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use self::{destination::Destination, lines::ExportLines};
 use super::{
-    list::Page,
     put::revision_of,
     resume::{Outage, ResumeOptions},
-    watch::ChangesPage,
 };
 use crate::{
     connect::{TenantConnection, send},
@@ -50,7 +49,7 @@ struct Summary {
     count: u64,
     /// The change feed has every write since the start of the export after this revision.
     revision: u64,
-    /// Whether no exported key changed during the export. `None` if that could not be checked.
+    /// Whether the records are the state at one point in time. `None` if that could not be checked.
     snapshot: Option<bool>,
     /// The number of responses that continued an interrupted one.
     resumed: u64,
@@ -95,7 +94,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
     bar.finish_and_clear();
     let summary = result.map_err(|error| error.context("the export is incomplete"))?;
     match file {
-        Some(_) if !args.file.as_deref().is_some_and(destination::is_stream) => output.result(&summary, summary.text()),
+        Some(path) if !destination::is_stream(path) => output.result(&summary, summary.text()),
         _ if output.is_json() => serde_json::to_string(&summary).map(|json| output.note(json)).map_err(Error::other),
         _ => {
             output.note(summary.text());
@@ -139,8 +138,8 @@ impl Export<'_> {
         }
         let (count, revision) = (self.lines.count(), self.revision.unwrap_or_default());
         let snapshot = loop {
-            let error = match self.is_unchanged_since(revision).await {
-                Ok(is_unchanged) => break Some(is_unchanged),
+            let error = match snapshot::verify(self.tenant, self.prefix, revision, count).await {
+                Ok(is_snapshot) => break Some(is_snapshot),
                 Err(error) => error,
             };
             // A member detects a restore only within one response. Between two, only the change feed shows it.
@@ -195,39 +194,15 @@ impl Export<'_> {
         }
         Ok(())
     }
-
-    /// Whether the change feed has no change of the exported keys between `start` and now.
-    async fn is_unchanged_since(&self, start: u64) -> Result<bool> {
-        let first = [("prefix", self.prefix), ("limit", Some("1"))];
-        // The feed of a lagging member ends early, so a linearizable read sets the revision that it must reach.
-        let now: Page = self
-            .tenant
-            .read_json("keys", &[&first[..], &[("keys_only", Some("true"))]].concat())
-            .await?;
-        let (mut since, deadline) = (start, Instant::now() + self.tenant.timeout());
-        while since < now.revision {
-            if Instant::now() > deadline {
-                return Err(Error::unavailable("the change feed lags"));
-            }
-            let since_text = since.to_string();
-            let query = [&first[..], &[("since", Some(&since_text)), ("timeout", Some("100ms"))]].concat();
-            let page: ChangesPage = self.tenant.read_json("changes", &query).await?;
-            if !page.changes.is_empty() {
-                return Ok(false);
-            }
-            since = page.revision;
-        }
-        Ok(true)
-    }
 }
 
 impl Summary {
     fn text(&self) -> String {
         let (records, revision) = (output::count(self.count, "record"), self.revision);
         match self.snapshot {
-            Some(true) => format!("exported {records}: a snapshot at revision {revision}"),
+            Some(true) => format!("exported {records}: one snapshot"),
             Some(false) => {
-                format!("exported {records}: not a snapshot, because keys changed; `watch --since {revision}` prints the changes")
+                format!("exported {records}: not a snapshot, because keys changed meanwhile; `watch --since {revision}` prints the changes")
             }
             None => format!("exported {records}: possibly not a snapshot, because the changes after revision {revision} are unavailable"),
         }

@@ -5,8 +5,9 @@ use std::num::NonZeroU64;
 use clap::builder::NonEmptyStringValueParser;
 use kvfleet_client::data::ScanOptions;
 use serde::Deserialize;
-use serde_json::{json, value::RawValue};
+use serde_json::json;
 
+use super::pages::ScanPage;
 use crate::{
     connect::{TenantConnection, parse_response},
     error::Result,
@@ -35,16 +36,6 @@ pub struct Args {
     /// Stop after this many entries
     #[arg(long, value_name = "N")]
     limit: Option<NonZeroU64>,
-}
-
-/// A page of a scan, with its entries as the member encoded them.
-#[derive(Deserialize)]
-pub(super) struct Page {
-    pub items: Vec<Box<RawValue>>,
-    #[serde(default)]
-    prefixes: Vec<Box<RawValue>>,
-    pub cursor: Option<String>,
-    pub revision: u64,
 }
 
 /// A record, or a folder, which has only its name.
@@ -79,7 +70,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
             ("limit", Some(page_size.to_string())),
             ("cursor", cursor),
         ];
-        let page: Page = tenant.read_json("keys", &query).await?;
+        let page: ScanPage = tenant.read_json("keys", &query).await?;
         let entries = page.items.iter().chain(&page.prefixes);
         let entries = entries.map(|json| Ok((parse_response::<Entry>(json.get().as_bytes())?, json.get())));
         let mut entries = entries.collect::<Result<Vec<_>>>()?;

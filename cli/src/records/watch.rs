@@ -8,11 +8,10 @@ use std::{collections::HashMap, time::Duration};
 use kvfleet_api::Code;
 use kvfleet_client::data::{self, Change, Record};
 use reqwest::Method;
-use serde::Deserialize;
-use serde_json::{json, value::RawValue};
+use serde_json::json;
 
 use super::{
-    list::Page,
+    pages::{ChangesPage, ScanPage},
     resume::{Outage, ResumeOptions},
 };
 use crate::{
@@ -42,13 +41,6 @@ pub struct Args {
     initial: bool,
     #[command(flatten)]
     resume: ResumeOptions,
-}
-
-/// A page of the change feed.
-#[derive(Deserialize)]
-pub(super) struct ChangesPage {
-    pub changes: Vec<Box<RawValue>>,
-    pub revision: u64,
 }
 
 struct Watch<'a> {
@@ -140,7 +132,7 @@ impl Watch<'_> {
     async fn print_records(&mut self, cursor: Option<String>) -> Result<()> {
         let query = [("prefix", self.prefix), ("limit", Some(PAGE_SIZE)), ("cursor", cursor.as_deref())];
         // The read is linearizable, so it is not older than the start of the feed.
-        let page: Page = self.tenant.read_json("keys", &query).await?;
+        let page: ScanPage = self.tenant.read_json("keys", &query).await?;
         let mut lines = Vec::new();
         for item in &page.items {
             let record: Record = parse_response(item.get().as_bytes())?;
@@ -242,9 +234,11 @@ fn text_line(revision: u64, kind: &str, key: &str, record: Option<&Record>) -> S
 
 /// Completes when the reader of a pipe has gone, so that `watch | head -1` does not wait for a second change.
 async fn closed_stdout() {
+    // The unchecked constructor leaves the descriptor in blocking mode. It fails for a regular file.
     #[cfg(target_os = "linux")]
-    if let Ok(stdout) = tokio::io::unix::AsyncFd::with_interest(std::io::stdout(), tokio::io::Interest::ERROR)
-        && stdout.ready(tokio::io::Interest::ERROR).await.is_ok()
+    if let Ok(descriptor) = std::os::fd::AsFd::as_fd(&std::io::stdout()).try_clone_to_owned()
+        && let Ok(pipe) = tokio::net::unix::pipe::Sender::from_owned_fd_unchecked(descriptor)
+        && pipe.ready(tokio::io::Interest::ERROR).await.is_ok()
     {
         return;
     }

@@ -1,0 +1,90 @@
+"""Endpoints, token and CA files, exit codes and problem documents."""
+
+import json
+import subprocess
+
+import httpx
+from harness.programs import TIMEOUT, built, free_ports, wait_for
+from harness.streams import Relay
+
+ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"]
+
+
+def problem(result):
+    assert result.stdout == b""
+    document = json.loads(result.stderr)
+    assert document.keys() >= {"type", "title", "status", "code", "detail", "retryable"}
+    return document
+
+
+def test_token_file_may_be_saved_by_windows(command, group, tmp_path):
+    token, arguments = group.token(), ("usage", "--endpoint", group.members[0].url, "--token-file")
+    for encoding in ENCODINGS:
+        (tmp_path / "token").write_bytes(f"{token}\r\n".encode(encoding))
+        command(*arguments, "token")
+    command(*arguments, "/dev/stdin", stdin=f'"Bearer {token}"\n')
+    for text in ["", f"{token}\n{token}\n"]:
+        (tmp_path / "token").write_text(text)
+        assert "one token on one line" in command(*arguments, "token", code=2).stderr
+    assert "--token-file absent" in command(*arguments, "absent", code=2).stderr
+    assert token not in command(*arguments, token, code=2).stderr
+
+
+def test_tls_is_verified_against_the_ca_file(kv, group, tmp_path):
+    access = group.certs / "access.json"
+    access.write_text(json.dumps({**json.loads(access.read_text()), "tls": "Required"}))
+
+    def requires_tls():
+        try:
+            return group.request("GET", "usage").status_code == 403
+        except httpx.TransportError:
+            return False
+
+    wait_for("TLS", requires_tls)
+    assert "tls-required" in kv("get", "a", code=5).stderr
+    secure = kv.with_env(KVFLEET_ENDPOINT=group.endpoint().replace("http:", "https:"))
+    for encoding in ENCODINGS:
+        (tmp_path / "ca.crt").write_bytes((group.certs / "data-ca.crt").read_text().replace("\n", "\r\n").encode(encoding))
+        secure("put", "a", encoding, "--ca-file", "ca.crt")
+        assert secure.with_env(KVFLEET_CA_FILE="ca.crt")("get", "a").text == encoding
+    subprocess.run([built("kvnode"), "certs", "--out", tmp_path / "other"], check=True, capture_output=True)
+    for arguments in [("--ca-file", "other/data-ca.crt"), ()]:
+        assert "--ca-file" in secure("put", "a", "unverified", *arguments, code=1).stderr
+    assert "PEM" in secure("get", "a", "--ca-file", group.token_file(), code=2).stderr
+    assert secure("get", "a", "--ca-file", "ca.crt").text == ENCODINGS[-1]
+
+
+def test_unreachable_endpoint_is_unavailable(command, tmp_path):
+    server = f"127.0.0.1:{free_ports(1)[0]}"
+    kv = command.with_env(KVFLEET_ENDPOINT=f"http://{server}", KVFLEET_TOKEN="token")
+    for arguments in [("get", "a"), ("put", "a", "x"), ("del", "a"), ("ls",), ("watch",), ("export", "-f", "out"), ("whoami",)]:
+        document = problem(kv(*arguments, "--request-timeout", "300ms", "-o", "json", code=6))
+        assert (server in document["detail"], document["retryable"]) == (True, True)
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_errors_have_exit_codes_and_problem_documents(kv, group):
+    revision = kv("put", "a", "x", "-o", "json").json()["revision"]
+    for arguments, code, name in [
+        (("get",), 2, "invalid-usage"),
+        (("put", "k" * 600, "x"), 2, "invalid-key"),
+        (("get", "a", "--endpoint", "kv:8080"), 2, "invalid-usage"),
+        (("get", "absent"), 3, "key-not-found"),
+        (("put", "a", "y", "--if-absent"), 4, "precondition-failed"),
+        (("get", "a", "--endpoint", group.endpoint("other")), 5, "tenant-forbidden"),
+    ]:
+        assert problem(kv(*arguments, "-o", "json", code=code))["code"] == name
+        assert kv(*arguments, code=code).stderr.startswith("error: ")
+    assert problem(kv("put", "a", "y", "--if-absent", "-o", "json", code=4))["current_revision"] == revision
+    assert "KVFLEET_TOKEN was rejected" in kv.with_env(KVFLEET_TOKEN="wrong")("get", "a", code=5).stderr
+    assert "--endpoint" in kv.with_env(KVFLEET_ENDPOINT=None)("get", "a", code=2).stderr
+
+
+def test_write_without_a_response_is_unknown_and_not_repeated(kv, group):
+    with Relay(group.members[0], 0) as relay, kv.background("put", "a", "first", "--endpoint", relay.endpoint, "-o", "json") as process:
+        relay.wait_until_stalled()
+        kv("put", "a", "second")
+        relay.cut()
+        assert process.wait(TIMEOUT) == 7
+        assert json.load(process.stderr)["code"] == "outcome-unknown"
+    assert kv("get", "a").text == "second"

@@ -37,14 +37,14 @@ def test_killed_member_neither_loses_nor_repeats_a_change(command, tmp_path):
         with watching(command.with_env(**group.env(member=watched)), "-o", "json") as (_, lines, errors):
             before, during = ({f"{name}/{index:04}": "x" for index in range(1500)} for name in "ab")
             load(group, before)
-            first = json.loads(lines.next())
+            changes = lines.json_until(lambda change: change["key"] == "a/1499")
             watched.kill()
+            assert "resuming" in errors.next()
             wait_for("a write", lambda: group.request("PUT", "keys/a/0000", headers={"KV-If-Revision": "0"}).status_code == 412)
             load(group, during)
             group.start(watched)
-            changes = [first, *lines.json_until(lambda change: change["key"] == "b/1499")]
+            changes += lines.json_until(lambda change: change["key"] == "b/1499")
             assert [change["key"] for change in changes] == [*before, *during]
-            assert "resuming" in errors.next()
 
 
 def test_initial_records_join_the_changes_across_a_break(kv, group):

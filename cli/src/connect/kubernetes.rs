@@ -125,7 +125,7 @@ pub struct Kubernetes {
     pub namespace: String,
     /// The URL of the API server.
     pub server: String,
-    timeout: Duration,
+    pub(super) timeout: Duration,
 }
 
 impl Kubernetes {

@@ -25,7 +25,7 @@ use crate::error::{Error, ErrorKind, Result};
 
 const MAX_CONNECTIONS: usize = 64;
 /// A pod on a dead node stays ready for some time, and its port-forward hangs.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
+const MIN_OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 /// A member closes a connection that sends nothing.
 const SPARE_LIFETIME: Duration = Duration::from_secs(2);
 
@@ -196,7 +196,9 @@ impl Forwarder {
         // A WebSocket starts with a GET. Kubernetes 1.35 and later also check `create`.
         let call = ApiCall::new::<Pod>("get and create", scope).subresource("portforward").named(pod);
         let (api, ports) = (self.kubernetes.api::<Pod>(scope), [self.port]);
-        let error = match timeout(OPEN_TIMEOUT, Box::pin(api.portforward(pod, &ports))).await {
+        // A third of --request-timeout leaves time for other members.
+        let limit = MIN_OPEN_TIMEOUT.max(Duration::from_secs(self.kubernetes.timeout.as_secs() / 3));
+        let error = match timeout(limit, Box::pin(api.portforward(pod, &ports))).await {
             Ok(Ok(ports)) => {
                 let pod = pod.to_owned();
                 self.choice().current = Some(pod.clone());
@@ -206,7 +208,7 @@ impl Forwarder {
                 denied if denied.kind == ErrorKind::Denied => denied,
                 _ => Error::unavailable(format!("the port-forward to pod {pod} failed: {error}")),
             },
-            Err(_) => Error::unavailable(format!("the port-forward to pod {pod} did not open within {OPEN_TIMEOUT:?}")),
+            Err(_) => Error::unavailable(format!("the port-forward to pod {pod} did not open within {limit:?}")),
         };
         self.avoid(pod);
         Err(error)

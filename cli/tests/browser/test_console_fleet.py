@@ -24,6 +24,13 @@ def tenant(name, cluster_name):
     return resource("Tenant", name, {"clusterRef": {"name": cluster_name}, "grants": grants}, status)
 
 
+def ready_pod(name, cluster_name):
+    labels = {"app.kubernetes.io/name": "kvnode", "app.kubernetes.io/instance": cluster_name}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": labels}}
+    pod["spec"] = {"containers": [{"name": "kvnode", "image": "kvnode"}]}
+    return pod | {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+
+
 def test_fleet_lists_unhealthy_clusters_first_and_follows_changes(api, namespace, command, tmp_path, open_console):
     api.apply(namespace, cluster("alpha"), cluster("beta", ready=2), cluster("gamma", ready=1))
     kv = command.with_env(KUBECONFIG=api.kubeconfig_for("default", tmp_path))
@@ -51,7 +58,8 @@ def test_fleet_lists_unhealthy_clusters_first_and_follows_changes(api, namespace
 def test_view_only_account_sees_status_and_the_names_of_missing_permissions(api, namespace, command, tmp_path, open_console):
     event = {"apiVersion": "v1", "kind": "Event", "metadata": {"name": "one"}, "type": "Warning", "reason": "<b>", "message": MARKUP}
     event["involvedObject"] = {"kind": "KvCluster", "name": "prod", "namespace": namespace}
-    api.apply(namespace, cluster("prod", ready=2, message=MARKUP), tenant("acme", "prod"), event)
+    account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}}
+    api.apply(namespace, account, cluster("prod", ready=2, message=MARKUP), ready_pod("prod-s0-0", "prod"), tenant("acme", "prod"), event)
     page = open_console(command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, VIEW)))
     expect(page.locator("#clusters")).to_contain_text(f"Only namespace {namespace} is shown")
     expect(page.locator("#clusters")).to_contain_text(MARKUP)

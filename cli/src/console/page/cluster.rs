@@ -41,7 +41,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
             span { "Created " (units::time(cluster.created)) }
         };
         let members = format!("{}/{}", cluster.ready_members, cluster.desired_members);
-        let disks = cluster.members().map(|member| member_disk(member, sample));
+        let disks = cluster.members().map(|member| member_disk(cluster, member, sample));
         let fullest = disks.min_by_key(|(used, free)| (used.is_none(), free.unwrap_or(u64::MAX)));
         let (used, free) = fullest.unwrap_or_default();
         html! {
@@ -58,7 +58,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
             }
             (view::panel("topology", "Topology", "", &html! {
                 @if cluster.shards.is_empty() { (view::empty(view::Icon::Member, "No members yet", "The status lists no shard.")) }
-                @for one in &cluster.shards { (shard(id, one, sample)) }
+                @for one in &cluster.shards { (shard(id, cluster, one, sample)) }
             }))
             (load::panel(&history, |plotter| html! {
                 .charts { (plotter.traffic(|sample| sample.total)) }
@@ -74,23 +74,18 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
 }
 
 /// Returns the used and the free bytes from the metrics, or else the rounded ones from status.
-pub fn member_disk(member: &MemberSummary, sample: Option<&Sample>) -> (Option<u64>, Option<u64>) {
+pub fn member_disk(cluster: &ClusterSummary, member: &MemberSummary, sample: Option<&Sample>) -> (Option<u64>, Option<u64>) {
     let measured = sample.and_then(|sample| sample.members.iter().find(|one| one.name == member.name)?.gauges.as_ref());
-    let Some((used, free)) = measured.and_then(|gauges| Some((gauges.storage_bytes?, gauges.free_bytes))) else {
-        return (member.storage_bytes, member.free_bytes);
-    };
-    // A volume that shares a file system reports the free space of all of it. Status is limited to the volume's size.
-    let capacity = member
-        .storage_bytes
-        .zip(member.free_bytes)
-        .map(|(used, free)| used.saturating_add(free));
-    (
-        Some(used),
-        free.map(|free| free.min(capacity.unwrap_or(u64::MAX).saturating_sub(used))),
-    )
+    let exact = measured.map(|gauges| (gauges.storage_bytes, gauges.free_bytes));
+    let (used, free) = exact
+        .filter(|(used, _)| used.is_some())
+        .unwrap_or((member.storage_bytes, member.free_bytes));
+    // A volume that shares a file system reports the free space of all of it.
+    let limit = cluster.volume_bytes.unwrap_or(u64::MAX).saturating_sub(used.unwrap_or(0));
+    (used, free.map(|free| free.min(limit)))
 }
 
-fn shard(id: &ClusterId, shard: &ShardSummary, sample: Option<&Sample>) -> Markup {
+fn shard(id: &ClusterId, cluster: &ClusterSummary, shard: &ShardSummary, sample: Option<&Sample>) -> Markup {
     html! { .shard data-key=(shard.index) {
         .about {
             h3 { "Shard " (shard.index) }
@@ -98,7 +93,7 @@ fn shard(id: &ClusterId, shard: &ShardSummary, sample: Option<&Sample>) -> Marku
             @if let Some(level) = shard.level { span { "Feature level " (level) } }
             @if shard.primary.is_none() { (view::status(Tone::Warning, "No primary")) }
         }
-        .members { @for one in &shard.members { (member(id, one, sample)) } }
+        .members { @for one in &shard.members { (member(id, cluster, one, sample)) } }
         @if let Some(stuck) = &shard.stuck {
             (view::callout(Tone::Warning, "The rollout is stuck", &html! {
                 (view::message(&stuck.cause)) " (" (units::time(Some(stuck.since.0))) ")"
@@ -111,9 +106,9 @@ fn shard(id: &ClusterId, shard: &ShardSummary, sample: Option<&Sample>) -> Marku
     } }
 }
 
-fn member(id: &ClusterId, member: &MemberSummary, sample: Option<&Sample>) -> Markup {
+fn member(id: &ClusterId, cluster: &ClusterSummary, member: &MemberSummary, sample: Option<&Sample>) -> Markup {
     let measured = sample.and_then(|sample| sample.members.iter().find(|one| one.name == member.name));
-    let ((tone, state), (used, free)) = (health::of_member(member), member_disk(member, sample));
+    let ((tone, state), (used, free)) = (health::of_member(member), member_disk(cluster, member, sample));
     html! { a.member.row.(tone.class()) href=(id.member_url(&member.name)) data-key=(member.name) {
         .line { strong { (member.name) } (health::role(member)) }
         .line {

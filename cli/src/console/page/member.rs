@@ -27,7 +27,7 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -
         let sample = load::current(&history);
         let measured = sample.and_then(|sample| find(sample, pod));
         let gauge = |field: fn(&Gauges) -> Option<u64>| measured.and_then(|measured| field(measured.gauges.as_ref()?)).map(units::number);
-        let ((tone, state), (used, free)) = (health::of_member(member), cluster::member_disk(member, sample));
+        let ((tone, state), (used, free)) = (health::of_member(member), cluster::member_disk(summary, member, sample));
         let subtitle =
             html! { span { "Shard " (member.shard) " of " a href=(id.url()) { (id.name) } } span { "Namespace " (id.namespace) } };
         let facts = [

@@ -94,6 +94,7 @@ pub fn of_cluster(data: &Data, kubernetes: &Kubernetes, cluster: &ClusterId, sha
         rows.push((Some(TenantId::of(tenant)), summary, load));
     }
     // The members also name tenants whose objects the caller may not list.
+    rates.retain(|_, load| load.requests_per_second > 0.0);
     rows.extend(rates.into_iter().map(|(name, load)| {
         let name = if name == OTHER_TENANTS {
             "All other tenants".to_owned()

@@ -9,7 +9,7 @@ use maud::{Markup, html};
 use super::units;
 
 /// The lengths of the time axis in seconds, with the distance between its labels.
-const WINDOWS: [(u32, usize); 3] = [(60, 15), (120, 30), (300, 60)];
+const WINDOWS: [(u32, usize); 5] = [(60, 15), (120, 30), (180, 60), (240, 60), (300, 60)];
 /// A line is broken where samples are further apart than this many seconds.
 const MAX_GAP: f64 = 12.0;
 const MAX_READOUTS: usize = 40;

@@ -142,7 +142,7 @@ fn details(cluster: &ClusterSummary) -> Markup {
     let certificates: Vec<_> = cluster.certificates.iter().map(describe).collect();
     let mut facts = vec![
         ("Endpoint", cluster.endpoint.clone()),
-        ("TLS", Some(cluster.tls.clone().unwrap_or_else(|| "Off".to_owned()))),
+        ("TLS", cluster.tls.clone().or(cluster.endpoint.as_ref().map(|_| "Off".to_owned()))),
         ("Image", cluster.shards.first().and_then(|shard| shard.image.clone())),
         ("Volume size", cluster.volume_bytes.map(units::size)),
         ("Maintenance window", window),

@@ -131,7 +131,7 @@ pub fn of_cluster(data: &Data, kubernetes: &Kubernetes, cluster: &ClusterId, sha
     let list = html! {
         @if !rows.is_empty() { (view::table(header, &body)) }
         (view::loaded(&objects, |objects| html! {
-            @if rows.is_empty() { (view::empty(Icon::Tenant, "No tenants yet", "A Tenant appears once it is placed here.")) }
+            @if rows.is_empty() { (view::empty(Icon::Tenant, "No tenants to show", "A Tenant appears once it is placed here.")) }
             (footnotes(objects, rows.len()))
         }))
         @if let Some(hint) = sample.and_then(metrics_hint) { p.footnote { (Icon::Info) (view::message(hint)) } }

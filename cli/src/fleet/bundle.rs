@@ -70,6 +70,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
     let collector = Collector {
         kubernetes,
         cluster,
+        request_timeout: context.options.request_timeout,
         deadline,
     };
     let progress = output.progress(None, Some("files"));

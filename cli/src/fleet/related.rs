@@ -1,6 +1,6 @@
 //! The events, tenants and backups of a cluster. Each list can be forbidden by itself.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, time::Duration};
 
 use k8s_openapi::{api::core::v1::Event, apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
 use kube::{Resource, ResourceExt, api::ListParams, core::DeserializeGuard};
@@ -12,12 +12,12 @@ use kvfleet_crds::{
 use serde::Serialize;
 
 use crate::{
-    connect::{Admin, AdminReports, Kubernetes, Scope},
+    connect::{Admin, AdminMember, AdminReports, Kubernetes, Scope},
     error::{Error, ErrorKind, Result},
 };
 
 /// A read of the tenants needs a quorum, and would wait for one.
-const ADMIN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(1);
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -206,7 +206,7 @@ pub async fn tenants(kubernetes: &Kubernetes, namespace: &str, cluster: &str) ->
 
 /// Lists the tenants of the shards that have responded, with their exact usage.
 pub async fn admin_tenants(admin: &Admin, reports: &AdminReports) -> Tenants {
-    let read = |member: crate::connect::AdminMember| async move {
+    let read = |member: AdminMember| async move {
         let listed = tokio::time::timeout(ADMIN_TIMEOUT, Box::pin(admin.client.tenants(member.address))).await;
         let listed = listed.map_err(|_| Error::unavailable(format!("no response within {ADMIN_TIMEOUT:?}")));
         (

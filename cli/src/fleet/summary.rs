@@ -6,7 +6,7 @@ mod reports;
 mod resource;
 
 pub use self::{
-    health::{Health, Verdict},
+    health::Health,
     model::{CertificateSummary, ClusterSummary, MemberSummary, ShardSummary},
     resource::list,
 };

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     output::Output,
 };
 
@@ -78,7 +78,7 @@ async fn stream(frames: &mut Frames<'_>, output: Output) -> Result<()> {
         match frames.next().await {
             Ok(frame) if output.is_json() => output.json_line(&frame)?,
             Ok(frame) => layout::page(&frame, Page::default()).print(output).and_then(|()| output.text(""))?,
-            Err(error) if error.kind == crate::error::ErrorKind::Unavailable => output.note(format_args!("warning: no sample: {error}")),
+            Err(error) if error.kind == ErrorKind::Unavailable => output.note(format_args!("warning: no sample: {error}")),
             Err(error) => return Err(error),
         }
     }

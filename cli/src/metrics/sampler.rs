@@ -7,7 +7,10 @@ use std::{
 
 use futures::{StreamExt, future::join_all, stream};
 use kvfleet_api::path;
-use kvfleet_crds::{KvCluster, names::ClusterNames};
+use kvfleet_crds::{
+    KvCluster,
+    names::{ClusterNames, PORT_METRICS},
+};
 
 use super::{
     sample::{Round, Sample},
@@ -20,6 +23,8 @@ use crate::{
 };
 
 const CONCURRENT_SCRAPES: usize = 32;
+/// Allows for a new port-forward.
+const POD_TIMEOUT: Duration = Duration::from_secs(4);
 /// For a member that has just sent its report.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -105,9 +110,9 @@ impl Pods {
         let scrape = async {
             let connection = match open {
                 Some(connection) => connection,
-                None => PodMetrics::open(&self.kubernetes, &self.namespace, &member.1).await?,
+                None => PodMetrics::open(&self.kubernetes, &self.namespace, &member.1, PORT_METRICS).await?,
             };
-            let text = connection.text().await?;
+            let text = connection.text(POD_TIMEOUT).await?;
             Ok((connection, Scrape::parse(&text, Instant::now())))
         };
         let result = scrape.await;

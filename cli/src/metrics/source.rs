@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use kvfleet_crds::names::PORT_METRICS;
 use reqwest::{RequestBuilder, header::ACCEPT, redirect::Policy};
 
 use crate::{
@@ -11,8 +10,6 @@ use crate::{
 };
 
 const MAX_BYTES: usize = 16 << 20;
-/// Allows for a new port-forward.
-const POD_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The metrics port of a pod, through a port-forward that lasts until this is dropped.
 pub struct PodMetrics {
@@ -21,12 +18,7 @@ pub struct PodMetrics {
 }
 
 impl PodMetrics {
-    /// Connects to the metrics port of a member.
-    pub async fn open(kubernetes: &Kubernetes, namespace: &str, pod: &str) -> Result<Self> {
-        PodMetrics::open_port(kubernetes, namespace, pod, PORT_METRICS).await
-    }
-
-    pub async fn open_port(kubernetes: &Kubernetes, namespace: &str, pod: &str, port: u16) -> Result<Self> {
+    pub async fn open(kubernetes: &Kubernetes, namespace: &str, pod: &str, port: u16) -> Result<Self> {
         let http = reqwest::Client::builder().no_proxy().redirect(Policy::none()).tls_certs_only([]);
         Ok(PodMetrics {
             http: http.build().map_err(Error::other)?,
@@ -34,8 +26,8 @@ impl PodMetrics {
         })
     }
 
-    pub async fn text(&self) -> Result<String> {
-        fetch(self.http.get(format!("http://{}/metrics", self.tunnel.address())), POD_TIMEOUT).await
+    pub async fn text(&self, timeout: Duration) -> Result<String> {
+        fetch(self.http.get(format!("http://{}/metrics", self.tunnel.address())), timeout).await
     }
 }
 

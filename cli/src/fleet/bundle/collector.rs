@@ -1,5 +1,7 @@
 //! The cluster and the deadline that all requests for a bundle share.
 
+use std::time::Duration;
+
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
@@ -11,6 +13,7 @@ pub struct Collector<'a> {
     pub kubernetes: &'a Kubernetes,
     /// A KvCluster in the client's namespace.
     pub cluster: &'a str,
+    pub request_timeout: Duration,
     pub deadline: Instant,
 }
 

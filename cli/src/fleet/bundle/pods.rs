@@ -67,9 +67,9 @@ fn has_restarted(pod: &Pod, container: &Container) -> bool {
 async fn metrics(collector: &Collector<'_>, pod: &Pod, port: u16, path: String) -> Entry {
     let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
     let scrape = async {
-        PodMetrics::open_port(collector.kubernetes, &namespace, &name, port)
+        PodMetrics::open(collector.kubernetes, &namespace, &name, port)
             .await?
-            .text()
+            .text(collector.request_timeout)
             .await
     };
     Entry::text(path, collector.within_deadline(scrape).await)

@@ -8,7 +8,7 @@ use crate::{
         page::{Page, Row, Tone, age, or_unknown},
         summary::{ClusterSummary, Health},
     },
-    output::Output,
+    output::{self, Output},
 };
 
 const HEADER: [&str; 9] = [
@@ -58,7 +58,7 @@ fn row(cluster: &ClusterSummary) -> Row {
         or_unknown(cluster.version.as_ref()),
         or_unknown(cluster.tenant_count),
         or_unknown(cluster.created.map(age)),
-        terminal::truncate_str(&crate::output::escape(&detail), DETAIL_WIDTH, "…").into_owned(),
+        terminal::truncate_str(&output::escape(&detail), DETAIL_WIDTH, "…").into_owned(),
     ];
     (tone, cells)
 }

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::fleet::{
-    related::{self, BackupSummary, EventSummary, TenantSummary},
-    summary::ClusterSummary,
-    target::{Access, Target},
+use crate::{
+    error::Result,
+    fleet::{
+        related::{self, BackupSummary, EventSummary, TenantSummary},
+        summary::ClusterSummary,
+        target::{Access, Target},
+    },
 };
 
 const MAX_EVENTS: usize = 100;

@@ -35,6 +35,7 @@ const SETTINGS: &[(&str, &str, Option<&str>)] = &[
     ("drainDelay", "2s", Some("2h")),
     ("logLevel", "debug", Some("verbose")),
     ("logFormat", "text", Some("xml")),
+    ("tenantMetrics", "20", Some("101")),
     ("otlpEndpoint", "http://collector:4318", Some("collector:4318")),
     ("members", "base=h:1,prod-s0-1=h:2,c=h:3", Some("base=h:1,b=h:2")),
     ("bootstrap", "false", Some("perhaps")),

@@ -188,6 +188,13 @@ impl App {
         self.admit_cached(principal, &action).is_ok()
     }
 
+    /// Like [`App::is_token_current`], but also true if the tenant is suspended. This authorises nothing.
+    pub fn is_authenticated(&self, principal: &Principal) -> bool {
+        let action = Action::new(principal.claimed_name(), Verb::Whoami, Keys::None, 0);
+        let denial = self.admit_cached(principal, &action).err();
+        denial.is_none_or(|denial| denial.0.code == Code::TenantSuspended)
+    }
+
     /// Whether this member's latest view has an active tenant with this name.
     pub fn has_tenant(&self, name: &str) -> bool {
         active_tenant(&self.views.peek(), name).is_some()

@@ -159,9 +159,11 @@ settings! {
         "Log level: trace, debug, info, warn or error. The cluster's settings override it";
     log_format: "log-format", "KVNODE_LOG_FORMAT", "logFormat", "FORMAT", Some("json"), Some("text"),
         "Log format: json or text";
+    tenant_metrics: "tenant-metrics", "KVNODE_TENANT_METRICS", "tenantMetrics", "COUNT", Some("0"), Some("0"),
+        "Number of busiest tenants that get their own request metrics on /metrics, at most 100. 0 disables per-tenant metrics";
     otlp_endpoint: "otlp-endpoint", "KVNODE_OTLP_ENDPOINT", "otlpEndpoint", "URL", None, None,
-        "Base URL (http or https) of an OpenTelemetry collector. It receives the metrics of /metrics, and a span for each request whose \
-         traceparent is sampled";
+        "Base URL (http or https) of an OpenTelemetry collector. It receives the metrics of /metrics except those per tenant, and a span \
+         for each request whose traceparent is sampled";
     otlp_ca_file: "otlp-ca-file", "KVNODE_OTLP_CA_FILE", "otlpCaFile", "FILE", None, None,
         "PEM file with the CA certificates to trust for an https --otlp-endpoint, instead of the system's. The container image includes \
          none";

@@ -25,6 +25,9 @@ use crate::{
     state::{Level, LevelSupport},
 };
 
+/// Each tenant adds 23 time series per member. The KvCluster CRD has the same bound.
+const MAX_TENANT_METRICS: u16 = 100;
+
 pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, ConfigError> {
     let Merged {
         dev,
@@ -56,6 +59,7 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
         hold_level,
         log_level,
         log_format,
+        tenant_metrics,
         otlp_endpoint,
         otlp_ca_file,
         otlp_headers_file,
@@ -165,6 +169,7 @@ pub(super) fn validate(merged: Merged, single_node: bool) -> Result<Config, Conf
         levels,
         drain_delay,
         logging,
+        tenant_metrics: defaulted("tenantMetrics", tenant_metrics)?.parse(parse_tenant_metrics)?,
         otlp: otlp(otlp_endpoint, otlp_ca_file, otlp_headers_file)?,
     })
 }
@@ -176,6 +181,11 @@ fn parse_tls_mode(text: &str) -> Result<TlsMode, String> {
         "required" => Ok(TlsMode::Required),
         _ => Err("must be Off, Optional or Required".to_owned()),
     }
+}
+
+fn parse_tenant_metrics(text: &str) -> Result<u16, String> {
+    let limit = text.parse().ok().filter(|limit| *limit <= MAX_TENANT_METRICS);
+    limit.ok_or_else(|| format!("must be a number of tenants from 0 (off) to {MAX_TENANT_METRICS}"))
 }
 
 fn parse_shard(text: &str) -> Result<u32, String> {

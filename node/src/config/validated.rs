@@ -33,6 +33,8 @@ pub struct Config {
     /// Time to keep accepting requests after SIGTERM.
     pub drain_delay: Duration,
     pub logging: LoggingConfig,
+    /// Maximum number of tenants with their own request metrics. 0 disables them.
+    pub tenant_metrics: u16,
     /// The OpenTelemetry collector. `None` disables the export.
     pub otlp: Option<OtlpConfig>,
 }

@@ -106,6 +106,8 @@ impl DataPort {
             elapsed: start.elapsed(),
         };
         ctx.port.metrics.observe(observation);
+        let tenants = ctx.port.metrics.tenants();
+        tenants.observe(observation, || authenticated_tenant(&ctx, response.status()));
         if let (Some(spans), Some(ids)) = (&ctx.port.spans, ctx.trace.caller) {
             spans.add(RequestSpan {
                 trace: ctx.trace.id().to_owned(),
@@ -123,6 +125,14 @@ impl DataPort {
         }
         scheduled.finish(ctx.body.received(), response)
     }
+}
+
+/// Returns the tenant that a request counts for: that of its token, never that of its path.
+fn authenticated_tenant(ctx: &RequestContext, status: StatusCode) -> Option<&str> {
+    let principal = ctx.local_principal()?;
+    // A request may have failed before its token was checked for revocation.
+    let is_accepted = status.as_u16() < 400 || ctx.port.app.is_authenticated(principal);
+    is_accepted.then(|| principal.claimed_name())
 }
 
 /// Boxed, so that the encoder does not enlarge the future of every uncompressed read.

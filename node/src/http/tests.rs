@@ -34,6 +34,7 @@ mod scans;
 mod server;
 mod shards;
 mod shared_feeds;
+mod tenant_metrics;
 mod timestamps;
 mod tls_client;
 mod updates;

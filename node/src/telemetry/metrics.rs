@@ -4,7 +4,7 @@
 //! time (`components`).
 //!
 //! - Labels have few values, known at build time and stable between scrapes, because each value is a time series that Prometheus retains.
-//!   There is no label for a tenant, key or client.
+//!   There is no label for a key or client, and only the opt-in, bounded metrics of `tenants` name a tenant.
 //! - A scrape never waits for any work, because anyone who can reach the port may scrape at any rate.
 
 pub(crate) mod components;
@@ -14,6 +14,7 @@ mod requests;
 mod sample;
 mod server;
 mod sources;
+mod tenants;
 
 pub use kvfleet_process_metrics::resident_bytes;
 pub use member::MemberMetrics;

@@ -14,6 +14,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
+use super::tenants::TenantMetrics;
 use crate::logging::LogSampler;
 
 const REQUESTS_HELP: &str = "Requests completed on the data port";
@@ -41,6 +42,7 @@ pub struct RequestMetrics {
     /// One per error code, in the order of [`Code::ALL`].
     log_samplers: Arc<[LogSampler]>,
     otlp: Option<OtlpInstruments>,
+    tenants: TenantMetrics,
 }
 
 /// Copies of both metrics for the OpenTelemetry SDK, which cannot observe an external histogram.
@@ -71,11 +73,24 @@ impl Default for RequestMetrics {
             latency: Family::new_with_constructor(latency_histogram),
             log_samplers: Code::ALL.iter().map(|_| LogSampler::new()).collect(),
             otlp: None,
+            tenants: TenantMetrics::default(),
         }
     }
 }
 
 impl RequestMetrics {
+    /// Creates metrics that include those of the `limit` busiest tenants.
+    pub fn with_tenants(limit: u16) -> Self {
+        RequestMetrics {
+            tenants: TenantMetrics::new(limit),
+            ..RequestMetrics::default()
+        }
+    }
+
+    pub fn tenants(&self) -> &TenantMetrics {
+        &self.tenants
+    }
+
     /// Records one request.
     pub fn observe(&self, observation: Observation) {
         let Observation { route, method, .. } = observation;
@@ -124,6 +139,7 @@ impl RequestMetrics {
     pub(super) fn register(&self, registry: &mut Registry) {
         registry.register("http_requests", REQUESTS_HELP, self.total.clone());
         registry.register("http_request_duration_seconds", DURATION_HELP, self.latency.clone());
+        registry.register_collector(Box::new(self.tenants.clone()));
     }
 }
 
@@ -132,6 +148,6 @@ fn latency_buckets() -> impl Iterator<Item = f64> {
     exponential_buckets(0.000_25, 2.0, 16)
 }
 
-fn latency_histogram() -> Histogram {
+pub(super) fn latency_histogram() -> Histogram {
     Histogram::new(latency_buckets())
 }

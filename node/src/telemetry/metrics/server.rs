@@ -178,6 +178,7 @@ mod tests {
             r#"kvfleet_connections_shed_total{port="data"} 0"#,
             r#"kvfleet_connections_delayed_total{port="data"} 0"#,
             "kvfleet_logging_lost_lines_total 0",
+            "kvfleet_tenant_metrics_limit 0",
             "# EOF",
         ] {
             assert!(text.lines().any(|found| found == line), "`{line}` is missing in:\n{text}");

@@ -237,6 +237,7 @@ mod tests {
         let scraped: BTreeMap<_, _> = scrape
             .lines()
             .filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '))
+            .filter(|(name, _)| !name.starts_with("kvfleet_tenant_"))
             .collect();
         assert_eq!(scraped, metrics.iter().map(|(name, metric)| (*name, kind(metric))).collect());
         for (name, expected, value) in [

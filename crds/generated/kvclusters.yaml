@@ -1023,6 +1023,32 @@ spec:
                       A future time has no effect until it is reached.
                     format: date-time
                     type: string
+                  switchover:
+                    description: |-
+                      Transfers the leadership of a shard once, without a restart. `kubectl kv failover` sets it.
+
+                      It runs only in the given term, so applying it again has no effect. The result is in `status.shards[].switchover`, and in the event `SwitchedOver` or `SwitchoverRefused`. To repeat a refused request, remove it first.
+                    properties:
+                      shard:
+                        default: 0
+                        description: The number of the shard, from 0 to 15. Default 0.
+                        format: int64
+                        maximum: 15
+                        minimum: 0
+                        type: integer
+                      term:
+                        description: The shard's current Raft term, from `status.shards[].term`. The request is refused in any other term.
+                        format: int64
+                        minimum: 0
+                        type: integer
+                      to:
+                        description: 'The pod that becomes the primary. Default: any ready voter that is caught up.'
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                    required:
+                    - term
+                    type: object
                   trustRotatedAt:
                     description: |-
                       A certificate authority created before this time is replaced, without a restart.
@@ -1075,6 +1101,16 @@ spec:
 
                       A Prometheus in another namespace must be listed in `networkPolicy.metricsFrom`.
                     type: boolean
+                  tenantMetrics:
+                    default: 0
+                    description: |-
+                      The number of busiest tenants for which each member exports request metrics, from 0 to 100. Default 0, which turns them off.
+
+                      The other tenants share the label `tenant="_other"`. Each tenant adds 23 time series per member, and its name is visible to anyone who can reach the metrics port. A change restarts the members, one at a time.
+                    format: int64
+                    maximum: 100
+                    minimum: 0
+                    type: integer
                 type: object
               networkPolicy:
                 default:
@@ -2836,6 +2872,55 @@ spec:
                       format: int64
                       minimum: 0
                       type: integer
+                    switchover:
+                      description: The status of `maintenance.switchover`. Absent without that field. Shard 0 reports a request for a shard that does not exist.
+                      properties:
+                        from:
+                          description: The pod that was asked to give up leadership. Absent if none was.
+                          type: string
+                        message:
+                          description: Progress, the result, or the reason for the refusal.
+                          type: string
+                        phase:
+                          description: Accepted, and then Completed or Refused, which are final.
+                          enum:
+                          - Accepted
+                          - Completed
+                          - Refused
+                          type: string
+                        request:
+                          description: The request being reported on.
+                          properties:
+                            shard:
+                              default: 0
+                              description: The number of the shard, from 0 to 15. Default 0.
+                              format: int64
+                              maximum: 15
+                              minimum: 0
+                              type: integer
+                            term:
+                              description: The shard's current Raft term, from `status.shards[].term`. The request is refused in any other term.
+                              format: int64
+                              minimum: 0
+                              type: integer
+                            to:
+                              description: 'The pod that becomes the primary. Default: any ready voter that is caught up.'
+                              maxLength: 63
+                              minLength: 1
+                              type: string
+                          required:
+                          - term
+                          type: object
+                        requestedAt:
+                          description: The time at which the operator first saw the request.
+                          format: date-time
+                          type: string
+                      required:
+                      - message
+                      - phase
+                      - request
+                      - requestedAt
+                      type: object
                     tenants:
                       description: The number of tenants on this shard. Set only with several shards.
                       format: int64

@@ -18,6 +18,7 @@ mod rollout;
 mod service;
 mod status;
 mod storage;
+mod switchover;
 mod tenancy;
 mod tls;
 mod trust;
@@ -44,6 +45,7 @@ pub use rollout::{KnownImage, RestartStatus, Rollout, StuckStatus, Template, Win
 pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, Service, ServiceType};
 pub use status::{Formation, KvClusterStatus, MemberRole, MemberStatus, ShardStatus};
 pub use storage::{AutoGrow, Retention, Storage, StorageEngine, WhenDeleted, WhenScaled};
+pub use switchover::{Switchover, SwitchoverPhase, SwitchoverStatus};
 pub use tenancy::{AllowedNamespaces, FromNamespaces, Tenancy};
 pub use tls::{Tls, TlsMode, TlsStatus};
 pub use trust::{SigningKeyStatus, TrustStatus};

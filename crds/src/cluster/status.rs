@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rollout::{Rollout, WindowStatus};
+use super::switchover::SwitchoverStatus;
 use super::{auth::AuthStatus, initial_restore::InitialRestoreStatus, rebuild::RebuildStatus, tls::TlsStatus, trust::TrustStatus};
 use crate::quantity::Quantity;
 
@@ -104,6 +105,10 @@ pub struct ShardStatus {
     /// The status of `spec.rebuild`. Absent without that field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<RebuildStatus>,
+
+    /// The status of `maintenance.switchover`. Absent without that field. Shard 0 reports a request for a shard that does not exist.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub switchover: Option<SwitchoverStatus>,
 
     /// The pod that leads the group. Absent while none is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::rollout::Window;
+use super::{rollout::Window, switchover::Switchover};
 use crate::{duration::Duration, quantity::Quantity, rules};
 
 /// Timing and batching of the replication between members.
@@ -221,6 +221,13 @@ pub struct Maintenance {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 3), inner(length(max = 63)), extend("x-kubernetes-list-type" = "set"))]
     pub fenced_members: Vec<String>,
+
+    /// Transfers the leadership of a shard once, without a restart. `kubectl kv failover` sets it.
+    ///
+    /// It runs only in the given term, so applying it again has no effect. The result is in `status.shards[].switchover`, and in the event
+    /// `SwitchedOver` or `SwitchoverRefused`. To repeat a refused request, remove it first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub switchover: Option<Switchover>,
 
     /// The window for member restarts. Default: any time.
     ///

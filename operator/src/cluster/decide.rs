@@ -12,7 +12,7 @@ use super::{
         input::{Drift, PlanInput},
         next_steps,
         restart::{Action, Restart},
-        rollout,
+        rollout, switchover,
     },
     shard::MAX_PODS,
     validate::Validated,
@@ -43,7 +43,7 @@ pub fn update_status(observed: &mut Observed, validated: &Validated, blockers: &
     template::restore(validated, rollout::fallback(observed, &desired.hash)?)
 }
 
-/// Returns the steps of this reconcile, and records a restart among them in status. `spec_hash` is the hash of the current spec.
+/// Returns the steps of this reconcile, and records a restart or a switchover among them in status. `spec_hash` is the hash of the current spec.
 pub fn steps(observed: &mut Observed, spec_hash: &str, drift: Drift) -> Vec<Step> {
     let steps = next_steps(&PlanInput {
         drift,
@@ -58,6 +58,12 @@ pub fn steps(observed: &mut Observed, spec_hash: &str, drift: Drift) -> Vec<Step
         let restarting = rollout::begin_restart(observed, pod, spec_hash);
         if let Some(shard) = formed_shard(observed) {
             shard.rollout.get_or_insert_default().restarting = restarting;
+        }
+    }
+    if matches!(steps.last(), Some(Step::Switchover(_))) {
+        let accepted = switchover::status(observed);
+        if let Some(shard) = formed_shard(observed) {
+            shard.switchover = accepted;
         }
     }
     steps

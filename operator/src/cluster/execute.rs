@@ -69,6 +69,7 @@ pub async fn execute(
             mark_formed(context, validated, &observed.claims).await
         }
         Step::Fence { pod, fenced } => restart::set_fenced(observed, pod, Fenced { fenced: *fenced }).await,
+        Step::Switchover(transfer) => restart::switch_over(observed, transfer).await,
         Step::Wait(_) => Ok(()),
         Step::Hibernate => {
             // `whenDeleted` still applies during hibernation, but no further PVC may be marked as formed.
@@ -149,6 +150,7 @@ pub fn intended_status(validated: &Validated, observed: &Observed, bootstrap: &M
         members: members.collect(),
         // Without its recorded result, a request that is still in the manifest would count as new.
         rebuild: shard(&observed.status).and_then(|shard| shard.rebuild.clone()),
+        switchover: shard(&observed.status).and_then(|shard| shard.switchover.clone()),
         // A group that is formed again keeps the image of the previous one.
         image: shard(&observed.status).and_then(|shard| shard.image.clone()),
         most_pods: shard(&observed.status).and_then(|shard| shard.most_pods),

@@ -15,6 +15,7 @@ pub mod rebuild;
 mod recreate;
 pub mod restart;
 pub mod rollout;
+pub mod switchover;
 pub mod tls;
 pub mod trust;
 pub mod volumes;
@@ -37,6 +38,8 @@ pub enum Step {
     Settings,
     /// Take a member out of service, or return it to service.
     Fence { pod: String, fenced: bool },
+    /// Transfer leadership, as `maintenance.switchover` requests.
+    Switchover(switchover::Transfer),
     /// Wait. Holds the reason, for status.
     Wait(String),
     /// Record the founders and the bootstrap member in status. If the group was formed before, also report that its data is lost.
@@ -93,6 +96,8 @@ const RULES: &[PlanRule] = &[
     formation,
     // From here on the group is formed, and a majority has its data.
     |input| input.pending_fence.clone().map(|(pod, fenced)| Step::Fence { pod, fenced }),
+    // Takes no member down, and must not queue behind a rule that waits.
+    |input| input.switchover.clone().map(Step::Switchover),
     |input| restart::restart_failed(input).map(Step::Restart),
     // Precedes membership changes, which may wait for disk space or for a pod whose volume is lost.
     |input| volumes::growth::next(&input.volumes).map(Step::Volumes),

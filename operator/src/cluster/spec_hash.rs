@@ -65,6 +65,7 @@ fn pod_fields(spec: &KvClusterSpec) -> Value {
         "replication": spec.replication,
         "logFormat": spec.logging.format,
         "otlp": spec.otlp,
+        "tenantMetrics": spec.monitoring.tenant_metrics,
     })
 }
 

@@ -32,7 +32,7 @@ use super::{
         volumes::Volumes,
     },
     outcome::Outcome,
-    plan::Step,
+    plan::{Step, switchover},
     reconcile_state::ReconcileState,
     shard::shard,
     window,
@@ -108,6 +108,7 @@ pub fn compose(observed: &Observed, outcome: &Outcome, usage_due: bool, now: &Ti
             formation,
             bootstrap_id: old_shard.and_then(|shard| shard.bootstrap_id.clone()),
             rebuild: rebuild::record(observed),
+            switchover: switchover::status(observed),
             primary: leader.map(|(member, _)| member.pod.clone()).or(last),
             term: match leader {
                 Some((_, term)) => Some(term),

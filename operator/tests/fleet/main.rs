@@ -37,6 +37,7 @@ mod signing_key;
 mod simulator;
 mod stale_caches;
 mod stored_values;
+mod switchover;
 mod tenants;
 mod tls;
 mod workflows;

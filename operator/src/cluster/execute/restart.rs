@@ -9,7 +9,10 @@ use super::pods::{evict, recreate};
 use crate::{
     cluster::{
         observe::Observed,
-        plan::restart::{Action, Restart},
+        plan::{
+            restart::{Action, Restart},
+            switchover::Transfer,
+        },
     },
     error::Error,
     runtime::context::Context,
@@ -39,6 +42,22 @@ pub async fn transfer_leadership(observed: &Observed, pod: &str) -> Result<(), E
         .await
         .map_err(Error::member(format!("transfer leadership from {pod}")))?;
     tracing::info!(namespace = observed.namespace(), pod, "the primary has transferred leadership");
+    Ok(())
+}
+
+/// Requests the transfer of `maintenance.switchover`. A member that is no longer the primary ignores it.
+pub async fn switch_over(observed: &Observed, transfer: &Transfer) -> Result<(), Error> {
+    let pod = &transfer.from;
+    let (admin, address) = admin_endpoint(observed, pod)?;
+    admin
+        .transfer_leadership_to(address, &transfer.candidates)
+        .await
+        .map_err(Error::member(format!("transfer leadership from {pod}")))?;
+    tracing::info!(
+        namespace = observed.namespace(),
+        pod,
+        "the primary has transferred leadership on request"
+    );
     Ok(())
 }
 

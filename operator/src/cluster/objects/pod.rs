@@ -70,8 +70,34 @@ fn pull_secrets(validated: &Validated) -> Option<Vec<LocalObjectReference>> {
     (!secrets.is_empty()).then_some(secrets)
 }
 
+fn environment(validated: &Validated) -> Vec<EnvVar> {
+    let variable = |name: &str, value: String| EnvVar {
+        name: name.to_owned(),
+        value: Some(value),
+        value_from: None,
+    };
+    let advertise = validated.names.pod_host(&validated.namespace, "$(KVNODE_NAME)");
+    let mut variables = vec![
+        EnvVar {
+            name: "KVNODE_NAME".to_owned(),
+            value_from: Some(EnvVarSource {
+                field_ref: Some(ObjectFieldSelector {
+                    api_version: Some("v1".to_owned()),
+                    field_path: "metadata.name".to_owned(),
+                }),
+                ..EnvVarSource::default()
+            }),
+            value: None,
+        },
+        variable("KVNODE_PEER_ADVERTISE", format!("{advertise}:{PORT_PEER}")),
+    ];
+    // Earlier releases ignore an unknown variable, but exit on an unknown key in the configuration file.
+    let tenant_metrics = validated.spec.monitoring.tenant_metrics;
+    variables.extend((tenant_metrics > 0).then(|| variable("KVNODE_TENANT_METRICS", tenant_metrics.to_string())));
+    variables
+}
+
 fn container(validated: &Validated) -> Container {
-    let names = &validated.names;
     let port = |name: &str, number: u16| ContainerPort {
         name: Some(name.to_owned()),
         container_port: i32::from(number),
@@ -90,30 +116,12 @@ fn container(validated: &Validated) -> Container {
         mount("jwt", JWT_DIR, true),
         mount(ClusterNames::claim_template(), DATA_DIR, false),
     ];
-    let advertise = names.pod_host(&validated.namespace, "$(KVNODE_NAME)");
     Container {
         name: "kvnode".to_owned(),
         image: Some(validated.image.clone()),
         image_pull_policy: Some(validated.image_pull_policy.clone()),
         args: Some(vec!["--config".to_owned(), format!("{CONFIG_DIR}/{}", CONFIG_FILE)]),
-        env: Some(vec![
-            EnvVar {
-                name: "KVNODE_NAME".to_owned(),
-                value_from: Some(EnvVarSource {
-                    field_ref: Some(ObjectFieldSelector {
-                        api_version: Some("v1".to_owned()),
-                        field_path: "metadata.name".to_owned(),
-                    }),
-                    ..EnvVarSource::default()
-                }),
-                value: None,
-            },
-            EnvVar {
-                name: "KVNODE_PEER_ADVERTISE".to_owned(),
-                value: Some(format!("{advertise}:{PORT_PEER}")),
-                value_from: None,
-            },
-        ]),
+        env: Some(environment(validated)),
         ports: Some(vec![
             port("data", PORT_DATA),
             port("health", PORT_HEALTH),

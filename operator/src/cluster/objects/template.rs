@@ -29,6 +29,9 @@ const NON_POD_FIELDS: [&str; 15] = [
     "tls",
 ];
 
+/// The only field of `monitoring` that affects pods. It is recorded under this name.
+const TENANT_METRICS: &str = "tenantMetrics";
+
 static DEFAULTS: LazyLock<Map<String, Value>> =
     LazyLock::new(|| fields(&serde_json::from_value(json!({"storage": {"size": "1Gi"}})).expect("nothing else is required")));
 
@@ -42,6 +45,9 @@ fn fields(spec: &KvClusterSpec) -> Map<String, Value> {
 pub fn record(validated: &Validated) -> Template {
     let mut fields = fields(&validated.spec);
     fields.retain(|name, value| !NON_POD_FIELDS.contains(&name.as_str()) && DEFAULTS.get(name) != Some(value));
+    if validated.spec.monitoring.tenant_metrics > 0 {
+        fields.insert(TENANT_METRICS.to_owned(), validated.spec.monitoring.tenant_metrics.into());
+    }
     Template {
         hash: spec_hash(&validated.spec, &validated.image),
         image: validated.image.clone(),
@@ -53,13 +59,16 @@ pub fn record(validated: &Validated) -> Template {
 /// Returns `validated` with the recorded pod fields, or `None` if they do not produce the recorded hash.
 pub fn restore(validated: &Validated, template: &Template) -> Option<Validated> {
     let mut restored: Map<String, Value> = serde_json::from_str(&template.fields).ok()?;
+    let tenant_metrics = restored.remove(TENANT_METRICS).map_or(Ok(0), serde_json::from_value).ok()?;
     restored.extend(
         fields(&validated.spec)
             .into_iter()
             .filter(|(name, _)| NON_POD_FIELDS.contains(&name.as_str())),
     );
+    let mut spec: KvClusterSpec = serde_json::from_value(Value::Object(restored)).ok()?;
+    spec.monitoring.tenant_metrics = tenant_metrics;
     let restored = Validated {
-        spec: serde_json::from_value(Value::Object(restored)).ok()?,
+        spec,
         image: template.image.clone(),
         image_pull_policy: template.pull_policy.clone(),
         ..validated.clone()
@@ -87,5 +96,12 @@ mod tests {
         assert_eq!(record(&validated_with("replicas: 5")).fields, "{}");
         good.fields = "{}".to_owned();
         assert!(restore(&edited, &good).is_none());
+
+        for (before, after) in [(0, 5), (5, 0)] {
+            let good = record(&validated_with(&format!("monitoring: {{tenantMetrics: {before}}}")));
+            let edited = validated_with(&format!("monitoring: {{tenantMetrics: {after}, podMonitor: true}}"));
+            let monitoring = restore(&edited, &good).unwrap().spec.monitoring;
+            assert_eq!((monitoring.tenant_metrics, monitoring.pod_monitor), (before, true));
+        }
     }
 }

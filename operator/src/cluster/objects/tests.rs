@@ -61,6 +61,8 @@ fn only_pod_fields_change_the_spec_hash() {
         "{storage: {size: 1Gi}, expiry: {sweepInterval: 5s, idempotencyRetention: 1h}}",
         "{storage: {size: 1Gi}, service: {type: NodePort}}",
         "{storage: {size: 1Gi}, tenancy: {ceilings: {quota: {keys: 5}}}}",
+        "{storage: {size: 1Gi}, monitoring: {podMonitor: true, tenantMetrics: 0}}",
+        "{storage: {size: 1Gi}, maintenance: {switchover: {term: 7}}}",
         // Naming the default image is the same as leaving it unset.
         "{storage: {size: 1Gi}, image: {repository: example.org/kvnode, tag: 1.0.0}}",
     ] {
@@ -72,10 +74,23 @@ fn only_pod_fields_change_the_spec_hash() {
         "{storage: {size: 1Gi}, podAnnotations: {a: b}}",
         "{storage: {size: 1Gi}, logging: {format: text}}",
         "{storage: {size: 1Gi}, replication: {maxBatch: 5}}",
+        "{storage: {size: 1Gi}, monitoring: {tenantMetrics: 5}}",
         "{storage: {size: 1Gi}, resources: {limits: {memory: 1Gi}}}",
     ] {
         assert_ne!(hash(other), base, "{other}");
     }
+}
+
+#[test]
+fn tenant_metrics_are_passed_in_a_form_that_earlier_releases_ignore() {
+    let built = build(&validated("{storage: {size: 1Gi}, monitoring: {tenantMetrics: 5}}"));
+    assert_eq!(built.config_map, build(&validated(SMALL)).config_map);
+    let mut pod = built.stateful_set.spec.unwrap().template.spec.unwrap();
+    let variable = pod.containers.remove(0).env.unwrap().pop().unwrap();
+    assert_eq!(
+        (variable.name.as_str(), variable.value.as_deref()),
+        ("KVNODE_TENANT_METRICS", Some("5"))
+    );
 }
 
 /// Returns the image that validation selects when the pods run `image` and the status records `recorded`.

@@ -36,6 +36,7 @@ pub(super) fn plan_input(formation: Formation, reports: &[Option<(u64, MemberSta
         set_deleting: false,
         fenced: Vec::new(),
         pending_fence: None,
+        switchover: None,
         drift: Default::default(),
     }
 }

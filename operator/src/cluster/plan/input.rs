@@ -3,7 +3,7 @@
 use kvfleet_api::admin::{MemberInfo, MemberState};
 use kvfleet_crds::cluster::{Formation, MemberStatus};
 
-use super::{group::GroupView, rebuild, recreate, rollout};
+use super::{group::GroupView, rebuild, recreate, rollout, switchover};
 use crate::cluster::observe::{
     Member, Observed,
     claims::{self, FormedClaim},
@@ -99,6 +99,8 @@ pub struct PlanInput {
     pub fenced: Vec<String>,
     /// A pod whose fence differs from the spec, and whether it is to be fenced.
     pub pending_fence: Option<(String, bool)>,
+    /// The leadership transfer that the spec requests, if it can run now.
+    pub switchover: Option<switchover::Transfer>,
 }
 
 impl PlanInput {
@@ -167,6 +169,7 @@ impl PlanInput {
             drift: Drift::default(),
             fenced: observed.cluster.spec.maintenance.fenced_members.clone(),
             pending_fence: fenced::pending_change(observed),
+            switchover: switchover::next(observed),
         }
     }
 

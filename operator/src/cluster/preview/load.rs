@@ -60,6 +60,7 @@ fn load_members(sim: &mut Simulator) {
         .as_ref()
         .and_then(|rollout| rollout.images.last())
         .map(|info| info.format);
+    sim.term = status.term.unwrap_or(sim.term);
     sim.versions = (status.level.unwrap_or(1), format.unwrap_or(1));
     let info = status.rollout.iter().flat_map(|rollout| &rollout.images);
     let old = info.filter(|info| info.highest_level == release_0_1::LEVEL).map(|info| &info.image);

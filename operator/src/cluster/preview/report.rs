@@ -1,8 +1,11 @@
 //! Runs the plan to completion on a simulated shard and describes its steps.
 
+use kvfleet_crds::cluster::SwitchoverPhase;
+
 use crate::{
     cluster::{
-        plan::{Step, membership, restart},
+        plan::{Step, membership, restart, switchover},
+        shard::shard,
         simulator::{Decision, Simulator},
     },
     config::Config,
@@ -28,6 +31,7 @@ pub(super) fn describe_steps(mut sim: Simulator, config: &Config) -> Result<Vec<
     let (mut lines, mut waiting, mut idle) = (Vec::new(), None, 0);
     for _ in 0..MAX_RECONCILES {
         let decision = sim.decide(config)?;
+        lines.extend(switchover_refusal(&decision));
         let held_back = decision.validated.check_held_back(&decision.observed).err();
         (waiting, idle) = (held_back.map(|error| format!("stops here: {error}")), idle + 1);
         for step in &decision.steps {
@@ -50,6 +54,14 @@ pub(super) fn describe_steps(mut sim: Simulator, config: &Config) -> Result<Vec<
     Ok(lines)
 }
 
+/// Describes a refusal that status does not record yet. A simulated shard has no siblings, so it skips their requests.
+fn switchover_refusal(Decision { observed, .. }: &Decision) -> Option<String> {
+    let status = switchover::status(observed).filter(|status| status.phase == SwitchoverPhase::Refused)?;
+    let is_new = shard(&observed.status).is_none_or(|shard| shard.switchover.as_ref() != Some(&status));
+    let is_for_sibling = status.request.shard != observed.shard && status.request.shard < observed.cluster.spec.shards.unsigned_abs();
+    (is_new && !is_for_sibling).then(|| format!("refusing maintenance.switchover: {}", status.message))
+}
+
 fn to_line(step: &Step, Decision { set, .. }: &Decision) -> Line {
     match step {
         Step::Converged | Step::MarkFormed | Step::RecordIntent(_) | Step::Hibernate => Line::Skip,
@@ -64,6 +76,7 @@ fn to_line(step: &Step, Decision { set, .. }: &Decision) -> Line {
         Step::Initialize { founders, .. } => Line::Action(format!("forming a new, empty group of {}", founders.len())),
         Step::Fence { pod, fenced: true } => Line::Action(format!("fencing {pod}")),
         Step::Fence { pod, fenced: false } => Line::Action(format!("returning {pod} to service")),
+        Step::Switchover(transfer) => Line::Action(transfer.to_string()),
         Step::Change(change) => match &change.action {
             membership::Action::Wait(text) | membership::Action::Halt(text) => Line::Wait(text.clone()),
             action => Line::Action(action.to_string()),
@@ -88,6 +101,18 @@ fn to_line(step: &Step, Decision { set, .. }: &Decision) -> Line {
 mod tests {
     use super::*;
     use crate::cluster::fixtures::config;
+
+    #[test]
+    fn switchover_is_listed_with_its_target_or_its_refusal() {
+        for (to, expected) in [
+            ("prod-s0-2", "transferring leadership from prod-s0-0 to prod-s0-2"),
+            ("nope", "refusing maintenance.switchover: nope is not a member of shard 0"),
+        ] {
+            let mut sim = Simulator::running(3);
+            sim.request_switchover(Some(to));
+            assert_eq!(describe_steps(sim, &config()).unwrap(), [expected]);
+        }
+    }
 
     /// This test covers row 129 of `proof/features.md`.
     #[test]

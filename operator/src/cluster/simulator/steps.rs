@@ -32,6 +32,10 @@ impl Simulator {
             Step::Fence { pod, fenced } => {
                 self.disks.entry(self.ordinal(pod)).and_modify(|disk| disk.fenced = *fenced);
             }
+            Step::Switchover(transfer) => {
+                self.leader = self.group.iter().find(|member| transfer.candidates.contains(&member.id)).copied();
+                self.term += 1;
+            }
             Step::Change(change) => self.apply_change(&change.action),
             Step::Restart(restart) => match &restart.action {
                 restart::Action::Wait(_) | restart::Action::Halt(_) => {}

@@ -163,6 +163,7 @@ impl ConditionInputs {
             waiting_for: match &outcome.step {
                 Some(Step::Wait(text)) => Some(text.clone()),
                 Some(Step::Fence { pod, .. }) => Some(format!("changing the fence of {pod}")),
+                Some(Step::Switchover(transfer)) => Some(transfer.to_string()),
                 _ => None,
             },
             change: change.map(|change| {
@@ -431,6 +432,7 @@ fn deferred_work(outcome: &Outcome) -> Vec<String> {
         Some(Step::Restart(restart)) => waiting.push(restart.to_string()),
         Some(Step::Volumes(action)) => waiting.push(action.to_string()),
         Some(Step::Fence { pod, .. }) => waiting.push(format!("changing the fence of {pod}")),
+        Some(Step::Switchover(transfer)) => waiting.push(transfer.to_string()),
         Some(Step::Wait(text)) => waiting.push(text.clone()),
         Some(Step::RecordIntent(_) | Step::RecreateBlank(_) | Step::Initialize { .. }) => {
             waiting.push("the formation of the group".to_owned())

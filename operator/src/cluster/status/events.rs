@@ -4,7 +4,7 @@
 use kube::runtime::events::EventType;
 use kvfleet_crds::{
     KvCluster, KvClusterStatus,
-    cluster::{Formation, ShardStatus},
+    cluster::{Formation, ShardStatus, SwitchoverPhase},
     conditions::{ConditionType, Reason, find, is_true},
 };
 
@@ -46,8 +46,24 @@ fn diff(before: &KvClusterStatus, after: &KvClusterStatus) -> Vec<StatusEvent> {
         .chain(tls_events(before, after))
         .chain(initial_restore_event(before, after))
         .map(normal)
+        .chain(switchover_event(before, after))
         .chain(condition_events(before, after))
         .collect()
+}
+
+fn switchover_event(before: &KvClusterStatus, after: &KvClusterStatus) -> Option<StatusEvent> {
+    let [old, new] = [before, after].map(|status| status.shards.iter().find_map(|shard| shard.switchover.as_ref()));
+    let new = new.filter(|new| old.is_none_or(|old| (&old.request, old.phase) != (&new.request, new.phase)))?;
+    let (type_, reason) = match new.phase {
+        SwitchoverPhase::Accepted => return None,
+        SwitchoverPhase::Completed => (EventType::Normal, "SwitchedOver"),
+        SwitchoverPhase::Refused => (EventType::Warning, "SwitchoverRefused"),
+    };
+    Some(StatusEvent {
+        type_,
+        reason: reason.to_owned(),
+        note: new.message.clone(),
+    })
 }
 
 fn initial_restore_event(before: &KvClusterStatus, after: &KvClusterStatus) -> Option<(&'static str, String)> {

@@ -11,7 +11,7 @@ mod certificates;
 mod membership;
 mod release_0_1;
 mod rollouts;
-mod switchover;
+mod switchover_tests;
 
 use fastrand::Rng;
 use kvfleet_crds::{

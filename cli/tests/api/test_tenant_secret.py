@@ -68,7 +68,12 @@ def test_only_tenant_is_the_default(api, namespace, account):
         assert "has no Tenant" in forwarded("get", "a", "-n", empty, code=3).stderr
 
 
-def test_each_missing_right_is_named(namespace, account):
+def test_each_missing_right_is_named(api, namespace, account):
+    labels = {"app.kubernetes.io/name": "kvnode", "app.kubernetes.io/instance": "demo"}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "demo-s0-0", "labels": labels}}
+    status = {"conditions": [{"type": "Ready", "status": "True"}]}
+    api.apply(namespace, {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}})
+    api.apply(namespace, {**pod, "spec": {"containers": [{"name": "kvnode", "image": "kvnode"}]}, "status": status})
     get_tenant, get_secret = rule("get", "tenants", "shop"), rule("get", "secrets", "acme-token")
     kv = account([get_tenant, get_secret])
     kv("put", "a", "x", "-t", "shop")
@@ -78,5 +83,6 @@ def test_each_missing_right_is_named(namespace, account):
         (kv, ("-t", "shop", "--grant", "admin"), "get secrets"),
         (kv.with_env(KVFLEET_ENDPOINT=None), (), "list tenants.kvfleet.dev"),
         (kv.with_env(KVFLEET_ENDPOINT=None), ("-t", "shop"), "list pods"),
+        (account([get_tenant, get_secret, rule("list", "pods")]).with_env(KVFLEET_ENDPOINT=None), ("-t", "shop"), "pods/portforward"),
     ]:
         assert f'{right} in namespace "{namespace}"' in command("get", "a", *arguments, code=5).stderr

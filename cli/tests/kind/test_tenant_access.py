@@ -10,6 +10,18 @@ from harness.streams import Lines
 RIGHTS = [("get", "tenants"), ("get", "secrets"), ("list", "pods"), ("get", "pods/portforward"), ("create", "pods/portforward")]
 
 
+def settled(kv, *arguments, code=0, **options):
+    """Runs an idempotent command until its outcome is known, because an overloaded cluster may lose its leader."""
+
+    def attempt():
+        result = kv("--request-timeout", "30s", *arguments, code=None, **options)
+        return result.code not in (6, 7) and result
+
+    result = wait_for(f"the outcome of {arguments}", attempt)
+    assert result.code == code, result.stderr
+    return result
+
+
 def account(kv, demo, rights):
     rules = [{"apiGroups": ["kvfleet.dev" if name == "tenants" else ""], "resources": [name], "verbs": [verb]} for verb, name in rights]
     return kv.with_env(KUBECONFIG=demo.kind.kubeconfig_for(demo.namespace, kv.home, rules))
@@ -17,14 +29,15 @@ def account(kv, demo, rights):
 
 def test_documented_rights_suffice_and_each_missing_one_is_named(kv, kind_demo):
     user, value = account(kv, kind_demo, RIGHTS), os.urandom(1 << 20)
-    user("put", "access/a", "-t", "acme", stdin=value)
-    assert user("get", "access/a", "-t", "acme").stdout == kv("get", "access/a", "--grant", "reader").stdout == value
-    kv("del", "access/a", "--grant", "reader", code=5)
+    settled(user, "put", "access/a", "-t", "acme", stdin=value)
+    assert settled(user, "get", "access/a", "-t", "acme").stdout == settled(kv, "get", "access/a", "--grant", "reader").stdout == value
+    settled(kv, "del", "access/a", "--grant", "reader", code=5)
     # Only Kubernetes 1.35 and later check `create`, so it is removed together with `get`.
     for verb, name in RIGHTS[:-1]:
-        message = account(kv, kind_demo, [right for right in RIGHTS if right[1] != name])("get", "access/a", "-t", "acme", code=5).stderr
+        limited = account(kv, kind_demo, [right for right in RIGHTS if right[1] != name])
+        message = settled(limited, "get", "access/a", "-t", "acme", code=5).stderr
         assert all(word in message for word in [f"permission to {verb} ", name, f'namespace "{kind_demo.namespace}"']), message
-    kv("del", "access/a")
+    settled(kv, "del", "access/a", "--ignore-not-found")
 
 
 def test_watch_and_export_survive_the_deletion_of_their_pod(kv, kind_demo):
@@ -32,20 +45,24 @@ def test_watch_and_export_survive_the_deletion_of_their_pod(kv, kind_demo):
         selector = "app.kubernetes.io/instance=demo,kvfleet.dev/role=primary"
         return kind_demo.kind.kubectl("get", "pods", "-n", kind_demo.namespace, "-l", selector, "-o", "name").split()
 
+    def create(key):
+        wait_for(f"the write of {key}", lambda: kv("put", key, "x", "--if-absent", code=None).code in (0, 4))
+
     # More than the buffers between the member and the pipe hold.
     keys, value = [f"bulk/{index:02}" for index in range(48)], "x" * (1 << 20)
     for key in keys:
-        kv("put", key, stdin=value)
+        settled(kv, "put", key, stdin=value)
     # A port-forward prefers the primary.
     (pod,) = wait_for("a primary", primary)
-    with kv.background("watch", "moved/", "-o", "json") as watch, kv.background("export", "bulk/", "-o", "json") as export:
+    flags = ("-o", "json", "--request-timeout", "60s")
+    with kv.background("watch", "moved/", *flags) as watch, kv.background("export", "bulk/", *flags) as export:
         changes, records, notes = Lines(watch.stdout), Lines(export.stdout), Lines(watch.stderr)
         assert "Watching" in notes.next()
-        kv("put", "moved/before", "x")
+        create("moved/before")
         first = json.loads(records.next())
         kind_demo.kind.kubectl("delete", "-n", kind_demo.namespace, pod, "--grace-period=1")
-        wait_for("a write", lambda: kv("put", "moved/after", "x", "--if-absent", code=None).code in (0, 4))
-        kv("put", "moved/last", "x")
+        create("moved/after")
+        create("moved/last")
         seen = changes.json_until(lambda change: change["key"] == "moved/last")
         assert [change["key"] for change in seen] == ["moved/before", "moved/after", "moved/last"]
         assert "resuming" in notes.next()
@@ -55,7 +72,7 @@ def test_watch_and_export_survive_the_deletion_of_their_pod(kv, kind_demo):
         summary = json.loads(export.stderr.read().splitlines()[-1])
         assert (summary["resumed"] > 0, summary["snapshot"]) == (True, True)
     for prefix in ["bulk/", "moved/"]:
-        kv("del", "--prefix", prefix, "--yes")
+        settled(kv, "del", "--prefix", prefix, "--yes")
     kind_demo.wait_until_ready()
 
 
@@ -68,7 +85,7 @@ def test_tls_is_verified_through_the_port_forward(command, kind, tmp_path):
         )
         kind.kubectl("wait", "-n", namespace, "--for=condition=Ready", "--timeout=5m", "kvcluster/secure", "tenant.kvfleet.dev/acme")
         kv = command.with_env(KUBECONFIG=kind.kubeconfig_for(namespace, tmp_path))
-        kv("put", "a", "secret")
-        assert kv("get", "a").text == "secret"
+        settled(kv, "put", "a", "secret")
+        assert settled(kv, "get", "a").text == "secret"
         other_ca = kind.get(namespace, "configmap", "kube-root-ca.crt")["data"]["ca.crt"]
-        assert f"cannot verify secure.{namespace}.svc" in kv.with_env(KVFLEET_CA=other_ca)("get", "a", code=1).stderr
+        assert f"cannot verify secure.{namespace}.svc" in settled(kv.with_env(KVFLEET_CA=other_ca), "get", "a", code=1).stderr

@@ -1,10 +1,214 @@
-//! Placeholder.
+//! `kubectl kv import`: writes the records of a file or of a Redis server to a tenant.
+//!
+//! A `source` is read on a thread of its own into a `sink`, which applies the tenant's `rules` and forms batches. A source that can be read
+//! twice is read first by `check`, which writes nothing, and then by `write`. The `report` accounts for every record.
+
+mod check;
+mod duplicates;
+mod record;
+mod report;
+mod request;
+mod rules;
+mod sink;
+mod source;
+mod write;
+
+use std::{path::PathBuf, sync::Arc, time::Duration};
+
+use tokio::sync::mpsc;
+
+use self::{
+    check::Check,
+    record::{OnConflict, OnInvalid},
+    report::{Listing, Report},
+    rules::{Rules, parse_ttl},
+    sink::{Batch, OnPartial, Sink},
+    source::{Source, SourceOptions},
+    write::Writer,
+};
 use crate::{
+    connect::TenantConnection,
     context::Context,
     error::{Error, Result},
+    output::count,
 };
+
 #[derive(Debug, clap::Args)]
-pub struct Args {}
-pub async fn run(_: Args, _: &Context) -> Result<()> {
-    Err(Error::other("not built"))
+pub struct Args {
+    /// A file, `-` for stdin, or a redis:// or rediss:// URL. The Redis password is read from REDISCLI_AUTH
+    source: PathBuf,
+    #[command(flatten)]
+    options: SourceOptions,
+    /// Prepend this to every key
+    #[arg(long, default_value = "", hide_default_value = true)]
+    prefix: String,
+    /// What to do with a key that exists in the tenant
+    #[arg(long, value_enum, default_value_t, ignore_case = true, value_name = "ACTION")]
+    on_conflict: OnConflict,
+    /// The TTL of records that have no expiry in the source, and of etcd's leased keys. 0: none
+    #[arg(long, value_name = "DURATION", value_parser = parse_ttl)]
+    ttl: Option<u64>,
+    /// Check the source and show the numbers, but write nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// List the records that cannot be imported, and import the others
+    #[arg(long)]
+    skip_invalid: bool,
+    /// Import a source that is incomplete, such as an export without its end line
+    #[arg(long)]
+    allow_partial: bool,
+    /// How long to retry a request while the tenant is unavailable
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = retry_timeout)]
+    retry_timeout: Duration,
+}
+
+/// The limit is below the default retention of idempotency keys, after which a retry would be applied again.
+fn retry_timeout(text: &str) -> std::result::Result<Duration, String> {
+    let timeout = kvfleet_units::duration::parse(text).map_err(|error| error.to_string())?;
+    let is_valid = timeout <= Duration::from_secs(300);
+    is_valid.then_some(timeout).ok_or_else(|| "use at most 5m".to_owned())
+}
+
+/// An import whose source is open and whose tenant is reached.
+struct Import<'a> {
+    args: &'a Args,
+    context: &'a Context,
+    connection: TenantConnection,
+    source: Arc<Source>,
+    rules: Arc<Rules>,
+    on_invalid: OnInvalid,
+}
+
+pub async fn run(args: Args, context: &Context) -> Result<()> {
+    let (path, options, timeout) = (args.source.clone(), args.options.clone(), context.options.request_timeout);
+    let opened = tokio::task::spawn_blocking(move || Source::open(&path, options, timeout));
+    let source = Arc::new(opened.await.map_err(Error::other)??);
+    let connection = context.tenant().await?;
+    let client = connection.client().await?;
+    let (usage, caller) = (client.usage().await?, client.caller().await?);
+    let rules = Rules::new(
+        usage.limits.clone(),
+        &caller.permissions,
+        args.prefix.clone(),
+        args.ttl,
+        args.retry_timeout,
+    );
+    let import = Import {
+        args: &args,
+        context,
+        rules: Arc::new(rules.map_err(|error| error.context(connection.label()))?),
+        connection,
+        source,
+        on_invalid: if args.skip_invalid { OnInvalid::Skip } else { OnInvalid::Stop },
+    };
+    if args.dry_run || import.source.is_repeatable() {
+        import
+            .check(Check::new(&import.connection, usage, args.on_conflict, args.retry_timeout))
+            .await?;
+    }
+    if args.dry_run { Ok(()) } else { import.write().await }
+}
+
+impl Import<'_> {
+    /// Reads the whole source without writing, and fails if the import would.
+    async fn check(&self, mut check: Check<'_>) -> Result<()> {
+        let listing = match (self.args.dry_run, self.on_invalid) {
+            (true, _) => Listing::All,
+            (false, OnInvalid::Stop) => Listing::FirstRefused,
+            (false, OnInvalid::Skip) => Listing::None,
+        };
+        let mut report = Report::new(self.context.output, self.source.progress(self.context.output, "checking"), listing);
+        let read = self
+            .read(OnInvalid::Skip, &mut report, async |batch, report| check.batch(batch, report).await)
+            .await;
+        let result = match read {
+            Ok(()) => check.finish(self.on_invalid, &mut report).await,
+            error => error,
+        };
+        let result = result.map_err(|error| append(error, "Nothing was written."));
+        if self.args.dry_run {
+            report.finish_dry_run(result)
+        } else if result.is_err() {
+            report.finish_unwritten(result)
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn write(&self) -> Result<()> {
+        let mut report = Report::new(
+            self.context.output,
+            self.source.progress(self.context.output, "writing"),
+            Listing::All,
+        );
+        if !self.source.is_repeatable() {
+            report.note("note: a stream cannot be checked before the first write; to have it checked, import a file");
+        }
+        let mut writer = Writer::new(&self.connection, self.args.on_conflict, self.on_invalid, self.args.retry_timeout);
+        let result = self
+            .read(self.on_invalid, &mut report, async |batch, report| {
+                writer.batch(batch, report).await
+            })
+            .await;
+        let result = result.map_err(|error| append(error, &self.how_to_continue(&writer, &report)));
+        report.finish(result)
+    }
+
+    /// Reads the source once, and passes each batch to `consume`. Ctrl-C takes effect between two batches, so that the numbers are exact.
+    async fn read(
+        &self,
+        on_invalid: OnInvalid,
+        report: &mut Report,
+        mut consume: impl AsyncFnMut(Batch, &mut Report) -> Result<()>,
+    ) -> Result<()> {
+        let (sender, mut batches) = mpsc::channel(1);
+        let on_partial = if self.args.allow_partial {
+            OnPartial::Warn
+        } else {
+            OnPartial::Stop
+        };
+        let mut sink = Sink::new(Arc::clone(&self.rules), on_invalid, on_partial, sender);
+        let (source, progress) = (Arc::clone(&self.source), report.progress());
+        let reader = tokio::task::spawn_blocking(move || {
+            let result = source.read(&mut sink, &progress);
+            sink.finish(result)
+        });
+        let mut interrupt = std::pin::pin!(tokio::signal::ctrl_c());
+        loop {
+            let mut batch = tokio::select! {
+                biased;
+                _ = &mut interrupt => return Err(Error::other("interrupted")),
+                batch = batches.recv() => match batch {
+                    Some(batch) => batch,
+                    None => break,
+                },
+            };
+            batch.omissions.drain(..).try_for_each(|omission| report.omit(&omission))?;
+            consume(batch, report).await?;
+        }
+        for warning in reader.await.map_err(Error::other)?? {
+            report.warn(warning);
+        }
+        Ok(())
+    }
+
+    fn how_to_continue(&self, writer: &Writer<'_>, report: &Report) -> String {
+        let (written, unknown) = (report.written(), report.unknown());
+        if written + unknown == 0 {
+            return "Nothing was written.".to_owned();
+        }
+        let done = writer.done().map(|position| format!("The source is imported up to {position}. "));
+        let doubt = (unknown > 0).then(|| format!("The outcome for the next {} is unknown. ", count(unknown, "record")));
+        let flag = match self.args.on_conflict {
+            OnConflict::Fail => " with --on-conflict skip",
+            OnConflict::Overwrite | OnConflict::Skip => "",
+        };
+        let (done, doubt) = (done.unwrap_or_default(), doubt.unwrap_or_default());
+        format!("{done}{doubt}To continue, import the same source again{flag}.")
+    }
+}
+
+fn append(mut error: Error, sentence: &str) -> Error {
+    error.message = format!("{}\n{sentence}", error.message);
+    error
 }

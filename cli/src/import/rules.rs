@@ -1,0 +1,269 @@
+//! Checks a record as a member would, so that a source is rejected before its first write, and encodes it for a request.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use kvfleet_api::{
+    access::{Permissions, Scope},
+    record::Kind,
+    tenant::{Access, TenantLimits, bounds},
+};
+use kvfleet_units::duration;
+use reqwest::header::{HeaderName, HeaderValue};
+use serde::{Serialize, de::IgnoredAny};
+
+use super::record::{Expiry, Record};
+use crate::{
+    error::{Error, ErrorKind},
+    output::bytes,
+};
+
+const MAX_MEDIA_TYPE_BYTES: usize = 256;
+const MAX_JSON_DEPTH: usize = 128;
+/// Allows for the batches that wait in the queue, and for a member's clock being ahead.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
+
+/// The tenant's limits, the token's rights, and the options that change records.
+pub struct Rules {
+    pub limits: TenantLimits,
+    /// Empty if the member does not report permissions.
+    writable_prefixes: Vec<String>,
+    prefix: String,
+    ttl: Option<u64>,
+    /// An expiry time nearer than this is sent as a TTL. A member rejects a time in the past before it looks up the idempotency key, so
+    /// the retry of an applied request would fail.
+    near_expiry_ms: u64,
+}
+
+/// A record that the tenant accepts.
+pub struct Encoded {
+    pub key: String,
+    /// A JSON object with the fields of a put, without `op`.
+    pub json: String,
+    /// Bytes that count against the storage quota.
+    pub charge: u64,
+    pub gets_default_ttl: bool,
+}
+
+#[derive(Serialize)]
+struct Fields<'a> {
+    key: &'a str,
+    kind: &'static str,
+    value_base64: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    content_type: Option<&'a str>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    meta: &'a BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ttl: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_at: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    timestamp: Option<&'a str>,
+}
+
+/// Parses seconds or a duration into milliseconds. 0 is no expiry.
+pub fn parse_ttl(text: &str) -> Result<u64, String> {
+    let text = text.trim();
+    let is_seconds = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    match duration::milliseconds(&format!("{text}{}", if is_seconds { "s" } else { "" })) {
+        Ok(ms @ (0 | bounds::TTL_MIN_MS..=bounds::TTL_MAX_MS)) => Ok(ms),
+        Ok(_) => Err("a TTL is from one second to ten years, or 0 for none".to_owned()),
+        Err(_) => Err("write seconds (90) or a duration (90s, 1.5h, 7d), or 0 for no expiry".to_owned()),
+    }
+}
+
+impl Rules {
+    /// Fails if the tenant or the token allows no write.
+    pub fn new(limits: TenantLimits, permissions: &Permissions, prefix: String, ttl: Option<u64>, retry: Duration) -> Result<Self, Error> {
+        let writable = permissions
+            .rules
+            .iter()
+            .filter(|rule| rule.scopes.contains(&Scope::Write) && !permissions.admin);
+        let writable_prefixes: Vec<_> = writable.map(|rule| rule.prefix.clone()).collect();
+        if limits.access != Access::ReadWrite {
+            return Err(Error::new(
+                ErrorKind::Denied,
+                "it accepts no writes; set its spec.access to ReadWrite",
+            ));
+        }
+        if writable_prefixes.is_empty() && !permissions.rules.is_empty() && !permissions.admin {
+            return Err(Error::new(
+                ErrorKind::Denied,
+                "the token may only read; use one with the scope `write`",
+            ));
+        }
+        Ok(Rules {
+            limits,
+            writable_prefixes,
+            prefix,
+            ttl,
+            near_expiry_ms: u64::try_from((retry + EXPIRY_MARGIN).as_millis()).unwrap_or(u64::MAX),
+        })
+    }
+
+    /// Returns the size above which the text of an entry cannot be a valid record. JSON may escape one byte as six.
+    pub fn max_entry_bytes(&self) -> usize {
+        usize::try_from(6 * self.limits.max_value_size + (256 << 10)).unwrap_or(usize::MAX)
+    }
+
+    pub fn too_large(&self) -> String {
+        let limit = bytes(self.limits.max_value_size);
+        format!("the value is larger than {limit}; raise the Tenant's limits.maxValueSize")
+    }
+
+    /// Returns `None` if the record has expired. An error has the cause and the remedy.
+    pub fn encode(&self, record: &Record, now_ms: u64) -> Result<Option<Encoded>, String> {
+        let key = self.key(&record.key)?;
+        let (ttl, expires_at) = match self.expiry(record.expiry)? {
+            Expiry::Until(at_ms) if at_ms < now_ms + bounds::TTL_MIN_MS => return Ok(None),
+            Expiry::Until(at_ms) if at_ms - now_ms > self.near_expiry_ms => (None, Some(at_ms)),
+            Expiry::Until(at_ms) => (Some(at_ms - now_ms), None),
+            Expiry::For(ms) => (Some(ms), None),
+            _ => (None, None),
+        };
+        if let Some(ms) = ttl.or(expires_at.map(|at_ms| at_ms - now_ms)) {
+            self.check_ttl(ms)?;
+        }
+        let charge = key.len() as u64 + self.value_charge(record)? + self.meta_charge(&record.meta)?;
+        let is_header = |text: &str| text.len() <= MAX_MEDIA_TYPE_BYTES && text.trim() == text && HeaderValue::from_str(text).is_ok();
+        if !record.content_type.as_deref().is_none_or(is_header) {
+            return Err("content_type must be a media type of at most 256 characters, such as text/plain".to_owned());
+        }
+        let fields = Fields {
+            key: &key,
+            kind: record.kind.as_str(),
+            value_base64: STANDARD.encode(&record.value),
+            content_type: record.content_type.as_deref(),
+            meta: &record.meta,
+            ttl: ttl.map(|ms| format!("{ms}ms")),
+            expires_at: expires_at.map(|ms| ms.to_string()),
+            timestamp: record.timestamp.as_deref(),
+        };
+        Ok(Some(Encoded {
+            json: serde_json::to_string(&fields).map_err(|error| error.to_string())?,
+            key,
+            charge,
+            gets_default_ttl: ttl.or(expires_at).is_none() && self.default_ttl_ms().is_some(),
+        }))
+    }
+
+    /// Returns the TTL of a record that is written without one.
+    pub fn default_ttl_ms(&self) -> Option<u64> {
+        self.limits.ttl_default_ms.or(self.limits.ttl_max_ms)
+    }
+
+    fn key(&self, original: &str) -> Result<String, String> {
+        let (key, limit) = (format!("{}{original}", self.prefix), self.limits.max_key_length);
+        if original.is_empty() || key.contains('\0') {
+            return Err("a key must not be empty or contain NUL; rename it in the source".to_owned());
+        }
+        if key.chars().count() > limit as usize || key.len() > bounds::KEY_LENGTH_MAX as usize {
+            let remedy = "shorten it, or raise the Tenant's limits.maxKeyLength";
+            return Err(format!("the key is longer than {limit} characters or 2,048 bytes; {remedy}"));
+        }
+        if !self.writable_prefixes.is_empty() && !self.writable_prefixes.iter().any(|prefix| key.starts_with(prefix)) {
+            let prefixes = self.writable_prefixes.join(", ");
+            return Err(format!("the token may write only below {prefixes}; use --prefix or another token"));
+        }
+        Ok(key)
+    }
+
+    /// Applies `--ttl`, and returns `Unset`, `For` or `Until`.
+    fn expiry(&self, expiry: Expiry) -> Result<Expiry, String> {
+        Ok(match (expiry, self.ttl) {
+            (Expiry::Unleased, _) if self.limits.ttl_max_ms.is_none() => Expiry::For(0),
+            (Expiry::For(_) | Expiry::Until(_), _) | (Expiry::Unset, None) => expiry,
+            (_, Some(ms)) => Expiry::For(ms),
+            (Expiry::Never | Expiry::Unleased, None) => Expiry::For(0),
+            (Expiry::Leased, None) => {
+                return Err("the key has a lease or a session, whose time is not in the source; pass --ttl (0: no expiry)".to_owned());
+            }
+        })
+    }
+
+    fn check_ttl(&self, ms: u64) -> Result<(), String> {
+        match self.limits.ttl_max_ms.map(|limit| (limit, duration::format(limit))) {
+            Some((_, text)) if ms == 0 => Err(format!(
+                "the record has no expiry, and the tenant allows at most {text}; pass --ttl"
+            )),
+            Some((limit, text)) if ms > limit => Err(format!("the TTL is above {text}; raise the Tenant's maximum TTL")),
+            _ if ms > bounds::TTL_MAX_MS => Err("the TTL is above ten years; shorten or remove it in the source".to_owned()),
+            _ => Ok(()),
+        }
+    }
+
+    fn value_charge(&self, Record { kind, value, .. }: &Record) -> Result<u64, String> {
+        let text = || str::from_utf8(value).map_err(|_| format!("a value of kind {} must be UTF-8; use the kind bytes", kind.as_str()));
+        let mut charge = value.len() as u64;
+        match kind {
+            Kind::Bytes => {}
+            Kind::String => drop(text()?),
+            Kind::Json => {
+                serde_json::from_str::<IgnoredAny>(text()?).map_err(|error| format!("the value is not JSON: {error}"))?;
+                if json_depth(value) > MAX_JSON_DEPTH {
+                    return Err(format!(
+                        "the value is nested more than {MAX_JSON_DEPTH} levels deep; import it as a string"
+                    ));
+                }
+            }
+            Kind::Counter if text()?.parse::<i64>().is_ok_and(|number| number.to_string().as_bytes() == value) => {}
+            Kind::Counter => return Err("a counter must be a 64-bit integer, such as -17".to_owned()),
+            Kind::List => {
+                let elements: Vec<String> = serde_json::from_slice(value).map_err(|_| "a list must be a JSON array of strings")?;
+                if elements.len() as u64 > self.limits.max_list_length {
+                    return Err(self.too_long());
+                }
+                if charge > (2 * self.limits.max_value_size).clamp(64 << 10, 12 << 20) {
+                    return Err(self.too_large());
+                }
+                charge = elements.iter().map(|element| element.len().max(1) as u64).sum();
+            }
+        }
+        if charge > self.limits.max_value_size {
+            Err(self.too_large())
+        } else {
+            Ok(charge)
+        }
+    }
+
+    pub fn too_long(&self) -> String {
+        let limit = self.limits.max_list_length;
+        format!("the list has more than {limit} elements; raise the Tenant's limits.maxListLength")
+    }
+
+    fn meta_charge(&self, meta: &BTreeMap<String, String>) -> Result<u64, String> {
+        for (name, value) in meta {
+            if HeaderName::from_lowercase(name.as_bytes()).is_err() {
+                return Err(format!("meta {name:?}: use lower case letters, digits, `-`, `_` and `.` in a name"));
+            }
+            if value.trim_matches([' ', '\t']) != value || HeaderValue::from_bytes(value.as_bytes()).is_err() {
+                return Err(format!("meta {name:?}: remove line breaks and surrounding spaces from its value"));
+            }
+        }
+        let charge = meta.iter().map(|(name, value)| (name.len() + value.len()) as u64).sum();
+        if charge > self.limits.max_metadata_size {
+            let limit = bytes(self.limits.max_metadata_size);
+            return Err(format!(
+                "the metadata is larger than {limit}; raise the Tenant's limits.maxMetadataSize"
+            ));
+        }
+        Ok(charge)
+    }
+}
+
+/// Returns the deepest nesting of valid JSON.
+fn json_depth(json: &[u8]) -> usize {
+    let (mut depth, mut deepest, mut in_string, mut bytes) = (0_usize, 0, false, json.iter());
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => drop(bytes.next()),
+            b'"' => in_string = !in_string,
+            b'[' | b'{' if !in_string => depth += 1,
+            b']' | b'}' if !in_string => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        deepest = deepest.max(depth);
+    }
+    deepest
+}

@@ -1,0 +1,133 @@
+//! Detects the format of a file from its beginning.
+
+use std::path::Path;
+
+use struson::reader::{JsonReader, JsonStreamReader, ValueType};
+
+use super::{csv, envelope, text::HEAD_BYTES};
+use crate::error::{Error, Result};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Format {
+    /// The output of `kubectl kv export`: one record per line
+    #[value(alias = "jsonl")]
+    Ndjson,
+    /// One object of keys and values, or an array of records
+    Json,
+    /// A table with the columns key, value and, optionally, ttl
+    #[value(alias = "tsv")]
+    Csv,
+    /// The output of `etcdctl get --prefix -w json`
+    Etcd,
+    /// The output of `consul kv export`
+    Consul,
+    /// A running server
+    Redis,
+}
+
+/// Returns the given format, or else the only one that fits.
+pub fn format(head: &[u8], path: &Path, given: Option<Format>) -> Result<Format> {
+    let start = head.trim_ascii_start();
+    if start.is_empty() && head.len() < HEAD_BYTES {
+        return Err(Error::usage("the source is empty; check the command that produced it"));
+    }
+    if let Some(format) = given {
+        return Ok(format);
+    }
+    let name = path.to_string_lossy().to_lowercase();
+    let extension = name.trim_end_matches(".gz").rsplit_once('.').map_or("", |(_, extension)| extension);
+    match start.first() {
+        _ if ["csv", "tsv"].contains(&extension) && csv::has_header(head) => Ok(Format::Csv),
+        Some(b'{') => of_object(start, extension),
+        Some(b'[') => {
+            let names = names(start.get(1..).unwrap_or_default());
+            let is_consul = names.iter().any(|name| name.eq_ignore_ascii_case("flags"));
+            Ok(if is_consul { Format::Consul } else { Format::Json })
+        }
+        _ if ["csv", "tsv"].contains(&extension) || csv::has_header(head) => Ok(Format::Csv),
+        _ if ["ndjson", "jsonl"].contains(&extension) => Ok(Format::Ndjson),
+        _ if extension == "json" => Ok(Format::Json),
+        _ => Err(Error::usage(
+            "the format is unknown: it is neither JSON nor a table with the columns key and value. \
+             For etcd, use `etcdctl get \"\" --prefix -w json`",
+        )),
+    }
+}
+
+fn of_object(text: &[u8], extension: &str) -> Result<Format> {
+    let names = names(text);
+    let has = |wanted: &str| names.iter().any(|name| name.eq_ignore_ascii_case(wanted));
+    let mut reader = JsonStreamReader::new(text);
+    let has_etcd_header = reader.begin_object().is_ok()
+        && reader.has_next().unwrap_or(false)
+        && reader.next_name().is_ok_and(|name| name == "header")
+        && text.windows(12).any(|word| word == b"\"cluster_id\"");
+    if has_etcd_header || (has("kvs") && names.iter().all(|name| ["header", "kvs", "more", "count"].contains(&name.as_str()))) {
+        return Ok(Format::Etcd);
+    }
+    let is_record = has("key") && (has("value") || has("value_base64"));
+    let is_end = has("end") && names.iter().all(|name| envelope::END_FIELDS.contains(&name.as_str()));
+    let mut lines = text
+        .split(|byte| b"\r\n".contains(byte))
+        .map(<[u8]>::trim_ascii)
+        .filter(|line| !line.is_empty());
+    let is_one_line = lines.next().is_some_and(|line| line.ends_with(b"}") || line.len() > HEAD_BYTES / 2);
+    let has_second = lines.next().is_some_and(|line| line.starts_with(b"{"));
+    if ["ndjson", "jsonl"].contains(&extension) || (is_one_line && has_second) || (is_end && has("revision")) {
+        Ok(Format::Ndjson)
+    } else if !is_record {
+        Ok(Format::Json)
+    } else if is_one_line && (extension != "json" || has("kind")) {
+        Ok(Format::Ndjson)
+    } else {
+        Err(Error::usage(
+            "an object with the fields key and value is ambiguous. If it is a record, put each record on one line (jq -c) and pass \
+             --from ndjson; if its fields are the keys, pass --from json",
+        ))
+    }
+}
+
+/// Returns the field names of the first object, as far as the text goes.
+fn names(text: &[u8]) -> Vec<String> {
+    let (mut reader, mut names) = (JsonStreamReader::new(text), Vec::new());
+    if reader.peek().is_ok_and(|next| next == ValueType::Object) && reader.begin_object().is_ok() {
+        while reader.has_next().unwrap_or(false)
+            && let Ok(name) = reader.next_name_owned()
+        {
+            names.push(name);
+            if reader.skip_value().is_err() {
+                break;
+            }
+        }
+    }
+    names
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn format_is_detected_only_if_it_is_unambiguous() {
+        for (name, text, expected) in [
+            ("-", r#"{"key":"a","value":"1"}"#, Some(Format::Ndjson)),
+            ("-", r#"{"end":true,"count":0,"revision":3}"#, Some(Format::Ndjson)),
+            (
+                "a.json",
+                "{\"key\":\"a\",\"value\":1}\r{\"key\":\"b\",\"value\":2}",
+                Some(Format::Ndjson),
+            ),
+            ("a.json", r#"{"key":"a","value":"1"}"#, None),
+            ("-", "{\n\"key\":\"a\",\n\"value\":{}\n}", None),
+            ("-", r#"{"header":{"title":"a"},"key":1}"#, Some(Format::Json)),
+            ("-", r#"{"header":{"cluster_id":1},"kvs":[{"key":"#, Some(Format::Etcd)),
+            ("-", r#"[{"key":"a","flags":0,"value":""}]"#, Some(Format::Consul)),
+            ("-", r#"[{"key":"a","value":{"flags":0}}]"#, Some(Format::Json)),
+            ("-", "Title\n\n Value ;KEY\n", Some(Format::Csv)),
+            ("-", "a\n1\n", None),
+            ("a.csv", " \n", None),
+        ] {
+            assert_eq!(format(text.as_bytes(), Path::new(name), None).ok(), expected, "{text}");
+        }
+    }
+}

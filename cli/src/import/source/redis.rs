@@ -1,0 +1,76 @@
+//! Reads one database of a running Redis server with SCAN. Only reading commands are sent.
+
+mod keys;
+mod server;
+
+use ::redis::{Value, cmd};
+use indicatif::ProgressBar;
+
+pub use self::server::{RedisServer, TlsFiles};
+use self::{keys::Key, server::Session};
+use crate::{
+    error::Result,
+    import::{
+        record::{Position, Skip, text_key},
+        sink::Sink,
+    },
+    output::count,
+};
+
+const SCAN_COUNT: u64 = 500;
+
+impl RedisServer {
+    pub fn read(&self, sink: &mut Sink, progress: &ProgressBar) -> Result<()> {
+        let mut session = self.connect()?;
+        check_scope(&mut session, self.database(), sink, progress)?;
+        let (mut cursor, mut number) = (0_u64, 0);
+        loop {
+            let names: Vec<Vec<u8>>;
+            (cursor, names) = session.query(cmd("SCAN").arg(cursor).arg("COUNT").arg(SCAN_COUNT))?;
+            progress.inc(names.len() as u64);
+            let keys = distinct_keys(names, &mut number, sink)?;
+            keys::read(&mut session, keys, sink)?;
+            if cursor == 0 {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// Reports the names that are not text, or that SCAN has returned before, and returns the others.
+fn distinct_keys(names: Vec<Vec<u8>>, number: &mut u64, sink: &mut Sink) -> Result<Vec<Key>> {
+    let mut keys = Vec::new();
+    for name in names {
+        *number += 1;
+        let position = Position::Entry(*number);
+        match text_key(name) {
+            Ok(name) if sink.is_new(&name) => keys.push(Key { position, name }),
+            Ok(name) => sink.skip(position, &name, Skip::Repeated)?,
+            Err(invalid) => sink.refuse(position, invalid)?,
+        }
+    }
+    Ok(keys)
+}
+
+/// Reports the keys that the scan cannot reach: those of other databases, and of the other nodes of a cluster.
+fn check_scope(session: &mut Session<'_>, database: i64, sink: &mut Sink, progress: &ProgressBar) -> Result<()> {
+    let Some(Value::BulkString(info)) = session.pipeline([cmd("INFO")])?.pop() else {
+        sink.warn("INFO is not allowed, so it is unknown whether other databases or cluster nodes hold keys".to_owned());
+        return Ok(());
+    };
+    for (name, value) in String::from_utf8_lossy(&info).lines().filter_map(|line| line.split_once(':')) {
+        if (name, value) == ("cluster_enabled", "1") {
+            sink.partial("this node of a Redis Cluster has only a part of the keys; import each primary with --allow-partial")?;
+        }
+        let keys = || value.strip_prefix("keys=")?.split(',').next()?.parse::<u64>().ok();
+        match name.strip_prefix("db").and_then(|number| number.parse::<i64>().ok()).zip(keys()) {
+            Some((number, keys)) if number == database => progress.set_length(keys),
+            Some((number, keys)) => sink.warn(format!(
+                "database {number} has {}, which this import does not read; import it with a URL that ends in /{number}",
+                count(keys, "key")
+            )),
+            None => {}
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,188 @@
+//! Writes batches, each exactly once.
+//!
+//! It uses `POST /batch`, because `POST /import` takes no idempotency key: after a lost response, a retry would find its own keys, and count
+//! them as skipped or fail on them.
+
+use std::time::Duration;
+
+use kvfleet_api::{
+    Code,
+    batch::{BatchResponse, OperationResult},
+};
+use kvfleet_client::data::Imported;
+use serde::de::IgnoredAny;
+
+use super::{
+    record::{Invalid, Omission, OnConflict, OnInvalid, Position, Skip},
+    report::Report,
+    request::{Backoff, Request},
+    rules::Encoded,
+    sink::Batch,
+};
+use crate::{
+    connect::TenantConnection,
+    error::{Error, ErrorKind, Result},
+};
+
+pub const CONFLICT: &str = "the key exists in the tenant; use --on-conflict skip or overwrite";
+
+type Pending = (Position, Encoded);
+
+/// The result for one record.
+enum Outcome {
+    Written,
+    Rejected(Code, String),
+    /// Another record of the request was rejected.
+    NotApplied,
+}
+
+pub struct Writer<'a> {
+    connection: &'a TenantConnection,
+    on_conflict: OnConflict,
+    on_invalid: OnInvalid,
+    retry_timeout: Duration,
+    done: Option<Position>,
+}
+
+impl<'a> Writer<'a> {
+    pub fn new(connection: &'a TenantConnection, on_conflict: OnConflict, on_invalid: OnInvalid, retry_timeout: Duration) -> Self {
+        Writer {
+            connection,
+            on_conflict,
+            on_invalid,
+            retry_timeout,
+            done: None,
+        }
+    }
+
+    /// Returns the position up to which every entry is written or reported.
+    pub fn done(&self) -> Option<Position> {
+        self.done
+    }
+
+    pub async fn batch(&mut self, mut batch: Batch, report: &mut Report) -> Result<()> {
+        let last = batch.records.last().map(|(position, _)| *position);
+        let mut backoff = Backoff::new(self.retry_timeout);
+        // Each round settles a record or uses up retry time.
+        while let Some((first, _)) = batch.records.first() {
+            let (first, sent) = (*first, batch.records.len());
+            let outcomes = self.send(&batch, &mut backoff).await.map_err(|error| {
+                if error.kind == ErrorKind::OutcomeUnknown {
+                    report.add_unknown(sent as u64);
+                }
+                error.context(format_args!("stopped at {first}"))
+            })?;
+            let (mut stop, mut transient) = (None, None);
+            for (pending, outcome) in std::mem::take(&mut batch.records).into_iter().zip(outcomes) {
+                match outcome {
+                    Outcome::Written => report.add_written(1),
+                    Outcome::NotApplied => batch.records.push(pending),
+                    Outcome::Rejected(code, detail) if code.retryable() => {
+                        transient.get_or_insert_with(|| stopped(&pending, code, &detail));
+                        batch.records.push(pending);
+                    }
+                    Outcome::Rejected(code, detail) => {
+                        let result = self.rejected(&pending, code, &detail, report);
+                        stop = stop.or(result.err());
+                    }
+                }
+            }
+            match (stop, transient) {
+                (Some(error), _) => return Err(error),
+                (None, Some(error)) if !backoff.wait().await => return Err(error),
+                _ => {}
+            }
+        }
+        self.done = last.or(self.done);
+        Ok(())
+    }
+
+    /// Reports a record that the member rejected. Fails if the import must stop.
+    fn rejected(&self, pending: &Pending, code: Code, detail: &str, report: &mut Report) -> Result<()> {
+        let (position, Encoded { key, .. }) = pending;
+        let skip = match code {
+            Code::KeyExists if self.on_conflict == OnConflict::Skip => Some(Skip::Exists),
+            Code::StaleTimestamp if self.on_conflict != OnConflict::Fail => Some(Skip::Stale),
+            _ => None,
+        };
+        if let Some(skip) = skip {
+            return report.omit(&Omission::skipped(*position, key, skip));
+        }
+        let detail = if code == Code::KeyExists { CONFLICT } else { detail };
+        let is_invalid = matches!(code.status(), 400 | 413);
+        if is_invalid || code.status() == 409 {
+            report.omit(&Omission::refused(*position, Invalid::new(key, detail)))?;
+        }
+        if is_invalid && self.on_invalid == OnInvalid::Skip {
+            return Ok(());
+        }
+        Err(stopped(pending, code, detail))
+    }
+
+    /// Returns one outcome for each record.
+    async fn send(&self, batch: &Batch, backoff: &mut Backoff) -> Result<Vec<Outcome>> {
+        let result = match batch.records.as_slice() {
+            [(_, record)] if batch.is_oversized => self.send_alone(record, backoff).await.map(|outcome| vec![outcome]),
+            records => self.send_together(records, backoff).await,
+        };
+        let error = match result {
+            Err(error) if error.kind != ErrorKind::OutcomeUnknown => error,
+            result => return result,
+        };
+        let Some(problem) = &error.problem else { return Err(error) };
+        let pointed = || problem.pointer.as_ref()?.strip_prefix("/ops/")?.split('/').next()?.parse().ok();
+        let index = pointed().or((batch.is_oversized && matches!(problem.status, 400 | 409 | 413)).then_some(0));
+        let Some(index) = index.filter(|index| *index < batch.records.len()) else {
+            return Err(error);
+        };
+        let outcome = |other| match other == index {
+            true => Outcome::Rejected(problem.code, problem.detail.clone()),
+            false => Outcome::NotApplied,
+        };
+        Ok((0..batch.records.len()).map(outcome).collect())
+    }
+
+    async fn send_together(&self, records: &[Pending], backoff: &mut Backoff) -> Result<Vec<Outcome>> {
+        let op = if self.on_conflict == OnConflict::Overwrite {
+            "put"
+        } else {
+            "create"
+        };
+        let fields = records.iter().map(|(_, record)| record.json.strip_prefix('{').unwrap_or_default());
+        let ops: Vec<_> = fields.map(|fields| format!(r#"{{"op":"{op}",{fields}"#)).collect();
+        let body = format!(r#"{{"atomic":{},"ops":[{}]}}"#, self.on_conflict == OnConflict::Fail, ops.join(","));
+        drop(ops);
+        let BatchResponse { results, .. } = Request::once("batch", body)?.send(self.connection, backoff).await?;
+        if results.len() != records.len() {
+            return Err(Error::new(
+                ErrorKind::OutcomeUnknown,
+                "the response does not have a result for each record",
+            ));
+        }
+        let outcome = |result: OperationResult| match result.code {
+            None => Outcome::Written,
+            Some(code) => Outcome::Rejected(code, result.detail.unwrap_or_default()),
+        };
+        Ok(results.into_iter().map(outcome).collect())
+    }
+
+    /// Writes a value that is too large for a batch.
+    async fn send_alone(&self, record: &Encoded, backoff: &mut Backoff) -> Result<Outcome> {
+        if self.on_conflict != OnConflict::Overwrite {
+            let IgnoredAny = Request::once("keys", record.json.clone())?.send(self.connection, backoff).await?;
+            return Ok(Outcome::Written);
+        }
+        let response: Imported = Request::repeatable("import", record.json.clone())
+            .send(self.connection, backoff)
+            .await?;
+        Ok(match response.imported {
+            0 => Outcome::Rejected(Code::StaleTimestamp, String::new()),
+            _ => Outcome::Written,
+        })
+    }
+}
+
+fn stopped((position, record): &Pending, code: Code, detail: &str) -> Error {
+    let omission = Omission::refused(*position, Invalid::new(&record.key, format_args!("{detail} ({})", code.as_str())));
+    Error::new(ErrorKind::of_status(code.status()), format!("stopped at {omission}"))
+}

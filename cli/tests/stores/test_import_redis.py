@@ -1,0 +1,149 @@
+"""Imports from a redis-server."""
+
+import socket
+import subprocess
+import threading
+
+import pytest
+
+from harness.imports import counts, stored, ttl, values
+from harness.programs import TIMEOUT, free_ports
+
+PASSWORD = "s3cret:p@ss"
+
+
+class Redis:
+    """Sends commands whose reply is one line."""
+
+    def __init__(self, port):
+        self.port, self.url = port, f"redis://127.0.0.1:{port}"
+
+    def __call__(self, *commands):
+        with socket.create_connection(("127.0.0.1", self.port), TIMEOUT) as connection, connection.makefile("rb") as replies:
+            for command in commands:
+                words = [word if isinstance(word, bytes) else str(word).encode() for word in command]
+                connection.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words))
+                reply = replies.readline()
+                assert not reply.startswith(b"-"), reply
+
+
+@pytest.fixture
+def start(serve):
+    def started(*settings):
+        (port,) = free_ports(1)
+        serve("redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "", *settings, ready="Ready to accept connections")
+        return Redis(port)
+
+    return started
+
+
+def test_strings_lists_hashes_and_ttls_are_imported(kv, group, start):
+    redis, many = start(), {f"many/{number}": str(number) for number in range(2500)}
+    redis(
+        ("MSET", "text", "Zürich", "binary", b"\xff\x00", "empty", "", *(word for pair in many.items() for word in pair)),
+        ("SET", "session", "1", "EX", 3600),
+        ("RPUSH", "list", "b", "", "a"),
+        ("HSET", "hash", "name", "Ann", "age", "007"),
+        ("SELECT", 3),
+        ("MSET", "other", "1", "another", "2"),
+    )
+    result = kv("import", redis.url)
+    assert result.text == "2,506 records written, 0 skipped, 0 refused\n"
+    assert "database 3 has 2 keys" in result.stderr
+    typed = {"binary": b"\xff\x00", "list": ["b", "", "a"], "hash": {"age": "007", "name": "Ann"}}
+    assert values(group) == {"text": "Zürich", "empty": "", "session": "1", **typed, **many}
+    assert [stored(group, prefix=key)[key]["kind"] for key in typed] == ["bytes", "list", "json"]
+    assert 3300 < ttl(group, "session") <= 3600
+    assert ttl(group, "text") is None
+    kv("import", f"{redis.url}/3", "--prefix=3/")
+    assert values(group, prefix="3/") == {"other": "1", "another": "2"}
+
+
+def test_unsupported_keys_stop_it_before_the_first_write(kv, group, start):
+    redis = start()
+    refused = {
+        "set": (("SADD", "a"), "type set"),
+        "zset": (("ZADD", 1, "a"), "type zset"),
+        "binary hash": (("HSET", b"\xff", "a"), "not UTF-8"),
+        "binary list": (("RPUSH", b"\xff"), "not UTF-8"),
+        "large": (("SET", "x" * (2 << 20)), "maxValueSize"),
+        "large hash": (("HSET", "a", "x" * (9 << 20)), "maxValueSize"),
+        "long": (("RPUSH", *range(10_001)), "maxListLength"),
+    }
+    redis(("SET", "good", 1), ("SET", b"\xfe", 1), *((name, key, *rest) for key, ((name, *rest), _) in refused.items()))
+    assert counts(kv("import", redis.url, "-ojson", code=2)) == (0, 0, 8)
+    assert values(group) == {}
+    details = {line["key"]: line["detail"] for line in kv("import", redis.url, "--skip-invalid", "-ojson").json_lines()[:-1]}
+    assert "not UTF-8" in details.pop(r"\xfe")
+    assert {key: refused[key][1] in detail for key, detail in details.items()} == dict.fromkeys(refused, True)
+    assert values(group) == {"good": "1"}
+
+
+def test_keys_that_come_and_go_cause_no_conflict(kv, group, start):
+    redis, stable, done = start(), {f"stable/{number}": "1" for number in range(1500)}, threading.Event()
+    redis(("MSET", *(word for pair in stable.items() for word in pair)))
+    passing = [f"passing/{number}" for number in range(6000)]
+
+    def churn():
+        while not done.is_set():
+            redis(("MSET", *(word for key in passing for word in (key, "1"))), ("DEL", *passing))
+
+    thread = threading.Thread(target=churn)
+    thread.start()
+    try:
+        *listed, summary = kv("import", redis.url, "--on-conflict=fail", "-ojson").json_lines()
+    finally:
+        done.set()
+        thread.join()
+    imported = values(group)
+    assert stable.items() <= imported.items()
+    assert (summary["written"], summary["skipped"]) == (len(imported), len(listed))
+
+
+def test_password_comes_from_the_environment_and_is_never_shown(kv, group, start):
+    redis = start("--requirepass", PASSWORD)
+    rights = ("on", f">{PASSWORD}", "~*", "+@read")
+    redis(("AUTH", PASSWORD), ("SET", "a", 1), ("ACL", "SETUSER", "reader", *rights), ("ACL", "SETUSER", "blind", *rights, "-get"))
+    address = f"127.0.0.1:{redis.port}"
+    for url, password, code, cause in [
+        (redis.url, None, 5, "set REDISCLI_AUTH"),
+        (redis.url, f"{PASSWORD}x", 5, "authentication failed"),
+        (f"redis://blind@{address}", PASSWORD, 5, "+@read"),
+        (f"redis://:s3cret@{address}", None, 2, "set REDISCLI_AUTH"),
+        (f"redis://{address}?password=s3cret", None, 2, "must look like"),
+        (f"redis:/:s3cret@{address}", None, 2, "cannot read"),
+    ]:
+        result = kv.with_env(REDISCLI_AUTH=password)("import", url, code=code)
+        assert cause in result.stderr
+        assert "s3cret" not in result.stderr + result.text
+    assert "INFO is not allowed" in kv.with_env(REDISCLI_AUTH=PASSWORD)("import", f"redis://reader@{address}").stderr
+    assert values(group) == {"a": "1"}
+
+
+def test_tls_with_a_private_ca_and_a_client_certificate(kv, group, start, tmp_path):
+    def certificate(name, *options):
+        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{name}.key"]
+        command = ["openssl", "req", "-x509", *key, "-subj", f"/CN={name}", "-out", f"{name}.pem", *options]
+        subprocess.run(command, cwd=tmp_path, check=True, capture_output=True)
+
+    certificate("ca")
+    certificate("leaf", "-CA", "ca.pem", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:false", "-addext", "subjectAltName=IP:127.0.0.1")
+    (port,) = free_ports(1)
+    start("--tls-port", port, "--tls-cert-file", "leaf.pem", "--tls-key-file", "leaf.key", "--tls-ca-cert-file", "ca.pem")(("SET", "a", 1))
+    url = f"rediss://127.0.0.1:{port}"
+    assert "--redis-ca-file" in kv("import", url, code=1).stderr
+    assert "--redis-cert-file" in kv("import", url, "--redis-ca-file=ca.pem", code=None).stderr
+    assert "rediss://" in kv("import", f"redis://127.0.0.1:{port}", code=6).stderr
+    kv("import", url, "--redis-ca-file=ca.pem", "--redis-cert-file=leaf.pem", "--redis-key-file=leaf.key")
+    assert values(group) == {"a": "1"}
+
+
+def test_cluster_node_is_partial(kv, start):
+    redis = start("--cluster-enabled", "yes", "--cluster-port", *free_ports(1))
+    assert "Redis Cluster has only a part of the keys" in kv("import", redis.url, code=2).stderr
+    assert "warning: this node of a Redis Cluster" in kv("import", redis.url, "--allow-partial").stderr
+
+
+def test_rdb_file_is_named(kv, start):
+    start()(("SET", "a", 1), ("SAVE",))
+    assert "this is an RDB file" in kv("import", "dump.rdb", code=2).stderr

@@ -142,7 +142,7 @@ impl Import<'_> {
             Listing::All,
         );
         if !self.source.is_repeatable() {
-            report.note("note: a stream cannot be checked before the first write; to have it checked, import a file");
+            report.warn_now("a stream cannot be checked before the first write; to have it checked, import a file");
         }
         let mut writer = Writer::new(&self.connection, self.args.on_conflict, self.on_invalid, self.args.retry_timeout);
         let result = self
@@ -209,6 +209,6 @@ impl Import<'_> {
 }
 
 fn append(mut error: Error, sentence: &str) -> Error {
-    error.message = format!("{}\n{sentence}", error.message);
+    error.message = format!("{}. {sentence}", error.message.trim_end_matches('.'));
     error
 }

@@ -102,9 +102,18 @@ impl Report {
     }
 
     /// Prints a line above the progress bar, unless the output is JSON.
-    pub fn note(&self, text: &str) {
+    fn note(&self, text: &str) {
         if !self.output.is_json() {
             self.progress.suspend(|| self.output.note(text));
+        }
+    }
+
+    /// Prints a warning without waiting for the summary. JSON has it only in the summary.
+    pub fn warn_now(&mut self, warning: &str) {
+        if self.output.is_json() {
+            self.warn(warning.to_owned());
+        } else {
+            self.note(&format!("warning: {warning}"));
         }
     }
 

@@ -33,12 +33,14 @@ impl Backoff {
         }
     }
 
-    /// Sleeps before the next attempt. Returns false if no time is left for one.
+    /// Sleeps before the next attempt. Returns false if no time is left for one, or on Ctrl-C.
     pub async fn wait(&mut self) -> bool {
         if Instant::now() + self.delay > self.deadline {
             return false;
         }
-        tokio::time::sleep(self.delay).await;
+        if tokio::time::timeout(self.delay, tokio::signal::ctrl_c()).await.is_ok() {
+            return false;
+        }
         self.delay = (self.delay * 2).min(MAX_BACKOFF);
         true
     }

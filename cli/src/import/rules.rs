@@ -187,7 +187,7 @@ impl Rules {
             Some((_, text)) if ms == 0 => Err(format!(
                 "the record has no expiry, and the tenant allows at most {text}; pass --ttl"
             )),
-            Some((limit, text)) if ms > limit => Err(format!("the TTL is above {text}; raise the Tenant's maximum TTL")),
+            Some((limit, text)) if ms > limit => Err(format!("the TTL is above {text}; raise the Tenant's ttl.max")),
             _ if ms > bounds::TTL_MAX_MS => Err("the TTL is above ten years; shorten or remove it in the source".to_owned()),
             _ => Ok(()),
         }

@@ -25,7 +25,7 @@ GRANTS = [
 
 @pytest.fixture
 def group(tmp_path):
-    tenants = [{"name": "acme", "grants": GRANTS}, {"name": "copy"}, SMALL, {"name": "large", "limits": {"maxValueSize": "8Mi"}}]
+    tenants = [{"name": "acme", "grants": GRANTS}, {"name": "copy"}, SMALL, {"name": "large", "limits": {"maxBatchSize": "64Ki"}}]
     with Group(tmp_path / "group", tenants) as started:
         yield started
 
@@ -54,6 +54,7 @@ def test_export_is_imported_identically(kv, group):
     result = run_import(kv.with_env(**group.env("copy")), text)
     assert (result.text, result.stderr) == ("12 records written, 0 skipped, 0 refused\n", "")
     assert stored(group, "copy") == stored(group)
+    assert counts(run_import(kv, b"[%s]" % b",".join(text.splitlines()), "--dry-run", "-ojson")) == (12, 0, 0)
     assert group.request("GET", "keys/digits", "copy").text == '{"n": 12345678901234567890.10}'
 
 
@@ -188,7 +189,7 @@ def test_expired_and_stale_records_are_listed(kv, group):
 
 
 def test_value_above_the_batch_size_is_imported(kv, group):
-    large, value = kv.with_env(**group.env("large")), "x" * (5 << 20)
+    large, value = kv.with_env(**group.env("large")), "x" * 70_000
     content = ndjson([{"key": "a", "value": "1"}, {"key": "b", "value": value}, {"key": "c", "value": "3"}])
     for policy, expected in [("fail", (3, 0, 0)), ("skip", (0, 3, 0)), ("overwrite", (3, 0, 0))]:
         assert counts(run_import(large, content, "--on-conflict", policy, "-ojson")) == expected

@@ -103,6 +103,12 @@ def test_table_has_ttls_line_breaks_and_ignored_columns(kv, group):
     assert ttl(group, "ttl/c") is None
 
 
+def test_spaces_after_delimiters_follow_the_header(kv, group):
+    result = run_import(kv, 'key, value\na, 1\nb, "2"\n', "--prefix=spaced/", "--skip-invalid")
+    assert values(group, prefix="spaced/") == {"a": "1"}
+    assert "line 3: a space precedes a quoted cell" in result.stderr
+
+
 def test_json_keeps_its_digits(kv, group):
     run_import(kv, '{"n": [12345678901234567890.10, 1e400], "list": ["a"], "null": null, "text": "1"}', "--prefix=digits/")
     assert group.request("GET", "keys/digits/n").text == "[12345678901234567890.10,1e400]"

@@ -79,6 +79,19 @@ def test_unsupported_keys_stop_it_before_the_first_write(kv, group, start):
     assert values(group) == {"good": "1"}
 
 
+def test_hash_field_does_not_lose_its_ttl(kv, group, start):
+    redis = start()
+    redis(("HSET", "hash", "a", 1, "b", 2))
+    try:
+        redis(("HEXPIRE", "hash", 3600, "FIELDS", 1, "b"))
+    except AssertionError:
+        # Before 7.4, Redis has no such TTL, and also rejects the command that reads it.
+        kv("import", redis.url)
+        assert values(group) == {"hash": {"a": "1", "b": "2"}}
+    else:
+        assert "has its own TTL" in kv("import", redis.url, code=2).stderr
+
+
 def test_keys_that_come_and_go_cause_no_conflict(kv, group, start):
     redis, stable, done = start(), {f"stable/{number}": "1" for number in range(1500)}, threading.Event()
     redis(("MSET", *(word for pair in stable.items() for word in pair)))

@@ -35,7 +35,9 @@ fn parse(json: &[u8], sink: &mut Sink) -> std::result::Result<Record, Invalid> {
         ));
     }
     let value = tokens::take_base64(&mut fields, "value").map_err(|detail| Invalid::new(&key, detail))?;
-    let flags = fields.remove("flags").map_or(Some(0), |flags| flags.as_u64());
+    let flags = fields
+        .remove("flags")
+        .map_or(Some(0), |flags| flags.as_u64().or_else(|| flags.as_str()?.parse().ok()));
     let flags = flags.ok_or_else(|| Invalid::new(&key, "flags must be a whole number of 64 bits"))?;
     let is_locked = fields.remove("session").is_some_and(|session| !session.is_null() && session != "");
     tokens::remark_unknown(&fields, &["lockindex", "createindex", "modifyindex"], sink);

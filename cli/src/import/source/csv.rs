@@ -27,6 +27,8 @@ struct Header {
     /// The offset of the row in the text.
     offset: usize,
     names: Vec<String>,
+    /// A space follows each delimiter.
+    is_spaced: bool,
 }
 
 fn normalize(name: &[u8]) -> String {
@@ -37,6 +39,10 @@ fn normalize(name: &[u8]) -> String {
 
 fn is_empty(row: &ByteRecord) -> bool {
     row.iter().all(|cell| cell.trim_ascii().is_empty())
+}
+
+fn is_spaced(row: &ByteRecord) -> bool {
+    row.iter().skip(1).all(|cell| cell.is_empty() || cell.starts_with(b" "))
 }
 
 /// Lines are examined one by one, so that a quotation mark in a title has no effect.
@@ -54,6 +60,7 @@ fn find_header(head: &[u8]) -> Option<Header> {
                     delimiter,
                     line,
                     offset,
+                    is_spaced: row.iter().flatten().all(is_spaced),
                     names,
                 });
             }
@@ -91,13 +98,30 @@ pub fn read(head: &[u8], mut text: Text<'_>, ignored: &[String], sink: &mut Sink
         if line == header.line || is_empty(&row) {
             continue;
         }
-        let entry = header.record(&row, &ignored);
-        if entry.as_ref().is_ok_and(|record| record.value.trim_ascii() != record.value) {
-            sink.remark("the value begins or ends with white space, which is kept");
+        let entry = if header.is_spaced && is_spaced(&row) {
+            sink.remark("a space follows each delimiter, as in the header, and is not imported");
+            without_spaces(&row).and_then(|row| header.record(&row, &ignored))
+        } else {
+            header.record(&row, &ignored)
+        };
+        match entry.as_ref().map(|record| record.value.as_slice()) {
+            Ok([]) => sink.remark("the value cell is empty, and is imported as an empty string"),
+            Ok(value) if value.trim_ascii() != value => sink.remark("the value begins or ends with white space, which is kept"),
+            _ => {}
         }
         sink.entry(Position::Line(line), entry)?;
     }
     Ok(())
+}
+
+fn without_spaces(row: &ByteRecord) -> std::result::Result<ByteRecord, Invalid> {
+    if row.iter().any(|cell| cell.starts_with(b" \"")) {
+        return Err(Invalid::without_key(
+            "a space precedes a quoted cell; remove the spaces after the delimiters",
+        ));
+    }
+    let rest = row.iter().skip(1).map(|cell| cell.strip_prefix(b" ").unwrap_or(cell));
+    Ok(row.iter().take(1).chain(rest).collect())
 }
 
 impl Header {

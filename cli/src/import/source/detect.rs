@@ -65,7 +65,9 @@ fn of_object(text: &[u8], extension: &str) -> Result<Format> {
     if has_etcd_header || (has("kvs") && names.iter().all(|name| ["header", "kvs", "more", "count"].contains(&name.as_str()))) {
         return Ok(Format::Etcd);
     }
-    let is_record = has("key") && (has("value") || has("value_base64"));
+    // The key may follow a value that is longer than the head.
+    let may_have_key = has("key") || (names.len() == 1 && text.len() > HEAD_BYTES / 2);
+    let is_record = may_have_key && (has("value") || has("value_base64"));
     let is_end = has("end") && names.iter().all(|name| envelope::END_FIELDS.contains(&name.as_str()));
     let mut lines = text
         .split(|byte| b"\r\n".contains(byte))

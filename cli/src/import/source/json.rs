@@ -5,6 +5,7 @@ use struson::reader::{JsonReader, ValueType};
 
 use super::{
     envelope::Envelope,
+    ndjson::check_end,
     text::Text,
     tokens::{self, Tokens},
 };
@@ -19,8 +20,14 @@ use crate::{
 pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
     let mut tokens = tokens::open(text);
     if tokens.peek()? == ValueType::Array {
+        let mut records = 0;
         tokens::each_element(&mut tokens, sink, |sink, position, json| {
-            sink.entry(position, Envelope::parse(json).and_then(Envelope::into_record))
+            let envelope = Envelope::parse(json);
+            if let Some(end) = envelope.as_ref().ok().and_then(Envelope::end) {
+                return check_end(&end, position, std::mem::take(&mut records), sink);
+            }
+            records += 1;
+            sink.entry(position, envelope.and_then(Envelope::into_record))
         })?;
     } else {
         read_object(&mut tokens, sink)?;

@@ -54,7 +54,8 @@ pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
     Ok(())
 }
 
-fn check_end(end: &End, position: Position, records: u64, sink: &mut Sink) -> Result<()> {
+/// Compares an end line with the number of records since the previous one.
+pub fn check_end(end: &End, position: Position, records: u64, sink: &mut Sink) -> Result<()> {
     match *end {
         End::Interrupted => sink.partial(&format!("{position}: the export was interrupted here; export it again")),
         End::Continued(Some(count)) if count < records => {

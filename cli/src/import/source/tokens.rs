@@ -144,6 +144,9 @@ fn describe(kind: SyntaxErrorKind) -> String {
     match kind {
         SyntaxErrorKind::IncompleteDocument => "the JSON is cut off; copy or export the file again".to_owned(),
         SyntaxErrorKind::TrailingData => "text follows the JSON document; remove it, or import each document by itself".to_owned(),
+        SyntaxErrorKind::MalformedJson => {
+            "this is not JSON; put text, NaN and Infinity in double quotes, and remove anything else".to_owned()
+        }
         SyntaxErrorKind::CommentsNotEnabled => "JSON has no comments; remove this one".to_owned(),
         SyntaxErrorKind::TrailingCommaNotEnabled => "JSON has no comma after the last element; remove it".to_owned(),
         kind => {

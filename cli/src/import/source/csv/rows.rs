@@ -68,7 +68,8 @@ impl<'a> Rows<'a> {
         if !read.map_err(|error| Error::usage(error).context(Position::Line(self.line)))? {
             return Ok(None);
         }
-        let end = self.reader.position().byte();
+        // The parser removes a byte order mark from the first row.
+        let (is_first, end) = (self.offset == 0, self.reader.position().byte());
         let recorded = &mut self.reader.get_mut().recorded;
         let length = usize::try_from(end - std::mem::replace(&mut self.offset, end)).unwrap_or(usize::MAX);
         let raw = recorded.split_to(length.min(recorded.len()));
@@ -76,7 +77,7 @@ impl<'a> Rows<'a> {
         self.count_lines(empty_lines);
         let line = self.line;
         self.count_lines(raw);
-        if !is_quoted_correctly(raw, row) && !raw.starts_with(BOM) {
+        if !is_quoted_correctly(raw.strip_prefix(BOM).filter(|_| is_first).unwrap_or(raw), row) {
             return Err(Error::usage(QUOTING).context(Position::Line(line)));
         }
         Ok(Some(line))

@@ -1,7 +1,7 @@
 //! The `sh` blocks of the README, the tutorial and the backup guides work as pasted, and so does the ServiceAccount example. They use
 //! the local ports 8080 and 18080 to 18082.
 
-use std::{fs, process::Command};
+use std::{env, fs, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use kvfleet_e2e::{
@@ -44,7 +44,11 @@ fn run(commands: &str, namespace: &Namespace) -> Result<String> {
         "trap 'kill $(jobs -p) 2> /dev/null || true' EXIT\nkubectl config set-context --current --namespace {} > /dev/null\n{commands}",
         namespace.name
     );
+    // Test binaries are in `deps`, below the directory of kubectl-kv.
+    let program = env::current_exe()?;
+    let built = program.ancestors().nth(2).context("the test binary is not in a target directory")?;
     let mut bash = Command::new("bash");
+    bash.env("PATH", format!("{}:{}", built.display(), env::var("PATH")?));
     bash.args(["-e", "-c", &script]).env("KUBECONFIG", &kubeconfig).current_dir(&folder);
     let output = bash.output().context("bash cannot be started")?;
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
@@ -55,7 +59,7 @@ fn run(commands: &str, namespace: &Namespace) -> Result<String> {
 #[test]
 fn the_readme_works_as_pasted() -> Result<()> {
     let stdout = run(&sh_blocks("README.md")?.concat(), &Namespace::new("readme")?)?;
-    assert!(stdout.ends_with("hello"), "{stdout}");
+    assert!(stdout.ends_with("hello") && stdout.matches("hello").count() == 2, "{stdout}");
     Ok(())
 }
 
@@ -79,12 +83,10 @@ fn the_tutorial_works_as_pasted_and_deletes_only_its_own_claims() -> Result<()> 
          spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}",
     )?;
     let stdout = run(&sh_blocks("docs/tutorial.md")?.concat(), &namespace)?;
-    let expected = [201, 200, 200, 201, 200, 204, 200, 201, 204, 412, 413, 201, 200, 201, 403];
-    assert_eq!(status_codes(&stdout), expected, "{stdout}");
-    assert!(
-        stdout.contains("{\"name\":\"Ada\"} [200]") && stdout.contains("\n2 [200]"),
-        "{stdout}"
-    );
+    assert_eq!(status_codes(&stdout), [200, 201, 403], "{stdout}");
+    for expected in ["{\"name\":\"Ada\"}", "exit code 4\n2 [200]\nexit code 2\n"] {
+        assert!(stdout.contains(expected), "{expected} is not in:\n{stdout}");
+    }
     let claims = namespace.kubectl(&["get", "pvc", "-o", "name"])?;
     assert_eq!(claims.trim(), "persistentvolumeclaim/of-helm");
     Ok(())

@@ -6,7 +6,6 @@ import subprocess
 
 import pexpect
 import pytest
-
 from harness.group import Group
 from harness.imports import counts, ndjson, numbered, run_import, stored, ttl, values
 from harness.programs import TIMEOUT, wait_for
@@ -185,7 +184,8 @@ def test_expired_and_stale_records_are_listed(kv, group):
     assert result.text.startswith("2 records written, 2 skipped (1 expired, 1 older than")
     assert 'skipped line 1, key "gone\\u{1b}[2J": expired' in result.stderr
     assert values(group) == {"stale": "new", "own": "", "none": ""}
-    assert 600 < ttl(group, "own") <= 900 < 6900 < ttl(group, "none") <= 7200
+    assert 600 < ttl(group, "own") <= 900
+    assert 6900 < ttl(group, "none") <= 7200
 
 
 def test_value_above_the_batch_size_is_imported(kv, group):

@@ -8,7 +8,6 @@ import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
-
 from harness.group import Group
 from harness.imports import counts, ndjson, numbered, run_import, values
 from harness.programs import TIMEOUT, wait_for
@@ -31,7 +30,7 @@ def losing_responses(kv, group, is_lost):
             self.end_headers()
             self.wfile.write(response.content)
 
-        do_GET = do_POST = forward  # noqa: N815
+        do_GET = do_POST = forward
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as server:
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()

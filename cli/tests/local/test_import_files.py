@@ -5,7 +5,6 @@ import io
 import zipfile
 
 import pytest
-
 from harness.group import Group
 from harness.imports import counts, run_import, stored, ttl, values
 

@@ -4,7 +4,6 @@ import contextlib
 import subprocess
 
 import pytest
-
 from harness.programs import ROOT, wait_for
 
 

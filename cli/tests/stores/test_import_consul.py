@@ -4,7 +4,6 @@ import subprocess
 
 import httpx
 import pytest
-
 from harness.imports import counts, run_import, stored, values
 from harness.programs import TIMEOUT, free_ports
 

@@ -3,7 +3,6 @@
 import subprocess
 
 import pytest
-
 from harness.imports import counts, run_import, ttl, values
 from harness.programs import TIMEOUT, free_ports
 

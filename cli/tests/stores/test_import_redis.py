@@ -5,7 +5,6 @@ import subprocess
 import threading
 
 import pytest
-
 from harness.imports import counts, stored, ttl, values
 from harness.programs import TIMEOUT, free_ports
 
@@ -140,7 +139,9 @@ def test_tls_with_a_private_ca_and_a_client_certificate(kv, group, start, tmp_pa
         subprocess.run(command, cwd=tmp_path, check=True, capture_output=True)
 
     certificate("ca")
-    certificate("leaf", "-CA", "ca.pem", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:false", "-addext", "subjectAltName=IP:127.0.0.1")
+    certificate(
+        "leaf", "-CA", "ca.pem", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:false", "-addext", "subjectAltName=IP:127.0.0.1"
+    )
     (port,) = free_ports(1)
     start("--tls-port", port, "--tls-cert-file", "leaf.pem", "--tls-key-file", "leaf.key", "--tls-ca-cert-file", "ca.pem")(("SET", "a", 1))
     url = f"rediss://127.0.0.1:{port}"

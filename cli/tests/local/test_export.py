@@ -90,12 +90,14 @@ def test_export_beside_a_write_is_not_a_snapshot(kv, group, out, write):
 
 
 def test_resumed_export_fails_if_the_history_cannot_rule_out_a_restore(command, tmp_path, out):
-    with Group(tmp_path / "group", flags=["--history-bytes=0"]) as group:
-        with stalled_export(command.with_env(**group.env()), group, out, "k/") as (process, relay):
-            compact_history(group, group.request("GET", "keys").json()["revision"])
-            relay.cut()
-            assert process.wait(TIMEOUT) == 4
-            assert b"export again" in process.stderr.read()
+    with (
+        Group(tmp_path / "group", flags=["--history-bytes=0"]) as group,
+        stalled_export(command.with_env(**group.env()), group, out, "k/") as (process, relay),
+    ):
+        compact_history(group, group.request("GET", "keys").json()["revision"])
+        relay.cut()
+        assert process.wait(TIMEOUT) == 4
+        assert b"export again" in process.stderr.read()
     assert (out.read_text(), os.listdir(out.parent)) == ("earlier", [out.name])
 
 

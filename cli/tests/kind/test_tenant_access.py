@@ -54,7 +54,7 @@ def test_watch_and_export_survive_the_deletion_of_their_pod(kv, kind_demo):
         settled(kv, "put", key, stdin=value)
     # A port-forward prefers the primary.
     (pod,) = wait_for("a primary", primary)
-    flags = ("-o", "json", "--request-timeout", "60s")
+    flags = ("-o", "json", "--request-timeout", "20s")
     with kv.background("watch", "moved/", *flags) as watch, kv.background("export", "bulk/", *flags) as export:
         changes, records, notes = Lines(watch.stdout), Lines(export.stdout), Lines(watch.stderr)
         assert "Watching" in notes.next()

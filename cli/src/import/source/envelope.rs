@@ -9,11 +9,9 @@ use serde::{Deserialize, Deserializer, de::IgnoredAny};
 use serde_json::value::RawValue;
 
 use super::text::NOT_UTF8;
-use crate::import::{
-    record::{Expiry, Invalid, Record},
-    rules::parse_ttl,
-    sink::now_ms,
-};
+use crate::import::record::{Expiry, Invalid, Record};
+use crate::import::rules::parse_ttl;
+use crate::import::sink::now_ms;
 
 pub const END_FIELDS: [&str; 5] = ["end", "count", "revision", "start_after", "problem"];
 /// A number below this is a time in seconds, or a logical clock.

@@ -6,6 +6,7 @@ mod admin;
 mod kubernetes;
 mod location;
 mod options;
+mod retry;
 mod session;
 mod tenant;
 mod tunnel;
@@ -14,6 +15,7 @@ pub use self::{
     admin::{Admin, AdminMember, AdminOptions, AdminReports},
     kubernetes::{ApiCall, Kind, Kubernetes, Scope},
     options::{ConnectOptions, read_text},
+    retry::{Backoff, parse_response},
     tenant::{TenantConnection, send},
     tunnel::Tunnel,
 };

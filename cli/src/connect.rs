@@ -13,6 +13,7 @@ mod tunnel;
 pub use self::{
     admin::{Admin, AdminMember, AdminOptions, AdminReports},
     kubernetes::{ApiCall, Kind, Kubernetes, Scope},
+    location::cluster_of,
     options::{ConnectOptions, read_text},
     tenant::{TenantConnection, send},
     tunnel::Tunnel,

@@ -1,7 +1,35 @@
-//! Placeholder.
+//! Commands that preview or change a cluster, and that show and restore its backups.
+
+mod backups;
+mod cluster;
+mod failover;
+mod plan;
+mod restart;
+mod restore;
+mod wait;
+
 use crate::{context::Context, error::Result};
+
 #[derive(Debug, clap::Subcommand)]
-pub enum Command {}
-pub async fn run(command: Command, _: &Context) -> Result<()> {
-    match command {}
+pub enum Command {
+    /// Print the steps that applying a KvCluster would cause. Changes nothing
+    Plan(plan::Args),
+    /// Hand a shard's leadership to another member, and wait for the new primary
+    Failover(failover::Args),
+    /// Restart the members one at a time, and follow the rollout
+    Restart(restart::Args),
+    /// Show the state, recovery points and drills of backups
+    Backups(backups::Args),
+    /// Replace the records of tenants with those of a backup
+    Restore(restore::Args),
+}
+
+pub async fn run(command: Command, context: &Context) -> Result<()> {
+    match command {
+        Command::Plan(args) => Box::pin(plan::run(args, context)).await,
+        Command::Failover(args) => Box::pin(failover::run(args, context)).await,
+        Command::Restart(args) => Box::pin(restart::run(args, context)).await,
+        Command::Backups(args) => Box::pin(backups::run(args, context)).await,
+        Command::Restore(args) => Box::pin(restore::run(args, context)).await,
+    }
 }

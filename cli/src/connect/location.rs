@@ -58,7 +58,7 @@ pub(super) fn secret_text(secret: &Secret, key: &str) -> Option<String> {
 }
 
 /// Returns the namespace and the name of a Tenant's cluster.
-pub(super) fn cluster_of(tenant: &Tenant) -> (String, &str) {
+pub fn cluster_of(tenant: &Tenant) -> (String, &str) {
     let reference = &tenant.spec.cluster_ref;
     let namespace = reference.namespace.clone().or_else(|| tenant.namespace());
     (namespace.unwrap_or_default(), &reference.name)

@@ -1,0 +1,157 @@
+//! `backups`: the state, recovery points and drills of KvBackups, from their status.
+
+use std::{fmt::Write, time::Duration};
+
+use k8s_openapi::{
+    apimachinery::pkg::apis::meta::v1::{Condition, Time},
+    jiff::Timestamp,
+};
+use kube::{ResourceExt, api::ListParams};
+use kvfleet_crds::{
+    KvBackup, KvBackupStatus, KvCluster,
+    conditions::{ConditionType, find},
+};
+use serde::Serialize;
+use serde_json::json;
+
+use super::cluster::{self, true_condition};
+use crate::{
+    connect::{Kubernetes, Scope},
+    context::Context,
+    error::Result,
+    output::{age, count, escape, table},
+};
+
+const HEADER: [&str; 9] = [
+    "NAMESPACE",
+    "NAME",
+    "CLUSTER",
+    "STATUS",
+    "LAG",
+    "EARLIEST POINT",
+    "LAST FULL",
+    "DRILL",
+    "REPOSITORY",
+];
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Show only the backups of this KvCluster
+    cluster: Option<String>,
+    /// Show the backups of all namespaces
+    #[arg(short = 'A', long, conflicts_with_all = ["cluster", "tenant"])]
+    all_namespaces: bool,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct BackupSummary {
+    namespace: String,
+    name: String,
+    cluster: String,
+    /// Whether the status describes an earlier spec.
+    stale: bool,
+    max_lag: String,
+    status: KvBackupStatus,
+}
+
+pub async fn run(args: Args, context: &Context) -> Result<()> {
+    let (kubernetes, output) = (context.kubernetes().await?, context.output);
+    let tenant = cluster::selected_tenant(context).await?;
+    let (backups, scope) = if args.all_namespaces {
+        let backups = kubernetes.list(Scope::AllNamespaces, ListParams::default()).await?;
+        (backups, "in any namespace".to_owned())
+    } else if args.cluster.is_some() || tenant.is_some() {
+        let cluster = cluster::select(kubernetes, args.cluster.as_deref(), tenant.as_ref()).await?;
+        (of_cluster(kubernetes, &cluster).await?, format!("of {}", cluster::label(&cluster)))
+    } else {
+        let backups = kubernetes.list(Scope::Namespace(&kubernetes.namespace), ListParams::default());
+        (backups.await?, format!("in namespace {:?}", kubernetes.namespace))
+    };
+    let summaries: Vec<_> = backups.into_iter().map(BackupSummary::new).collect();
+    if output.is_json() {
+        return output.json(&json!({"backups": summaries}));
+    }
+    if summaries.is_empty() {
+        output.note(format_args!("there is no KvBackup {scope}"));
+        return Ok(());
+    }
+    let (now, hidden) = (Timestamp::now(), usize::from(!args.all_namespaces));
+    let row = |summary: &BackupSummary| summary.row(now).into_iter().skip(hidden).collect();
+    let rows: Vec<_> = summaries.iter().map(row).collect();
+    let mut text = table(HEADER.get(hidden..).unwrap_or_default(), &rows);
+    for summary in &summaries {
+        let name = match args.all_namespaces {
+            true => format!("{}/{}", summary.namespace, summary.name),
+            false => summary.name.clone(),
+        };
+        for problem in summary.problems() {
+            let _ = write!(text, "\n{name}: {}", escape(&problem));
+        }
+    }
+    output.text(text.trim_end())
+}
+
+/// Lists the KvBackups of a cluster.
+pub async fn of_cluster(kubernetes: &Kubernetes, cluster: &KvCluster) -> Result<Vec<KvBackup>> {
+    let namespace = cluster.namespace().unwrap_or_default();
+    let mut backups: Vec<KvBackup> = kubernetes.list(Scope::Namespace(&namespace), ListParams::default()).await?;
+    backups.retain(|backup| backup.spec.cluster_ref.name == cluster.name_any());
+    Ok(backups)
+}
+
+impl BackupSummary {
+    fn new(backup: KvBackup) -> Self {
+        let status = backup.status.clone().unwrap_or_default();
+        BackupSummary {
+            namespace: backup.namespace().unwrap_or_default(),
+            name: backup.name_any(),
+            stale: status.observed_generation != backup.metadata.generation,
+            max_lag: backup.spec.max_lag.as_str().to_owned(),
+            cluster: backup.spec.cluster_ref.name,
+            status,
+        }
+    }
+
+    fn condition(&self, type_: ConditionType) -> Option<&Condition> {
+        find(&self.status.conditions, type_)
+    }
+
+    fn row(&self, now: Timestamp) -> Vec<String> {
+        let status = &self.status;
+        let since = |time: &Time| age(Duration::try_from(now.duration_since(time.0)).unwrap_or_default());
+        let reason = |type_| self.condition(type_).map(|condition| condition.reason.clone());
+        let has_point = status.earliest_point.is_some() || status.last_full.is_some();
+        // Status has the exact lag only while the backup is behind. A stale status may refer to another `maxLag`.
+        let lag = match true_condition(&status.conditions, ConditionType::CURRENT) {
+            Some(_) => Some(format!("<{}", self.max_lag)).filter(|_| !self.stale),
+            None => status.behind_since.as_ref().filter(|_| has_point).map(since),
+        };
+        let passed = true_condition(&status.conditions, ConditionType::VERIFIED).and(status.last_drill.as_ref());
+        let passed = passed.map(|drill| {
+            let records = drill.records.map(|records| format!(", {}", count(records, "record")));
+            format!("passed {} ago{}", since(&drill.time), records.unwrap_or_default())
+        });
+        let cells = [
+            reason(ConditionType::READY),
+            lag,
+            status.earliest_point.as_ref().map(|time| time.0.to_string()),
+            status.last_full.as_ref().map(|time| format!("{} ago", since(time))),
+            passed.or_else(|| reason(ConditionType::VERIFIED)),
+            status.repository.clone(),
+        ];
+        let names = [self.namespace.clone(), self.name.clone(), self.cluster.clone()];
+        names
+            .into_iter()
+            .chain(cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())))
+            .collect()
+    }
+
+    fn problems(&self) -> Vec<String> {
+        let stale = self.stale.then(|| "the operator has not reconciled the current spec".to_owned());
+        let conditions = [ConditionType::CURRENT, ConditionType::VERIFIED].map(|type_| self.condition(type_));
+        let failed = conditions.into_iter().flatten().filter(|condition| condition.status == "False");
+        let failed = failed.map(|condition| format!("{}: {}", condition.reason, condition.message));
+        stale.into_iter().chain(failed).collect()
+    }
+}

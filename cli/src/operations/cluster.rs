@@ -1,0 +1,174 @@
+//! Selects a KvCluster, interprets its state, and edits its `spec.maintenance`.
+
+use k8s_openapi::{
+    apimachinery::pkg::apis::meta::v1::Condition,
+    jiff::{Timestamp, fmt::rfc2822::DateTimeParser},
+};
+use kube::{
+    Resource, ResourceExt,
+    api::{GetParams, Patch, PatchParams},
+    client::Body,
+    core::Request,
+};
+use kvfleet_crds::{
+    KvCluster, KvClusterStatus, Tenant,
+    conditions::{ConditionType, find},
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::{
+    connect::{ApiCall, Kubernetes, Scope, cluster_of},
+    context::Context,
+    error::{Error, ErrorKind, Result},
+};
+
+/// Owns the fields that the commands write.
+pub const FIELD_MANAGER: &str = "kubectl-kv";
+
+/// An error for a state that does not allow the operation.
+pub fn refusal(message: impl std::fmt::Display) -> Error {
+    Error::new(ErrorKind::ConditionFailed, message)
+}
+
+/// Returns the Tenant of `-t`, if that is given.
+pub async fn selected_tenant(context: &Context) -> Result<Option<Tenant>> {
+    match &context.options.tenant {
+        Some(name) => Ok(Some(context.kubernetes().await?.named_or_only(Some(name), "-t NAME").await?)),
+        None => Ok(None),
+    }
+}
+
+/// Returns the cluster of `tenant`, the named one, or the only one in the namespace.
+pub async fn select(kubernetes: &Kubernetes, name: Option<&str>, tenant: Option<&Tenant>) -> Result<KvCluster> {
+    let Some(tenant) = tenant else {
+        return kubernetes.named_or_only(name, "the argument CLUSTER").await;
+    };
+    let (namespace, own) = cluster_of(tenant);
+    if let Some(name) = name.filter(|name| name.trim().rsplit('/').next() != Some(own)) {
+        let tenant = tenant.name_any();
+        return Err(Error::usage(format!(
+            "Tenant {tenant} is on KvCluster {own}, not on {name}; remove CLUSTER or -t"
+        )));
+    }
+    kubernetes.get(&namespace, own).await
+}
+
+/// Returns `KvCluster namespace/name`.
+pub fn label(cluster: &KvCluster) -> String {
+    format!("KvCluster {}/{}", cluster.namespace().unwrap_or_default(), cluster.name_any())
+}
+
+/// Returns the status, unless it describes an earlier spec.
+pub fn current_status(cluster: &KvCluster) -> Option<&KvClusterStatus> {
+    let status = cluster.status.as_ref();
+    status.filter(|status| status.observed_generation == cluster.metadata.generation)
+}
+
+/// Describes the wait for [`current_status`].
+pub fn awaiting_operator(cluster: &KvCluster) -> String {
+    let generation = cluster.metadata.generation.unwrap_or_default();
+    format!("waiting for the operator to reconcile generation {generation}")
+}
+
+/// Returns the condition of this type if it is true.
+pub fn true_condition(conditions: &[Condition], type_: ConditionType) -> Option<&Condition> {
+    find(conditions, type_).filter(|condition| condition.status == "True")
+}
+
+/// Fails if the operator would defer a request, and execute it at some later time.
+pub fn check_active(cluster: &KvCluster) -> Result<()> {
+    let (maintenance, label) = (&cluster.spec.maintenance, label(cluster));
+    let state = match (maintenance.paused, maintenance.hibernated) {
+        _ if cluster.metadata.deletion_timestamp.is_some() => return Err(refusal(format!("{label} is being deleted"))),
+        (true, _) => "paused",
+        (_, true) => "hibernated",
+        _ => return Ok(()),
+    };
+    Err(refusal(format!("{label} is {state}: set spec.maintenance.{state} to false")))
+}
+
+/// The API of one KvCluster. Its calls fail if the object has been deleted and created again.
+pub struct ClusterApi<'a> {
+    pub kubernetes: &'a Kubernetes,
+    pub namespace: String,
+    pub name: String,
+    uid: String,
+}
+
+impl<'a> ClusterApi<'a> {
+    pub fn new(kubernetes: &'a Kubernetes, cluster: &KvCluster) -> Self {
+        ClusterApi {
+            kubernetes,
+            namespace: cluster.namespace().unwrap_or_default(),
+            name: cluster.name_any(),
+            uid: cluster.uid().unwrap_or_default(),
+        }
+    }
+
+    pub fn scope(&self) -> Scope<'_> {
+        Scope::Namespace(&self.namespace)
+    }
+
+    fn call(&self, verb: &'static str) -> ApiCall {
+        ApiCall::new::<KvCluster>(verb, self.scope()).named(&self.name)
+    }
+
+    fn get_request(&self) -> Result<axum::http::Request<Vec<u8>>> {
+        let request = Request::new(KvCluster::url_path(&(), Some(&self.namespace)));
+        request.get(&self.name, &GetParams::default()).map_err(Error::other)
+    }
+
+    pub async fn get(&self) -> Result<KvCluster> {
+        Ok(self.get_with_json().await?.0)
+    }
+
+    /// Also returns the object as the API server has sent it.
+    pub async fn get_with_json(&self) -> Result<(KvCluster, Value)> {
+        let request = self.kubernetes.client.request::<Value>(self.get_request()?);
+        let object = self.kubernetes.call(&self.call("get"), request).await?;
+        let cluster = KvCluster::deserialize(&object).map_err(Error::other)?;
+        if cluster.uid().as_ref() != Some(&self.uid) {
+            return Err(Error::not_found(format!("{} was deleted and created again", label(&cluster))));
+        }
+        Ok((cluster, object))
+    }
+
+    /// Returns the API server's time, rounded down to a second. The local clock may be minutes away from it.
+    pub async fn server_time(&self) -> Result<Timestamp> {
+        let request = self.kubernetes.client.send(self.get_request()?.map(Body::from));
+        let response = self.kubernetes.call(&self.call("get"), request).await?;
+        let date = response.headers().get("date");
+        let date = date.and_then(|date| DateTimeParser::new().parse_timestamp(date.as_bytes()).ok());
+        date.map_or_else(|| Timestamp::from_second(Timestamp::now().as_second()).map_err(Error::other), Ok)
+    }
+
+    /// Merges `fields` into `spec.maintenance`. Returns `None`, and changes nothing, if the object has changed since `read` was read.
+    pub async fn patch_maintenance(&self, read: &KvCluster, fields: &Value) -> Result<Option<KvCluster>> {
+        let patch = json!({"metadata": {"resourceVersion": read.resource_version()}, "spec": {"maintenance": fields}});
+        self.patch(PatchParams::default(), &patch).await
+    }
+
+    /// Checks in a dry run that the caller may set `fields`, and that the API server accepts them.
+    pub async fn check_patch(&self, fields: &Value) -> Result<()> {
+        let patch = json!({"spec": {"maintenance": fields}});
+        self.patch(PatchParams::default().dry_run(), &patch).await.map(drop)
+    }
+
+    async fn patch(&self, mut params: PatchParams, patch: &Value) -> Result<Option<KvCluster>> {
+        params.field_manager = Some(FIELD_MANAGER.to_owned());
+        // Without strict validation, an older CRD drops an unknown field silently.
+        let (api, params) = (self.kubernetes.api::<KvCluster>(self.scope()), params.validation_strict());
+        let (call, patch) = (self.call("patch"), Patch::Merge(patch));
+        match self.kubernetes.call(&call, api.patch(&self.name, &params, &patch)).await {
+            Ok(patched) => Ok(Some(patched)),
+            Err(error) if error.kind == ErrorKind::ConditionFailed => Ok(None),
+            Err(error) => Err(match error.message.split_once("unknown field ") {
+                Some((_, field)) => Error::other(format!(
+                    "the installed KvCluster CRD has no field {field}: upgrade the CRDs and the operator; nothing was changed"
+                )),
+                None => error,
+            }),
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! `restore`: shows what a restore replaces, creates a KvRestore, and follows it.
+
+mod follow;
+mod source;
+mod targets;
+mod time;
+
+use std::time::Duration;
+
+use k8s_openapi::jiff::Timestamp;
+use kube::{Resource, ResourceExt, api::PostParams, core::Request};
+use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant, conditions::ConditionType, restore::RestoredTenant};
+use ring::rand::{SystemRandom, generate};
+use serde_json::{Value, json};
+
+use self::{
+    targets::{Targets, is_placed, tenant_name},
+    time::TypedTime,
+};
+use super::{
+    cluster::{self, ClusterApi, FIELD_MANAGER, check_active, label, refusal, true_condition},
+    wait::parse_timeout,
+};
+use crate::{
+    connect::ApiCall,
+    context::Context,
+    error::{Error, ErrorKind, Result},
+    output::{Confirmation, count},
+};
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Choose the tenants with one of -t, --only and --all.")]
+pub struct Args {
+    /// The KvCluster to restore into. Default: that of -t, or the only one in the namespace
+    cluster: Option<String>,
+    /// Restore these tenants, by their names in URLs. They need no Tenant
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
+    only: Vec<String>,
+    /// Restore every tenant of the backup
+    #[arg(long, conflicts_with_all = ["only", "into"])]
+    all: bool,
+    /// Load the records into this existing tenant, by its name in URLs. The original is not changed
+    #[arg(long, value_name = "NAME")]
+    into: Option<String>,
+    /// The time to return to: 2026-12-01T09:30:00Z, or "10m ago". Default: the newest recovery point
+    #[arg(long, value_parser = TypedTime::parse, allow_hyphen_values = true)]
+    time: Option<TypedTime>,
+    /// The KvBackup, which may be that of another cluster in the namespace. Default: the cluster's only one
+    #[arg(long, value_name = "NAME")]
+    backup: Option<String>,
+    /// Print the KvRestore instead of creating it
+    #[arg(long)]
+    dry_run: bool,
+    /// Return once the KvRestore is created
+    #[arg(long)]
+    no_wait: bool,
+    /// The time to follow the restore, which then continues
+    #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = parse_timeout, conflicts_with = "no_wait")]
+    timeout: Duration,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+pub async fn run(args: Args, context: &Context) -> Result<()> {
+    let selectors = [context.options.tenant.is_some(), !args.only.is_empty(), args.all];
+    if selectors.into_iter().filter(|is_given| *is_given).count() != 1 {
+        return Err(Error::usage(
+            "choose the tenants with exactly one of -t TENANT, --only NAME and --all",
+        ));
+    }
+    let (kubernetes, output) = (context.kubernetes().await?, context.output);
+    let tenant = cluster::selected_tenant(context).await?;
+    let selection = args.selection(tenant.as_ref())?;
+    let cluster = cluster::select(kubernetes, args.cluster.as_deref(), tenant.as_ref()).await?;
+    let api = ClusterApi::new(kubernetes, &cluster);
+    let now = api.server_time().await?;
+    let time = args.time.map(|time| time.resolve(now)).transpose()?;
+    let backup = source::select(kubernetes, &cluster, args.backup.as_deref()).await?;
+    source::check_time(&backup, time)?;
+    if !args.dry_run {
+        check_serving(&cluster)?;
+    }
+    let targets = Box::pin(Targets::find(context, &cluster, selection.as_deref(), tenant)).await?;
+    let manifest = manifest(&cluster, &backup, time, selection.as_deref(), &targets)?;
+    let preview = format!("{}\n{}", source::describe(&backup, time, now), targets.describe());
+    if args.dry_run {
+        output.note(preview);
+        return output.result(&manifest, serde_yaml::to_string(&manifest).map_err(Error::other)?.trim_end());
+    }
+
+    let mut params = PostParams {
+        dry_run: true,
+        field_manager: Some(FIELD_MANAGER.to_owned()),
+    };
+    create(&api, &manifest, &params).await?;
+    output.note(preview);
+    let action = format!("replace all records of {} in {}", targets.label(), label(&cluster));
+    args.confirmation.ask(&action)?;
+    params.dry_run = false;
+    let created = create(&api, &manifest, &params).await?;
+    let announcement = format!("KvRestore {}/{} is created", api.namespace, created.name_any());
+    if args.no_wait {
+        return output.result(&created, announcement);
+    }
+    output.note(format_args!("{announcement}; it continues if you stop this command"));
+    let completed = follow::follow(kubernetes, &created, args.timeout, output).await?;
+    output.result(&completed, describe_result(&completed))
+}
+
+impl Args {
+    /// Returns `spec.tenants`.
+    fn selection(&self, tenant: Option<&Tenant>) -> Result<Option<Vec<RestoredTenant>>> {
+        if self.all {
+            return Ok(None);
+        }
+        if let Some(tenant) = tenant.filter(|tenant| !is_placed(tenant)) {
+            let (object, name) = (tenant.name_any(), tenant_name(tenant));
+            return Err(refusal(format!(
+                "Tenant {object} is not placed on its cluster: see its conditions, or restore whichever tenant has its name with --only {name}"
+            )));
+        }
+        let typed = self.only.iter().map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
+        let mut names: Vec<_> = typed.chain(tenant.map(tenant_name)).collect();
+        names.sort();
+        names.dedup();
+        match (names.len(), &self.into) {
+            (0, _) => return Err(Error::usage("--only needs a tenant's name")),
+            (2.., Some(_)) => return Err(Error::usage("--into takes the records of one tenant; restore each separately")),
+            _ => {}
+        }
+        let into = self.into.as_ref().map(|name| name.trim().to_owned());
+        let entry = |name| RestoredTenant { name, into: into.clone() };
+        Ok(Some(names.into_iter().map(entry).collect()))
+    }
+}
+
+/// Fails if the restore would wait, and replace the records at some later time.
+fn check_serving(cluster: &KvCluster) -> Result<()> {
+    check_active(cluster)?;
+    let status = cluster.status.as_ref();
+    let available = status.and_then(|status| true_condition(&status.conditions, ConditionType::AVAILABLE));
+    let unavailable = || Error::unavailable(format!("{} is not available: see `kubectl kv status`", label(cluster)));
+    available.map(drop).ok_or_else(unavailable)
+}
+
+/// Builds the KvRestore as JSON, because the typed `time` would lose its milliseconds.
+fn manifest(
+    cluster: &KvCluster,
+    backup: &KvBackup,
+    time: Option<Timestamp>,
+    selection: Option<&[RestoredTenant]>,
+    targets: &Targets,
+) -> Result<Value> {
+    let cluster_id = cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref());
+    let cluster_id = cluster_id.ok_or_else(|| Error::unavailable(format!("the operator has not reconciled {} yet", label(cluster))))?;
+    // The name must be new, because a cluster ignores a KvRestore that it has completed before.
+    let suffix = generate(&SystemRandom::new()).map_err(|_| Error::other("cannot get random numbers"))?;
+    let name = format!("{}-{:08x}", cluster.name_any(), u32::from_le_bytes(suffix.expose()));
+    let mut spec = json!({
+        "clusterRef": {"name": cluster.name_any()},
+        "from": {"backupRef": backup.name_any()},
+        "time": time,
+        "tenants": selection,
+        "acknowledgeDataLoss": (!targets.are_empty()).then_some(cluster_id),
+    });
+    if let Some(fields) = spec.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+    }
+    Ok(json!({
+        "apiVersion": KvRestore::api_version(&()),
+        "kind": KvRestore::kind(&()),
+        "metadata": {"name": name, "namespace": cluster.namespace()},
+        "spec": spec,
+    }))
+}
+
+async fn create(api: &ClusterApi<'_>, manifest: &Value, params: &PostParams) -> Result<KvRestore> {
+    let name = manifest.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default();
+    let request = Request::new(KvRestore::url_path(&(), Some(&api.namespace)));
+    let request = request.create(params, manifest.to_string().into_bytes()).map_err(Error::other)?;
+    let call = ApiCall::new::<KvRestore>("create", api.scope()).named(name);
+    match api.kubernetes.call(&call, api.kubernetes.client.request(request)).await {
+        // The client has repeated a request that had taken effect.
+        Err(error) if error.kind == ErrorKind::ConditionFailed => api.kubernetes.get(&api.namespace, name).await,
+        created => created,
+    }
+}
+
+fn describe_result(restore: &KvRestore) -> String {
+    let status = restore.status.clone().unwrap_or_default();
+    let details = [
+        status.restored.map(|tenants| count(tenants, "tenant")),
+        status.records.map(|records| count(records, "record")),
+        status
+            .expired
+            .filter(|expired| *expired > 0)
+            .map(|expired| format!("{} not loaded", count(expired, "expired record"))),
+        status.oldest_point.map(|point| format!("oldest recovery point {}", point.0)),
+    ];
+    let parts: Vec<_> = [format!("KvRestore {} has completed", restore.name_any())]
+        .into_iter()
+        .chain(details.into_iter().flatten())
+        .collect();
+    parts.join("; ")
+}

@@ -1,0 +1,49 @@
+//! Polls until an operation ends, and reports its progress.
+
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use crate::{
+    error::{ErrorKind, Result},
+    output::Output,
+};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Parses `--timeout`.
+pub fn parse_timeout(text: &str) -> std::result::Result<Duration, String> {
+    let limit = kvfleet_units::duration::parse(text.trim()).map_err(|error| error.to_string())?;
+    let is_valid = (Duration::from_secs(1)..=Duration::from_secs(30 * 86_400)).contains(&limit);
+    is_valid.then_some(limit).ok_or_else(|| "use 1s to 30d".to_owned())
+}
+
+/// The result of one poll.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Progress<T> {
+    Done(T),
+    /// Describes what is awaited.
+    Pending(String),
+}
+
+/// Repeats `step` until it is done or fails, and writes each new pending state to stderr. An unavailable server counts as pending.
+/// After `limit`, returns the last pending state.
+pub async fn poll<T>(output: Output, limit: Duration, mut step: impl AsyncFnMut() -> Result<Progress<T>>) -> Result<Progress<T>> {
+    let mut last = "waiting for a response".to_owned();
+    let repeat = async {
+        loop {
+            let state = match step().await {
+                Ok(Progress::Pending(state)) => state,
+                Err(error) if error.kind == ErrorKind::Unavailable => error.message,
+                ended => return ended,
+            };
+            if state != last && !output.is_json() {
+                output.note(&state);
+            }
+            last = state;
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    let ended = timeout(limit, Box::pin(repeat)).await;
+    ended.unwrap_or(Ok(Progress::Pending(last)))
+}

@@ -1,0 +1,57 @@
+"""`plan` prints the operator's preview."""
+
+import pytest
+import yaml
+from harness.kubernetes import VIEW, resource
+
+
+@pytest.fixture
+def kv(command, api, namespace, tmp_path):
+    return command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
+
+
+def manifest(**spec):
+    return yaml.safe_dump(resource("KvCluster", "prod", {"storage": {"size": "1Gi"}, **spec}))
+
+
+def test_json_has_the_steps_of_the_text_and_nothing_is_created(kv, api, namespace):
+    arguments = ["plan", "-f", "-", "--node-image", "example.org/kvnode:9"]
+    text = kv(*arguments, stdin=manifest(shards=2)).text
+    shards = kv(*arguments, "-o", "json", stdin=manifest(shards=2)).json()["shards"]
+    assert "writing the StatefulSet: 3 pods, image example.org/kvnode:9" in shards[1]["steps"]
+    lines = []
+    for index, shard in enumerate(shards):
+        assert (shard["namespace"], shard["cluster"], shard["shard"]) == (namespace, "prod", index)
+        lines.append(f"KvCluster {namespace}/prod, shard {index}:")
+        lines += [f"  {number}. {step}" for number, step in enumerate(shard["steps"], 1)]
+    assert text.splitlines() == lines
+    assert api.kubectl("get", "kvclusters", "-n", namespace, "-o", "name") == ""
+
+
+def test_files_from_windows_give_the_same_plan(kv, tmp_path):
+    expected = kv("plan", "-f", "-", stdin=manifest()).text
+    for encoding in ["utf-8-sig", "utf-16"]:
+        saved = manifest().replace("\n", "\r\n").encode(encoding)
+        (tmp_path / "prod.yaml").write_bytes(saved)
+        assert kv("plan", "-f", "prod.yaml").text == kv("plan", "-f", "-", stdin=saved).text == expected
+
+
+def test_bad_input_is_a_usage_error_that_names_the_cause(kv):
+    for text, message in [
+        ("", "no KvCluster"),
+        ("a: [", "not valid YAML"),
+        (manifest(replicaz=3), "replicaz"),
+        (manifest(replicas=99), "replicas"),
+        (b"# caf\xe9\n", "not UTF-8"),
+    ]:
+        assert message in kv("plan", "-f", "-", stdin=text, code=2).stderr
+    assert "absent.yaml" in kv("plan", "-f", "absent.yaml", code=2).stderr
+    assert "--node-image" in kv("plan", "-f", "-", "--node-image=kvnode", stdin=manifest(), code=2).stderr
+
+
+def test_missing_right_is_named(kv, api, namespace, tmp_path):
+    api.apply(namespace, yaml.safe_load(manifest()))
+    editor = [{"apiGroups": ["kvfleet.dev"], "resources": ["kvclusters"], "verbs": ["get", "patch"]}]
+    for rules, right in [(VIEW, "patch kvclusters.kvfleet.dev"), (editor, "get statefulsets.apps")]:
+        limited = kv.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, rules))
+        assert f'permission to {right} in namespace "{namespace}"' in limited("plan", "-f", "-", stdin=manifest(), code=5).stderr

@@ -6,6 +6,7 @@ mod admin;
 mod kubernetes;
 mod location;
 mod options;
+mod retry;
 mod session;
 mod tenant;
 mod tunnel;
@@ -15,6 +16,7 @@ pub use self::{
     kubernetes::{ApiCall, Kind, Kubernetes, Scope},
     location::cluster_of,
     options::{ConnectOptions, read_text},
+    retry::{Backoff, parse_response},
     tenant::{TenantConnection, send},
     tunnel::Tunnel,
 };

@@ -94,7 +94,7 @@ class Group:
 
     def leader(self):
         def is_leader(member):
-            return member.process and "kvfleet_raft_is_leader 1" in self.http.get(f"http://127.0.0.1:{member.metrics}/metrics").text
+            return member.process and "\nkvfleet_raft_is_leader 1" in self.http.get(f"http://127.0.0.1:{member.metrics}/metrics").text
 
         return wait_for("a leader", lambda: next(filter(is_leader, self.members), None))
 

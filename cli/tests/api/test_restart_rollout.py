@@ -45,7 +45,7 @@ def test_nothing_restarts_without_consent_or_the_right(kv, prod, api, namespace,
 
 
 def test_only_copy_in_memory_is_not_restarted(kv, api, namespace):
-    OperatedCluster(api, namespace, replicas=1, storage={"engine": "memory", "size": "64Mi"})
+    OperatedCluster(api, namespace, replicas=1, storage={"engine": "memory", "size": "1Gi"})
     assert "only copy" in kv("restart", "--yes", code=4).stderr
 
 

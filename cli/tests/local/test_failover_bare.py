@@ -62,10 +62,8 @@ def test_impossible_failover_is_explained_and_keeps_the_primary(command, tmp_pat
         assert group.leader() is leader
 
         first.kill()
-        refusal = f"{first.name} is behind or unreachable"
-        wait_for(refusal, lambda: refusal in command("failover", *admin(group), "--to", first.name, "--timeout=2s", code=None).stderr)
-        assert hand_over(command, *admin(group))["primary"] == group.leader().name
-        assert group.leader() is second
+        assert f"{first.name} has not responded" in command("failover", *admin(group), "--to", first.name, code=4).stderr
+        assert hand_over(command, *admin(group))["primary"] == second.name == group.leader().name
 
 
 def test_single_member_cannot_hand_over(command, group):

@@ -131,6 +131,9 @@ fn obstacle(reports: &AdminReports, member: &MemberInfo) -> Option<&'static str>
         Some("is not a voter")
     } else if own.is_some_and(|own| !own.ready) {
         Some("is not ready")
+    } else if own.is_none() && !reports.failures.is_empty() {
+        // The primary takes a moment to notice a dead member, and a transfer to one costs an election.
+        Some("has not responded on an --admin address")
     } else {
         // A primary that does not report `lag_bytes` does not report `caught_up` either.
         (member.lag_bytes.is_some() && !member.caught_up).then_some("is behind or unreachable")

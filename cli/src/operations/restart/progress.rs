@@ -60,7 +60,7 @@ impl Rollout {
         let restarted = members.iter().filter(|member| self.has_restarted(member, pods)).count();
         let has_all = restarted == members.len() && restarted > 0;
         let tally = format!("{restarted} of {} members restarted", members.len());
-        let stopped = |cause: &dyn std::fmt::Display| refusal(format!("{tally}, and the rest stay requested: {cause}"));
+        let stopped = |cause: &dyn std::fmt::Display| refusal(format!("{tally}; {cause}; the restart stays requested"));
         if !has_all {
             if cluster
                 .spec
@@ -97,7 +97,7 @@ impl Rollout {
         if let Some(window) = closed_window(cluster).filter(|window| !has_all && !is_restarting && opens_too_late(window)) {
             let window = window.description;
             return Err(stopped(&format!(
-                "they wait for {window}; to restart now, remove spec.maintenance.window"
+                "the rollout waits for {window}: to restart now, remove spec.maintenance.window"
             )));
         }
         let unavailable = find(&status.conditions, ConditionType::AVAILABLE).filter(|_| !is_available);

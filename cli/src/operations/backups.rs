@@ -70,7 +70,7 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     };
     let summaries: Vec<_> = backups.into_iter().map(BackupSummary::new).collect();
     if output.is_json() {
-        return output.json(&json!({"backups": summaries}));
+        return output.json(&json!({"items": summaries}));
     }
     if summaries.is_empty() {
         output.note(format_args!("there is no KvBackup {scope}"));

@@ -116,7 +116,7 @@ impl Args {
         if let Some(tenant) = tenant.filter(|tenant| !is_placed(tenant)) {
             let (object, name) = (tenant.name_any(), tenant_name(tenant));
             return Err(refusal(format!(
-                "Tenant {object} is not placed on its cluster: see its conditions, or restore whichever tenant has its name with --only {name}"
+                "Tenant {object} is not placed on its cluster: see its conditions, or restore by name with --only {name}"
             )));
         }
         let typed = self.only.iter().map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());

@@ -47,3 +47,19 @@ pub async fn poll<T>(output: Output, limit: Duration, mut step: impl AsyncFnMut(
     let ended = timeout(limit, Box::pin(repeat)).await;
     ended.unwrap_or(Ok(Progress::Pending(last)))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{error::Error, output::Format};
+
+    #[tokio::test]
+    async fn only_an_unavailable_server_is_polled_again() {
+        let run = async |first: Error| {
+            let mut results = vec![Ok(Progress::Done(())), Err(first)];
+            poll(Output::new(Format::Json), Duration::from_secs(90), async || results.pop().unwrap()).await
+        };
+        assert_eq!(run(Error::unavailable("restarting")).await.unwrap(), Progress::Done(()));
+        assert_eq!(run(Error::not_found("deleted")).await.unwrap_err().kind, ErrorKind::NotFound);
+    }
+}

@@ -61,7 +61,7 @@ def test_backups_shows_lag_points_drills_and_problems(kv, viewer, prod, api, nam
         "offsite: DrillFailed: job-3",
         "stale: the operator has not reconciled the current spec",
     ]
-    (only,) = viewer("backups", "prod", "-o", "json").json()["backups"]
+    (only,) = viewer("backups", "prod", "-o", "json").json()["items"]
     assert (only["name"], only["stale"], only["status"]["earliestPoint"]) == ("nightly", False, EARLIEST)
     assert f"{namespace}/offsite: DrillFailed" in kv("backups", "-A").text
     assert "list kvbackups.kvfleet.dev in all namespaces" in viewer("backups", "-A", code=5).stderr

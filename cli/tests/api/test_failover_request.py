@@ -48,7 +48,7 @@ def test_obstacles_in_status_are_named_before_any_write(kv, prod):
     prod.maintain(hibernated=False, paused=True)
     assert "is paused" in kv("failover", "--shard=1", code=4).stderr
     prod.maintain(paused=False)
-    assert "reconcile generation" in kv("failover", "--to=prod-s1-0", "--timeout=2s", code=6).stderr
+    assert "reconcile generation" in kv("failover", "--to=prod-s1-0", "--timeout=3s", code=6).stderr
     assert "switchover" not in prod.maintenance()
 
 

@@ -5,7 +5,7 @@ use kvfleet_crds::{
     cluster::{MemberStatus, ShardStatus},
 };
 
-use super::Handover;
+use super::handover::Handover;
 use crate::{
     error::{Error, Result},
     operations::cluster::{label, refusal},

@@ -6,7 +6,7 @@ use kvfleet_crds::KvCluster;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{Args, Handover, checks::check};
+use super::{args::Args, checks::check, handover::Handover};
 use crate::{
     context::Context,
     error::{Error, ErrorKind, Result},

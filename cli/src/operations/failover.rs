@@ -1,0 +1,29 @@
+//! `failover`: a planned transfer of a shard's leadership.
+
+mod args;
+mod bare;
+mod checks;
+mod handover;
+mod request;
+
+pub use self::args::Args;
+use self::handover::Handover;
+use crate::{context::Context, error::Result};
+
+pub async fn run(args: Args, context: &Context) -> Result<()> {
+    let handover = match args.admin.connect()? {
+        Some(admin) => Box::pin(bare::run(&args, &admin, context.output)).await?,
+        None => Box::pin(request::run(&args, context)).await?,
+    };
+    let Handover {
+        shard,
+        previous_primary,
+        primary,
+        term,
+    } = &handover;
+    let text = match primary == previous_primary {
+        true => format!("{primary} is already the primary of shard {shard}; nothing was changed"),
+        false => format!("{primary} is the primary of shard {shard} in term {term}; it was {previous_primary}"),
+    };
+    context.output.result(&handover, text)
+}

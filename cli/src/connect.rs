@@ -14,6 +14,7 @@ mod tunnel;
 pub use self::{
     admin::{Admin, AdminMember, AdminOptions, AdminReports},
     kubernetes::{ApiCall, Kind, Kubernetes, Scope},
+    location::cluster_of,
     options::{ConnectOptions, read_text},
     retry::{Backoff, parse_response},
     tenant::{TenantConnection, send},

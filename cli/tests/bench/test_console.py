@@ -6,7 +6,6 @@ import statistics
 import time
 
 import pytest
-
 from harness.console import chromium, cluster, console, signed_in
 from harness.group import Group
 

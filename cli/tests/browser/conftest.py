@@ -1,7 +1,6 @@
 import contextlib
 
 import pytest
-
 from harness.console import chromium, console, signed_in
 
 

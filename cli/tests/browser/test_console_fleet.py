@@ -2,10 +2,9 @@
 
 import re
 
-from playwright.sync_api import expect
-
 from harness.console import cluster, condition
 from harness.kubernetes import VIEW, resource
+from playwright.sync_api import expect
 
 MARKUP = "<img src=x onerror=alert(1)><script>alert(2)</script>"
 

@@ -2,9 +2,8 @@
 
 import re
 
-from playwright.sync_api import expect
-
 from harness.console import chromium, console, signed_in
+from playwright.sync_api import expect
 
 
 def test_charts_keys_and_grants_work_through_port_forwards(kv, kind_demo):
@@ -18,7 +17,7 @@ def test_charts_keys_and_grants_work_through_port_forwards(kv, kind_demo):
         expect(memory.locator(".legend")).to_contain_text(re.compile(r"\d MiB"))
         expect(memory.locator("path.line")).to_have_attribute("d", re.compile(r"M[\d. ]+L"))
 
-        page.locator("#tenants").get_by_role("link", name="acme").click()
+        page.locator("#tenants").get_by_role("link", name="acme", exact=True).click()
         page.get_by_role("link", name="Browse keys").click()
         page.get_by_role("button", name="New key").click()
         page.locator("dialog [name=key]").fill("console/greeting")
@@ -35,5 +34,5 @@ def test_charts_keys_and_grants_work_through_port_forwards(kv, kind_demo):
         expect(page.locator("#audit")).to_contain_text("grant:reader")
 
         page.locator("#breadcrumbs").get_by_role("link", name="demo").click()
-        requests = page.locator("figure", has_text="Requests per second").get_by_role("img")
+        requests = page.locator("figure", has_text="Requests per second").locator("svg.plot")
         expect(requests).to_have_attribute("aria-label", re.compile(r"at most [\d.]*[1-9]"))

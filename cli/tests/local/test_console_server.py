@@ -8,7 +8,6 @@ import time
 
 import httpx
 import pytest
-
 from harness.console import console
 from harness.programs import TIMEOUT, wait_for
 

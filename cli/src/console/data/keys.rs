@@ -7,7 +7,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use tokio::{sync::watch, time::sleep};
 
-use super::{Data, tenant::REFRESH_RETRIES};
+use super::{cache::Data, tenant::REFRESH_RETRIES};
 use crate::{
     connect::{TenantConnection, send},
     console::{

@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use super::Data;
+use super::cache::Data;
 use crate::{
     connect::Kubernetes,
     console::{route::ClusterId, source::Loaded},

@@ -12,7 +12,7 @@ use kube::{
 };
 use kvfleet_crds::{KvCluster, Tenant};
 
-use super::Data;
+use super::cache::Data;
 use crate::{
     connect::{ApiCall, Kind, Kubernetes, Scope},
     console::{

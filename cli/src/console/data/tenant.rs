@@ -1,15 +1,17 @@
 //! Connections to tenants, and their usage and accounts.
 
-use std::{collections::VecDeque, sync::Arc, sync::PoisonError, time::Duration};
+use std::{
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
 
 use kvfleet_api::{
     account::{AuditEntry, Caller, Listing, TokenInfo, UserInfo},
     usage::Usage,
 };
 use kvfleet_client::data::{self, Client, PageOptions};
-use tokio::sync::OnceCell;
 
-use super::{Data, Target};
+use super::cache::{Data, Target};
 use crate::{
     connect::TenantConnection,
     console::{route::TenantRef, source::Loaded},
@@ -22,9 +24,6 @@ const ACCOUNTS_INTERVAL: Duration = Duration::from_secs(3);
 const ACCOUNTS_LIMIT: u32 = 100;
 /// A refresh is repeated anyway, so it reports an outage early.
 pub(super) const REFRESH_RETRIES: Duration = Duration::from_secs(1);
-
-/// The most recently used comes last.
-pub(super) type Connections = VecDeque<(TenantRef, Arc<OnceCell<TenantConnection>>)>;
 
 impl Data {
     pub fn tenant_name<'a>(&'a self, tenant: &'a TenantRef) -> &'a str {

@@ -2,7 +2,10 @@
 
 use maud::{DOCTYPE, Markup, html};
 
-use super::{Icon, empty, placeholder};
+use super::{
+    component::{empty, placeholder},
+    icon::Icon,
+};
 
 /// A link of the sidebar or of the breadcrumbs.
 pub struct Link {

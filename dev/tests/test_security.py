@@ -10,7 +10,7 @@ def test_every_threat_names_existing_tests():
     page = (ROOT / "SECURITY.md").read_text(encoding="utf-8")
     section = page.split("## Threats and their tests")[1].split("\n## ")[0]
     rows = [line.split("|")[3] for line in section.splitlines() if line.startswith("| ")][1:]
-    sources = [path for crate in ("identity", "backup", "node", "operator") for path in (ROOT / crate).rglob("*.rs")]
+    sources = [path for crate in ("identity", "backup", "cli", "node", "operator") for path in (ROOT / crate).rglob("*.rs")]
     functions = {name for path in sources for name in re.findall(r"fn (\w+)\(", path.read_text(encoding="utf-8"))}
     assert rows
     for row in rows:

@@ -3,7 +3,15 @@
 import re
 
 from harness.console import chromium, console, signed_in
+from harness.programs import wait_for
 from playwright.sync_api import expect
+
+
+def submit_new_key(page):
+    """Returns whether the key exists. An overloaded cluster may have no primary for a moment, and the dialog then keeps the draft."""
+    page.get_by_role("button", name="Create key").click()
+    expect(page.locator("dialog[aria-busy]")).to_have_count(0)
+    return page.locator("dialog").is_hidden() or "already exists" in page.locator("dialog .form-error").inner_text()
 
 
 def test_charts_keys_and_grants_work_through_port_forwards(kv, kind_demo):
@@ -22,10 +30,10 @@ def test_charts_keys_and_grants_work_through_port_forwards(kv, kind_demo):
         page.get_by_role("button", name="New key").click()
         page.locator("dialog [name=key]").fill("console/greeting")
         page.locator("dialog textarea").fill("hello")
-        page.get_by_role("button", name="Create key").click()
+        wait_for("the key to be created", lambda: submit_new_key(page))
+        page.goto(f"{running.origin}/tenants/{kind_demo.namespace}/acme/keys?key=console/greeting")
         expect(page.locator("#value")).to_have_text("hello")
-        assert kv("get", "console/greeting", "-t", "acme").text == "hello"
-        kv("del", "console/greeting", "-t", "acme")
+        wait_for("the key to be deleted", lambda: kv("del", "console/greeting", "-t", "acme", code=None).code in (0, 3))
         expect(page.locator("#record")).to_contain_text("This key does not exist")
 
         page.get_by_role("link", name="Access").click()

@@ -254,6 +254,8 @@ async function edit(action, fields = {}) {
   isSubmitting = false;
   dialog.ariaBusy = null;
   if (reply.dialog) {
+    // The dialog was requested for a page that is no longer shown.
+    if (!dialog.open && editUrl !== shownUrl()) return;
     dialog.innerHTML = reply.dialog;
     if (!dialog.open) dialog.showModal();
     const field = all(dialog, "[autofocus]").findLast((element) => element.checkVisibility());
@@ -327,7 +329,7 @@ document.addEventListener("click", (event) => {
   const button = event.target.closest("button");
   const link = event.target.closest("a") ?? (getSelection()?.isCollapsed ? event.target.closest("tr")?.querySelector("a.row") : null);
   if (button?.dataset.action) {
-    editUrl = shownUrl();
+    if (!isSubmitting) editUrl = shownUrl();
     void edit(button.dataset.action);
   } else if (button?.hasAttribute("data-close")) dialog.close();
   else if (button?.id === "theme") toggleTheme();

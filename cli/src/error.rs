@@ -3,7 +3,7 @@
 use std::{fmt::Display, io};
 
 use kvfleet_api::{
-    Problem,
+    Code, Problem,
     error::{ExtendedCode, Outcome},
 };
 use kvfleet_client::data;
@@ -101,7 +101,7 @@ impl Error {
         let (class, mut message) = match error {
             data::Error::Refused(problem) => (
                 ErrorKind::of_status(problem.status),
-                format!("{} ({})", problem.detail, problem.code_text()),
+                format!("{} ({})", in_command_terms(&problem.detail), problem.code_text()),
             ),
             data::Error::Endpoint(_) | data::Error::Tls(_) => (ErrorKind::Usage, chain(error)),
             // A proxy's 404 does not show that a key is absent.
@@ -121,6 +121,11 @@ impl Error {
                 _ => None,
             },
         }
+    }
+
+    /// Whether a member reported that the key does not exist. A missing Tenant, grant or Secret has the same kind.
+    pub fn is_missing_key(&self) -> bool {
+        self.problem.as_ref().is_some_and(|problem| problem.code == Code::KeyNotFound)
     }
 
     /// Converts an error of writing to stdout.
@@ -161,6 +166,19 @@ impl From<data::Error> for Error {
     }
 }
 
+/// Replaces a member's advice for HTTP clients.
+fn in_command_terms(detail: &str) -> String {
+    let terms = [
+        ("GET /api/v1/whoami shows", "`kubectl kv whoami` shows"),
+        ("every key under `prefix`", "every key with this prefix"),
+        ("send it with KV-Kind: string", "pass --type string"),
+        ("change that user with PATCH", "remove it with `kubectl kv user rm`"),
+    ];
+    terms
+        .iter()
+        .fold(detail.to_owned(), |text, (http, command)| text.replace(http, command))
+}
+
 fn describe_transport(error: &reqwest::Error) -> (ErrorKind, String) {
     let server = error
         .url()
@@ -198,8 +216,6 @@ pub fn chain(error: &dyn std::error::Error) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kvfleet_api::Code;
-
     use super::*;
 
     fn refused(code: Code, outcome: Option<Outcome>) -> data::Error {

@@ -30,7 +30,7 @@ use crate::{
     connect::TenantConnection,
     context::Context,
     error::{Error, Result},
-    output::count,
+    output::{Confirmation, count},
 };
 
 #[derive(Debug, clap::Args)]
@@ -42,9 +42,9 @@ pub struct Args {
     /// Prepend this to every key
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
-    /// What to do with a key that exists in the tenant
-    #[arg(long, value_enum, default_value_t, ignore_case = true, value_name = "ACTION")]
-    on_conflict: OnConflict,
+    /// What to do with a key that exists in the tenant. Default: overwrite, after a question unless the source is a pipe
+    #[arg(long, value_enum, ignore_case = true, value_name = "ACTION")]
+    on_conflict: Option<OnConflict>,
     /// The TTL of records that have no expiry in the source, and of etcd's leased keys. 0: none
     #[arg(long, value_name = "DURATION", value_parser = parse_ttl)]
     ttl: Option<u64>,
@@ -60,6 +60,8 @@ pub struct Args {
     /// How long to retry a request while the tenant is unavailable
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = retry_timeout)]
     retry_timeout: Duration,
+    #[command(flatten)]
+    confirmation: Confirmation,
 }
 
 /// The limit is below the default retention of idempotency keys, after which a retry would be applied again.
@@ -103,7 +105,12 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     };
     if args.dry_run || import.source.is_repeatable() {
         import
-            .check(Check::new(&import.connection, usage, args.on_conflict, args.retry_timeout))
+            .check(Check::new(
+                &import.connection,
+                usage,
+                args.on_conflict.unwrap_or_default(),
+                args.retry_timeout,
+            ))
             .await?;
     }
     if args.dry_run { Ok(()) } else { import.write().await }
@@ -126,10 +133,23 @@ impl Import<'_> {
             error => error,
         };
         let result = result.map_err(|error| append(error, "Nothing was written."));
+        let replaced = (check.replaced_keys() > 0).then(|| count(check.replaced_keys(), "existing key"));
         if self.args.dry_run {
+            if let Some(keys) = replaced {
+                report.warn(format!("the import replaces {keys}"));
+            }
             report.finish_dry_run(result)
         } else if result.is_err() {
             report.finish_unwritten(result)
+        } else if let (Some(keys), None) = (replaced, self.args.on_conflict) {
+            report.progress().finish_and_clear();
+            let action = format!("replace {keys} of {} (--on-conflict skip keeps them)", self.connection.label());
+            // The check has taken over Ctrl-C.
+            let confirmation = self.args.confirmation;
+            tokio::select! {
+                answer = tokio::task::spawn_blocking(move || confirmation.ask(&action)) => answer.map_err(Error::other)?,
+                _ = tokio::signal::ctrl_c() => Err(Error::other("interrupted. Nothing was written.")),
+            }
         } else {
             Ok(())
         }
@@ -144,7 +164,12 @@ impl Import<'_> {
         if !self.source.is_repeatable() {
             report.warn_now("a stream cannot be checked before the first write; to have it checked, import a file");
         }
-        let mut writer = Writer::new(&self.connection, self.args.on_conflict, self.on_invalid, self.args.retry_timeout);
+        let mut writer = Writer::new(
+            &self.connection,
+            self.args.on_conflict.unwrap_or_default(),
+            self.on_invalid,
+            self.args.retry_timeout,
+        );
         let result = self
             .read(self.on_invalid, &mut report, async |batch, report| {
                 writer.batch(batch, report).await
@@ -200,8 +225,9 @@ impl Import<'_> {
         let done = writer.done().map(|position| format!("The source is imported up to {position}. "));
         let doubt = (unknown > 0).then(|| format!("The outcome for the next {} is unknown. ", count(unknown, "record")));
         let flag = match self.args.on_conflict {
-            OnConflict::Fail => " with --on-conflict skip",
-            OnConflict::Overwrite | OnConflict::Skip => "",
+            None => " with --on-conflict overwrite",
+            Some(OnConflict::Fail) => " with --on-conflict skip",
+            Some(OnConflict::Overwrite | OnConflict::Skip) => "",
         };
         let (done, doubt) = (done.unwrap_or_default(), doubt.unwrap_or_default());
         format!("{done}{doubt}To continue, import the same source again{flag}.")

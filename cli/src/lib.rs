@@ -90,6 +90,9 @@ pub fn main() -> ExitCode {
 }
 
 async fn run(command: Command, context: &Context) -> Result<()> {
+    if matches!(command, Command::Fleet(_) | Command::Operations(_)) {
+        context.options.check_for_cluster()?;
+    }
     match command {
         Command::Records(command) => Box::pin(records::run(command, context)).await,
         Command::Import(args) => Box::pin(import::run(args, context)).await,

@@ -19,6 +19,7 @@ pub enum Command {
     /// A pipe or a file gets the exact bytes. On a terminal, control characters and binary data are escaped.
     Get(get::Args),
     /// Create or replace a record
+    #[command(alias = "set")]
     Put(put::Args),
     /// Delete a key, all keys with a prefix, or all keys
     #[command(alias = "delete", alias = "rm")]

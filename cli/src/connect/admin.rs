@@ -22,8 +22,6 @@ use crate::error::{Error, ErrorKind, Result, chain, root_cause};
 
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_ADDRESSES_PER_NAME: usize = 256;
-/// The wait for the first report. It allows for a slow network.
-const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The wait for the other reports after the first.
 const OTHER_REPORTS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -43,10 +41,12 @@ impl AdminOptions {
     }
 
     /// Checks the flags and loads the certificates. Returns `None` without `--admin`. Sends no request, but blocks on files.
-    pub fn connect(&self) -> Result<Option<Admin>> {
+    ///
+    /// `timeout` limits the wait for the first report.
+    pub fn connect(&self, timeout: Duration) -> Result<Option<Admin>> {
         let Some(directory) = &self.tls_dir else { return Ok(None) };
         let endpoints = self.admin.iter().map(|text| parse_endpoint(text)).collect::<Result<_>>()?;
-        Admin::new(endpoints, directory).map(Some)
+        Admin::new(endpoints, directory, timeout).map(Some)
     }
 }
 
@@ -70,6 +70,7 @@ fn parse_endpoint(text: &str) -> Result<String> {
 /// The members behind `--admin`. Clones share connections.
 #[derive(Clone)]
 pub struct Admin {
+    timeout: Duration,
     /// The cluster that the certificate is for. Members of other clusters are rejected.
     pub cluster_id: String,
     pub client: AdminClient,
@@ -123,7 +124,7 @@ impl AdminReports {
 }
 
 impl Admin {
-    fn new(endpoints: Vec<String>, directory: &Path) -> Result<Self> {
+    fn new(endpoints: Vec<String>, directory: &Path, timeout: Duration) -> Result<Self> {
         let invalid = |problem: &dyn std::fmt::Display| Error::usage(format!("--tls-dir {}: {problem}", directory.display()));
         // A member's own certificate may read everything, but not write.
         let name = if directory.join("operator.crt").exists() {
@@ -162,6 +163,7 @@ impl Admin {
             http: http.build().map_err(|error| invalid(&chain(&error)))?,
             cluster_id,
             endpoints,
+            timeout,
         })
     }
 
@@ -176,7 +178,7 @@ impl Admin {
         let addresses: BTreeSet<SocketAddr> = resolved.iter().flatten().flatten().copied().collect();
         let request = |address| async move { (address, Box::pin(self.client.members(address)).await) };
         let mut pending: FuturesUnordered<_> = addresses.into_iter().map(request).collect();
-        let (mut members, mut errors, mut deadline) = (Vec::new(), Vec::new(), Instant::now() + FIRST_REPORT_TIMEOUT);
+        let (mut members, mut errors, mut deadline) = (Vec::new(), Vec::new(), Instant::now() + self.timeout);
         while let Ok(Some((address, response))) = timeout_at(deadline, pending.next()).await {
             match response {
                 Ok(report) => {

@@ -37,6 +37,8 @@ pub struct ApiCall {
     /// `in namespace "x"` or `in all namespaces`.
     scope: String,
     name: Option<String>,
+    /// Whether the request may change something.
+    is_write: bool,
 }
 
 impl ApiCall {
@@ -50,12 +52,19 @@ impl ApiCall {
                 Scope::AllNamespaces => "in all namespaces".to_owned(),
             },
             name: None,
+            is_write: matches!(verb, "create" | "patch" | "update" | "delete"),
         }
     }
 
     #[must_use]
     pub fn named(mut self, name: &str) -> Self {
         self.name = Some(name.to_owned());
+        self
+    }
+
+    #[must_use]
+    pub fn dry_run(mut self) -> Self {
+        self.is_write = false;
         self
     }
 
@@ -87,7 +96,7 @@ impl ApiCall {
             404 if message.contains(" not found") && !message.starts_with("namespaces") => format!("{message} {scope}"),
             _ => format!("cannot {}: {message}", self.action()),
         };
-        let is_uncertain = status >= 500 && self.is_write();
+        let is_uncertain = status >= 500 && self.is_write;
         Error::new(
             if is_uncertain {
                 ErrorKind::OutcomeUnknown
@@ -98,10 +107,6 @@ impl ApiCall {
         )
     }
 
-    fn is_write(&self) -> bool {
-        matches!(self.verb, "create" | "patch" | "update" | "delete")
-    }
-
     fn action(&self) -> String {
         let name = self.name.as_ref().map(|name| format!(" {name:?}")).unwrap_or_default();
         format!("{} {}{name} {}", self.verb, self.resource, self.scope)
@@ -109,7 +114,7 @@ impl ApiCall {
 
     fn no_response(&self, cause: &str) -> Error {
         let message = format!("cannot {}: no response from the API server ({cause})", self.action());
-        if self.is_write() {
+        if self.is_write {
             Error::new(ErrorKind::OutcomeUnknown, format!("{message}; it may have taken effect"))
         } else {
             Error::unavailable(format!("{message}; check --context, or use --endpoint"))

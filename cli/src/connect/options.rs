@@ -80,6 +80,27 @@ impl ConnectOptions {
         self.endpoint().is_some() && self.grant.is_none() && self.kubeconfig.is_none() && self.context.is_none()
     }
 
+    /// Fails if a flag for Kubernetes would be ignored because of an endpoint in the environment.
+    pub(super) fn check_direct(&self) -> Result<()> {
+        let flags = [
+            self.namespace.as_ref().map(|_| "--namespace"),
+            self.context.as_ref().map(|_| "--context"),
+            self.kubeconfig.as_ref().map(|_| "--kubeconfig"),
+        ];
+        match flags.into_iter().flatten().next() {
+            Some(flag) if self.endpoint.is_none() => Err(Error::usage(format!(
+                "{flag} has no effect while KVFLEET_ENDPOINT or KVFLEET_TLS_ENDPOINT is set; unset the variable, or remove the flag"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if `--endpoint` is given to a command for a cluster, which would act on the kubeconfig's cluster instead.
+    pub fn check_for_cluster(&self) -> Result<()> {
+        let message = "--endpoint names a tenant, but this command needs a cluster; name a KvCluster, or use --admin where it is offered";
+        self.endpoint.as_ref().map_or(Ok(()), |_| Err(Error::usage(message)))
+    }
+
     pub(super) fn endpoint(&self) -> Option<String> {
         let from_environment = || variable("KVFLEET_TLS_ENDPOINT").or_else(|| variable("KVFLEET_ENDPOINT"));
         self.endpoint.clone().or_else(from_environment)

@@ -12,6 +12,8 @@ use super::tenant::{TenantConnection, send};
 use crate::error::{Error, ErrorKind, Result};
 
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
+/// The last attempt may outlast the deadline, so that its outcome is known.
+const MIN_ATTEMPT: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Exponential backoff until a deadline.
@@ -75,13 +77,16 @@ impl TenantConnection {
     {
         let mut backoff = Backoff::new(self.timeout());
         loop {
+            let start = Instant::now();
             let result = match self.request(method.clone(), resource).await {
-                Ok(request) => attempt(request.timeout(backoff.remaining().max(MIN_BACKOFF)))
+                Ok(request) => attempt(request.timeout(backoff.remaining().max(MIN_ATTEMPT)))
                     .await
                     .map_err(convert),
                 Err(error) => Err(error),
             };
             match result {
+                // A write that the deadline cuts short has an unknown outcome, so a slow rejection is not repeated near it.
+                Err(error) if method != Method::GET && start.elapsed() * 2 > backoff.remaining() => return Err(error),
                 Err(error) => backoff.wait(error).await?,
                 done => return done,
             }

@@ -65,6 +65,7 @@ struct Connection {
 impl TenantConnection {
     /// Connects to `--endpoint` without Kubernetes.
     pub fn direct(options: &ConnectOptions) -> Result<Self> {
+        options.check_direct()?;
         let location = Location {
             url: parse_endpoint(&options.endpoint().unwrap_or_default(), options.tenant.as_deref())?,
             ca: options.given_ca()?,
@@ -141,10 +142,12 @@ impl TenantConnection {
         self.0.location.tenant()
     }
 
-    /// Names the target for a message, such as `tenant acme`.
+    /// Names the target for a message, such as `tenant acme at prod.shop.svc:8080`.
     pub fn label(&self) -> String {
-        let server = || format!("the token's tenant at {}", self.0.location.url.origin().ascii_serialization());
-        self.name().map_or_else(server, |name| format!("tenant {name}"))
+        let tenant = self
+            .name()
+            .map_or_else(|| "the token's tenant".to_owned(), |name| format!("tenant {name}"));
+        format!("{tenant} at {}", self.0.location.url.authority())
     }
 
     /// Whether requests are encrypted, or stay on this machine.

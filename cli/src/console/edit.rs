@@ -127,7 +127,7 @@ impl Editor<'_> {
         let (connection, _) = self.connect().await?;
         let request = connection.request(Method::GET, "keys").await?.query(&[("key", self.key()?)]);
         let response = send(request).await.map_err(|error| match Error::from(error) {
-            error if error.kind == ErrorKind::NotFound => Error::not_found("the key has been deleted or has expired; nothing was written"),
+            error if error.is_missing_key() => Error::not_found("the key has been deleted or has expired; nothing was written"),
             error => error,
         })?;
         let text = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
@@ -214,15 +214,18 @@ impl Editor<'_> {
     }
 
     async fn open_delete_range(&self) -> Result<Reply> {
-        let (prefix, (_connection, client)) = (self.prefix()?, self.connect().await?);
-        let options = data::ScanOptions {
+        let (prefix, (connection, client)) = (self.prefix()?, self.connect().await?);
+        let all = data::ScanOptions {
             prefix: Some(prefix.to_owned()),
-            limit: Some(dialog::LISTED_KEYS),
-            keys_only: true,
             ..data::ScanOptions::default()
         };
-        let (total, first) = tokio::try_join!(client.would_delete(prefix), client.scan(&options))?;
-        Ok(dialog::delete_range(prefix, total, &first.items).into())
+        let first = data::ScanOptions {
+            limit: Some(dialog::LISTED_KEYS),
+            keys_only: true,
+            ..all.clone()
+        };
+        let (total, first) = tokio::try_join!(client.count(&all), client.scan(&first))?;
+        Ok(dialog::delete_range(&connection.label(), prefix, total, &first.items).into())
     }
 
     async fn delete_range(&self, confirmation: &str) -> Result<Reply> {

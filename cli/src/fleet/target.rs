@@ -36,7 +36,7 @@ pub enum Access<'a> {
 
 impl TargetOptions {
     pub async fn find<'a>(&self, context: &'a Context) -> Result<Target<'a>> {
-        if let Some(admin) = self.admin.connect()? {
+        if let Some(admin) = self.admin.connect(context.options.request_timeout)? {
             let reports = admin.reports().await?;
             return Ok(Target {
                 summary: ClusterSummary::of_reports(&reports),

@@ -28,6 +28,7 @@ pub struct Check<'a> {
     sees_existing: bool,
     conflicts: u64,
     new_keys: u64,
+    replaced_keys: u64,
     written_bytes: u64,
     replaced_bytes: u64,
 }
@@ -42,6 +43,7 @@ impl<'a> Check<'a> {
             sees_existing: true,
             conflicts: 0,
             new_keys: 0,
+            replaced_keys: 0,
             written_bytes: 0,
             replaced_bytes: 0,
         }
@@ -59,12 +61,17 @@ impl<'a> Check<'a> {
                 (replaced, _) => {
                     report.add_written(1);
                     self.new_keys += u64::from(replaced.is_none());
+                    self.replaced_keys += u64::from(replaced.is_some());
                     self.written_bytes += record.charge;
                     self.replaced_bytes += replaced.unwrap_or(&0);
                 }
             }
         }
         Ok(())
+    }
+
+    pub fn replaced_keys(&self) -> u64 {
+        self.replaced_keys
     }
 
     /// Returns the keys of the batch that exist in the tenant, with their sizes.

@@ -160,6 +160,7 @@ impl<'a> ClusterApi<'a> {
         // Without strict validation, an older CRD drops an unknown field silently.
         let (api, params) = (self.kubernetes.api::<KvCluster>(self.scope()), params.validation_strict());
         let (call, patch) = (self.call("patch"), Patch::Merge(patch));
+        let call = if params.dry_run { call.dry_run() } else { call };
         match self.kubernetes.call(&call, api.patch(&self.name, &params, &patch)).await {
             Ok(patched) => Ok(Some(patched)),
             Err(error) if error.kind == ErrorKind::ConditionFailed => Ok(None),

@@ -11,7 +11,7 @@ use self::handover::Handover;
 use crate::{context::Context, error::Result};
 
 pub async fn run(args: Args, context: &Context) -> Result<()> {
-    let handover = match args.admin.connect()? {
+    let handover = match args.admin.connect(context.options.request_timeout)? {
         Some(admin) => Box::pin(bare::run(&args, &admin, context.output)).await?,
         None => Box::pin(request::run(&args, context)).await?,
     };

@@ -86,7 +86,11 @@ fn convert(error: &PreviewError) -> Error {
     };
     let message = match missing_permission(&status.message) {
         Some(permission) => format!("{error}: you need the permission to {permission}"),
-        None => format!("{error}: {}", status.message),
+        // The API server quotes the whole object before the cause.
+        None => format!(
+            "{error}: {}",
+            status.message.rsplit("strict decoding error: ").next().unwrap_or_default()
+        ),
     };
     // The API server responds with 500 to an applied manifest that does not match the schema.
     let is_invalid = status.message.contains("failed to create typed patch object");

@@ -179,9 +179,13 @@ async fn create(api: &ClusterApi<'_>, manifest: &Value, params: &PostParams) -> 
     let request = Request::new(KvRestore::url_path(&(), Some(&api.namespace)));
     let request = request.create(params, manifest.to_string().into_bytes()).map_err(Error::other)?;
     let call = ApiCall::new::<KvRestore>("create", api.scope()).named(name);
+    let call = if params.dry_run { call.dry_run() } else { call };
     match api.kubernetes.call(&call, api.kubernetes.client.request(request)).await {
         // The client has repeated a request that had taken effect.
-        Err(error) if error.kind == ErrorKind::ConditionFailed => api.kubernetes.get(&api.namespace, name).await,
+        Err(error) if error.kind == ErrorKind::ConditionFailed => {
+            let read = api.kubernetes.get(&api.namespace, name).await;
+            read.map_err(|error| Error::new(ErrorKind::OutcomeUnknown, format!("KvRestore {name} may be running: {error}")))
+        }
         created => created,
     }
 }

@@ -6,10 +6,7 @@ use kvfleet_client::data::{Client, ScanOptions};
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
 
-use super::{
-    get::name_key,
-    put::{at_revision, revision_of},
-};
+use super::put::{at_revision, revision_of};
 use crate::{
     connect::TenantConnection,
     error::{Error, ErrorKind, Result},
@@ -57,7 +54,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
     };
     let (existed, revision) = if args.dry_run {
         match tenant.read("keys", &[("key", key)]).await {
-            Err(error) if error.kind == ErrorKind::NotFound => (false, None),
+            Err(error) if error.is_missing_key() => (false, None),
             result => result.map(|_| (true, None))?,
         }
     } else {
@@ -70,7 +67,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         (existed, revision_of(&response).filter(|_| existed))
     };
     if !existed && !args.ignore_not_found {
-        return Err(name_key(Error::not_found(""), key));
+        return Err(Error::not_found(format!("key {key:?} does not exist")));
     }
     let action = match (existed, args.dry_run) {
         (false, _) => "does not exist".to_owned(),

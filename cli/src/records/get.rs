@@ -6,7 +6,7 @@ use clap::builder::NonEmptyStringValueParser;
 
 use crate::{
     connect::TenantConnection,
-    error::{Error, ErrorKind, Result},
+    error::{Error, Result},
     output::{Output, escape_lines},
 };
 
@@ -33,8 +33,8 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
 }
 
 /// Adds the key to the message that it does not exist.
-pub(super) fn name_key(mut error: Error, key: &str) -> Error {
-    if error.kind == ErrorKind::NotFound && error.problem.as_ref().is_none_or(|problem| problem.code_text() == "key-not-found") {
+fn name_key(mut error: Error, key: &str) -> Error {
+    if error.is_missing_key() {
         error.message = format!("key {key:?} does not exist");
     }
     error

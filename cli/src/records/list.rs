@@ -34,7 +34,7 @@ pub struct Args {
     #[arg(long, conflicts_with_all = ["long", "limit", "delimiter"])]
     count: bool,
     /// Stop after this many entries
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = limit)]
     limit: Option<NonZeroU64>,
 }
 
@@ -47,6 +47,10 @@ struct Entry {
     revision: Option<u64>,
     updated_at: Option<String>,
     expires_at: Option<String>,
+}
+
+fn limit(text: &str) -> std::result::Result<NonZeroU64, &'static str> {
+    text.trim().parse().map_err(|_| "use a whole number, 1 or more")
 }
 
 pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {

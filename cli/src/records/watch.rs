@@ -104,6 +104,12 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         ahead: Ahead::default(),
         wait: Some(POLL_WAIT),
     };
+    if watch.revision > now.revision {
+        let (since, now) = (watch.revision, now.revision);
+        output.note(format_args!(
+            "warning: --since {since} is ahead of the current revision {now}; check that it is from this tenant"
+        ));
+    }
     output.note(format_args!("Watching for changes after revision {}.", watch.revision));
     let result = tokio::select! {
         result = watch.follow(args.resume) => result,

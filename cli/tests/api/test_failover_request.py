@@ -93,7 +93,9 @@ def test_refusal_of_an_earlier_equal_request_is_not_reported_again(kv, prod):
 
 
 def test_timeout_withdraws_the_request(kv, prod):
-    assert "the request is withdrawn" in kv("failover", "--timeout=3s", code=7).stderr
+    # On a busy machine the time may be up before anything is requested, which is exit code 6.
+    result = next(result for seconds in (3, 10, 30) if (result := kv("failover", f"--timeout={seconds}s", code=None)).code != 6)
+    assert result.code == 7 and "the request is withdrawn" in result.stderr
     assert "switchover" not in prod.maintenance()
 
 

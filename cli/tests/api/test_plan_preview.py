@@ -55,3 +55,9 @@ def test_missing_right_is_named(kv, api, namespace, tmp_path):
     for rules, right in [(VIEW, "patch kvclusters.kvfleet.dev"), (editor, "get statefulsets.apps")]:
         limited = kv.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, rules))
         assert f'permission to {right} in namespace "{namespace}"' in limited("plan", "-f", "-", stdin=manifest(), code=5).stderr
+
+
+def test_unknown_field_of_an_edit_is_named_without_the_whole_object(kv, api, namespace):
+    api.apply(namespace, yaml.safe_load(manifest()))
+    message = kv("plan", "-f", "-", stdin=manifest(replcas=3), code=2).stderr
+    assert "spec.replcas" in message and len(message) < 300

@@ -87,7 +87,7 @@ def test_conflicts_are_overwritten_skipped_or_refused(kv, group):
 
     assert counts(run_import(kv, numbered(1500), "--on-conflict=skip", "-ojson")) == (499, 1001, 0)
     assert values(group)["k/0001400"] == "old"
-    assert counts(run_import(kv, numbered(1500), "-ojson")) == (1500, 0, 0)
+    assert counts(run_import(kv, numbered(1500), "-ojson", "--yes")) == (1500, 0, 0)
     assert values(group)["k/0001400"] == "value 1400"
 
 
@@ -153,7 +153,7 @@ def test_quota_is_checked_before_the_first_write(kv, group):
     small = kv.with_env(**group.env("small"))
     assert "would hold 31 keys, above its quota of 30" in run_import(small, numbered(31), code=5).stderr
     run_import(small, numbered(20))
-    run_import(small, numbered(25))
+    run_import(small, numbered(25), "--yes")
     assert "would hold 35 keys" in run_import(small, numbered(10), "--prefix=new/", code=5).stderr
     assert len(values(group, "small")) == 25
     streamed = small("import", "-", "--prefix=new/", "-ojson", stdin=numbered(10), code=5)
@@ -180,7 +180,7 @@ def test_expired_and_stale_records_are_listed(kv, group):
         {"key": "own", "value": "", "ttl": 900},
         {"key": "none", "value": "", "expires_at": None},
     ]
-    result = run_import(kv, ndjson(records), "--ttl=2h")
+    result = run_import(kv, ndjson(records), "--ttl=2h", "--yes")
     assert result.text.startswith("2 records written, 2 skipped (1 expired, 1 older than")
     assert 'skipped line 1, key "gone\\u{1b}[2J": expired' in result.stderr
     assert values(group) == {"stale": "new", "own": "", "none": ""}

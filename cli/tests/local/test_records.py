@@ -120,7 +120,8 @@ def test_delete_of_a_range_shows_it_and_asks(kv, group):
     assert kv("del", "a", "--dry-run", "-o", "json").json() == {"would_delete": 1}
     for answer, code, left in [("", 1, ["a", "a/1", "a/2", "b"]), ("y", 0, ["a", "b"])]:
         terminal = kv.on_terminal("del", "--prefix", "a/")
-        terminal.expect_exact('delete 2 keys with the prefix "a/" of tenant acme (a/1, a/2)')
+        terminal.expect_exact('delete 2 keys with the prefix "a/" of tenant acme at ')
+        terminal.expect_exact("(a/1, a/2)")
         terminal.sendline(answer)
         assert (finish(terminal)[0], keys(group)) == (code, left)
     assert "does not exist" in kv("del", "a/1", code=3).stderr

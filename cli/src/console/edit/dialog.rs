@@ -111,11 +111,11 @@ pub fn delete(key: &str, current: &Stored) -> Markup {
     form("Delete this key?", Some(key), &body, &buttons)
 }
 
-pub fn delete_range(prefix: &str, total: u64, first: &[Record]) -> Markup {
+pub fn delete_range(tenant: &str, prefix: &str, total: u64, first: &[Record]) -> Markup {
     let body = html! {
-        p { "This deletes " strong { (count(total, "key")) } ", and any that are written with this prefix before you confirm." }
+        p { "This deletes " strong { (count(total, "key")) } " of " (tenant) ", and any that are written with this prefix before you confirm." }
         @if !first.is_empty() {
-            ul.doomed.mono {
+            ul.deleted-keys.mono {
                 @for record in first { li.exact { (escape(&record.key)) } }
                 @if total > first.len() as u64 { li.muted { "and " (count(total - first.len() as u64, "other key")) } }
             }

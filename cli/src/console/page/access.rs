@@ -113,7 +113,7 @@ fn grants(tenant: &TenantRef, object: &Tenant) -> Markup {
 fn listing<T>(listing: &Loaded<Listing<T>>, header: &[&str], command: &str, row: impl Fn(&T) -> Markup) -> Markup {
     view::loaded(listing, |listing| {
         html! {
-            @if listing.items.is_empty() { p.footnote { "None yet." } }
+            @if listing.items.is_empty() { p.footnote { "None." } }
             @else { (view::table(header, &html! { @for item in &listing.items { tr { (row(item)) } } })) }
             @if listing.cursor.is_some() {
                 p.footnote { span { "Showing the first " (listing.items.len()) ". See " code { "kubectl kv " (command) } "." } }

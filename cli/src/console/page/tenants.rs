@@ -137,7 +137,12 @@ pub fn of_cluster(data: &Data, kubernetes: &Kubernetes, cluster: &ClusterId, sha
         @if let Some(hint) = sample.and_then(metrics_hint) { p.footnote { (Icon::Info) (view::message(hint)) } }
     };
     let title = shard.map_or_else(|| "Tenants".to_owned(), |shard| format!("Tenants of shard {shard}"));
-    view::panel("tenants", &title, measured.map_or("", |_| "Who is loading this cluster"), &list)
+    view::panel(
+        "tenants",
+        &title,
+        measured.map_or("Usage moves in steps of 1% of the quota", |_| "Who is loading this cluster"),
+        &list,
+    )
 }
 
 fn load_cells(load: Option<Rates>, total: f64) -> Markup {

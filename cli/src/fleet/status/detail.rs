@@ -38,6 +38,12 @@ pub fn page(report: &StatusReport) -> Page {
     tenants.sort_by_key(|tenant| (tenant.readiness.ready, Reverse(quota_percent(tenant))));
     let rows = tenants.iter().copied().take(SHOWN_TENANTS).map(tenant).collect();
     page.section(&["TENANT", "NAMESPACE", "SHARD", "STORAGE", "KEYS", "STATE"], rows);
+    if tenants.iter().any(|tenant| tenant.namespace.is_some()) {
+        page.line(
+            Tone::Plain,
+            "STORAGE and KEYS move in steps of 1% of the quota; `kubectl kv usage` is exact.",
+        );
+    }
     if tenants.len() > SHOWN_TENANTS {
         page.line(
             Tone::Plain,

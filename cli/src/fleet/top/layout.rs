@@ -45,6 +45,9 @@ pub fn page(frame: &Frame, mut page: Page) -> Page {
     if let Some(hint) = hint(frame) {
         page.line(Tone::Plain, hint);
     }
+    if frame.namespace.is_some() && !frame.tenants.is_empty() {
+        page.line(Tone::Plain, "STORAGE and KEYS move in steps of 1% of the quota.");
+    }
     page.section(&MEMBER_HEADER, frame.members.iter().map(member).collect());
     page.section(
         &TENANT_HEADER,

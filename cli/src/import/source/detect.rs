@@ -83,8 +83,8 @@ fn of_object(text: &[u8], extension: &str) -> Result<Format> {
         Ok(Format::Ndjson)
     } else {
         Err(Error::usage(
-            "an object with the fields key and value is ambiguous. If it is a record, put each record on one line (jq -c) and pass \
-             --from ndjson; if its fields are the keys, pass --from json",
+            "an object with the fields key and value is ambiguous. If it is one record, put it between [ and ]; for several, \
+             put each on one line and pass --from ndjson; if its fields are the keys, pass --from json",
         ))
     }
 }

@@ -144,8 +144,11 @@ impl Request<'_> {
     async fn submit(&self) -> Result<()> {
         // A null removes the target of an earlier request.
         let fields = json!({"switchover": {"shard": self.before.shard, "term": self.before.term, "to": self.target}});
-        for _ in 0..WRITE_ATTEMPTS {
-            let (cluster, object) = self.api.get_with_json().await?;
+        for attempt in 0..WRITE_ATTEMPTS {
+            let (cluster, object) = self.api.get_with_json().await.map_err(|error| match attempt {
+                0 => error,
+                _ => Error::new(ErrorKind::OutcomeUnknown, error),
+            })?;
             // The client repeats a write whose response was 503 or 504, and that may have taken effect.
             if object.pointer(FIELD) == Some(&self.field()) {
                 return Ok(());

@@ -150,8 +150,8 @@ pub(super) fn is_placed(tenant: &Tenant) -> bool {
 
 /// Asks a member, which needs the permission to connect to the tenant, and otherwise uses the status.
 async fn count_keys(context: &Context, kubernetes: &Kubernetes, tenant: &Tenant) -> KeyCount {
-    // An endpoint from the environment may belong to another cluster.
-    if context.options.is_direct() {
+    // An endpoint or a token from the environment may belong to another cluster.
+    if context.options.is_for_one_tenant() {
         return keys_in_status(tenant);
     }
     let exact = async {

@@ -16,7 +16,7 @@ use crate::{
 pub enum Destination {
     Stdout(Output),
     /// A pipe or a device, which a rename would replace.
-    Stream(File),
+    Stream(File, PathBuf),
     /// The temporary file is removed when it is dropped.
     File {
         temporary: NamedTempFile,
@@ -43,7 +43,8 @@ impl Destination {
     pub fn create(path: &Path) -> Result<Self> {
         let unusable = |error| Error::usage(format!("{}; check its directory", failed(path, &error)));
         if is_stream(path) {
-            return File::options().append(true).open(path).map(Destination::Stream).map_err(unusable);
+            let file = File::options().append(true).open(path).map_err(unusable)?;
+            return Ok(Destination::Stream(file, path.to_owned()));
         }
         if path.is_dir() || path.to_string_lossy().ends_with(std::path::is_separator) {
             return Err(Error::usage(format!("-f {} is a directory; add a file name", path.display())));
@@ -62,7 +63,7 @@ impl Destination {
         match self {
             Destination::Stdout(output) if output.is_terminal() => output.json_text(&String::from_utf8_lossy(lines)),
             Destination::Stdout(output) => output.raw(lines),
-            Destination::Stream(file) => file.write_all(lines).map_err(|error| Error::of_stdout(&error)),
+            Destination::Stream(file, path) => file.write_all(lines).map_err(|error| Error::other(failed(path, &error))),
             Destination::File { temporary, path } => temporary.write_all(lines).map_err(|error| Error::other(failed(path, &error))),
         }
     }

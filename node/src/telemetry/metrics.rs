@@ -9,6 +9,7 @@
 
 pub(crate) mod components;
 mod member;
+mod observation;
 mod ports;
 mod requests;
 mod sample;
@@ -18,7 +19,8 @@ mod tenants;
 
 pub use kvfleet_process_metrics::resident_bytes;
 pub use member::MemberMetrics;
-pub use requests::{Observation, RequestMetrics};
+pub use observation::Observation;
+pub use requests::RequestMetrics;
 pub use sample::MetricSample;
 pub(crate) use server::render;
 pub use server::{exposition, registry, router};

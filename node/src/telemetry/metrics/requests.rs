@@ -1,38 +1,23 @@
 //! Request metrics of the data port, by route, method and outcome.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use kvfleet_api::Code;
 use opentelemetry::{KeyValue, metrics as otel};
 use prometheus_client::{
     encoding::EncodeLabelSet,
-    metrics::{
-        counter::Counter,
-        family::Family,
-        histogram::{Histogram, exponential_buckets},
-    },
+    metrics::{counter::Counter, family::Family, histogram::Histogram},
     registry::Registry,
 };
 
-use super::tenants::TenantMetrics;
+use super::{
+    observation::{Observation, latency_buckets, latency_histogram},
+    tenants::TenantMetrics,
+};
 use crate::logging::LogSampler;
 
 const REQUESTS_HELP: &str = "Requests completed on the data port";
 const DURATION_HELP: &str = "Time from the request headers to the response headers on the data port";
-
-/// One completed request.
-#[derive(Clone, Copy, Debug)]
-pub struct Observation {
-    /// The route template (`/keys/{key}`), never the actual path.
-    pub route: &'static str,
-    /// The method, or `OTHER` for an unknown one.
-    pub method: &'static str,
-    pub status: u16,
-    /// The error code, or `None` for a status below 400.
-    pub code: Option<Code>,
-    /// Time from the request head to the response head.
-    pub elapsed: Duration,
-}
 
 /// Request counter and latency histogram. Clones share them. Recording allocates only for a new combination of labels.
 #[derive(Clone, Debug)]
@@ -141,13 +126,4 @@ impl RequestMetrics {
         registry.register("http_request_duration_seconds", DURATION_HELP, self.latency.clone());
         registry.register_collector(Box::new(self.tenants.clone()));
     }
-}
-
-/// 0.25 ms to 8.2 s in powers of two. A cached read falls in the first bucket, and the default timeout of 5 s in the last finite one.
-fn latency_buckets() -> impl Iterator<Item = f64> {
-    exponential_buckets(0.000_25, 2.0, 16)
-}
-
-pub(super) fn latency_histogram() -> Histogram {
-    Histogram::new(latency_buckets())
 }

@@ -18,7 +18,7 @@ use prometheus_client::{
 
 use self::ranking::Ranking;
 use super::{
-    requests::{Observation, latency_histogram},
+    observation::{Observation, latency_histogram},
     sample::MetricSample,
 };
 

@@ -9,10 +9,8 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::SignedDuration}
 use kvfleet_crds::cluster::{Formation, Switchover, SwitchoverPhase, SwitchoverStatus};
 
 use super::group::GroupView;
-use crate::cluster::{
-    observe::{Member, Observed, members::primary},
-    shard::shard,
-};
+use crate::cluster::observe::{Member, Observed, members::primary};
+use crate::cluster::shard::shard;
 
 /// A request that is not complete after this long is refused, because each attempt can pause writes.
 const TIMEOUT: SignedDuration = SignedDuration::from_secs(20);

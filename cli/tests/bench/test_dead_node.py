@@ -14,14 +14,15 @@ def frozen_kubelet(node):
     """Requests for logs and port-forwards then hang, while the node's pods still count as ready."""
 
     def send(signal):
-        command = [os.environ.get("KVFLEET_E2E_ENGINE", "docker"), "exec", node, "systemctl", "kill", f"--signal={signal}", "kubelet"]
-        subprocess.run(command, check=True)
+        # The node of the podman-based cluster has neither systemd nor pkill.
+        script = f"kill -s {signal} $(grep -lsx kubelet /proc/[0-9]*/comm | cut -d/ -f3)"
+        subprocess.run([os.environ.get("KVFLEET_E2E_ENGINE", "docker"), "exec", node, "sh", "-c", script], check=True)
 
     try:
-        send("SIGSTOP")
+        send("STOP")
         yield
     finally:
-        send("SIGCONT")
+        send("CONT")
 
 
 def timed(kv, *arguments, code=0):

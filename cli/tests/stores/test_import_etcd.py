@@ -44,7 +44,7 @@ def test_leases_need_a_ttl_and_keys_must_be_text(kv, group, etcdctl):
     assert counts(run_import(kv, etcdctl(*DUMP), "--ttl=1h", "--skip-invalid", "-ojson")) == (4, 0, 1)
     assert ttl(group, "/leased") > 3300
     assert ttl(group, "/a/text") is None
-    run_import(kv, etcdctl(*DUMP), "--ttl=0", "--skip-invalid")
+    run_import(kv, etcdctl(*DUMP), "--ttl=0", "--skip-invalid", "--yes")
     assert ttl(group, "/leased") is None
 
 

@@ -1,11 +1,11 @@
-"""Times `status -A`. KVFLEET_BENCH_CLUSTERS sets the number of clusters."""
+"""Times `status -A`. BENCH_CLUSTERS sets the number of clusters."""
 
 import os
 import time
 
 from harness.statuses import DEGRADED, cluster
 
-CLUSTERS = int(os.environ.get("KVFLEET_BENCH_CLUSTERS", "500"))
+CLUSTERS = int(os.environ.get("BENCH_CLUSTERS", "500"))
 
 
 def test_many_clusters(command, api, namespace, tmp_path):

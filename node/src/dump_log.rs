@@ -24,7 +24,7 @@ use serde::Serialize;
 use self::command::ReadableCommand;
 use crate::{
     log::{InspectedEntry, LogId, LogInspection, OpenError},
-    protocol::json::OneLine,
+    protocol::json::to_line,
     raft::LoggedEntry,
     state::Proposal,
 };
@@ -174,8 +174,7 @@ pub fn write(
 }
 
 fn write_line(out: &mut impl Write, line: &Line) -> Result<(), DumpError> {
-    serde_json::to_writer(OneLine(&mut *out), line).map_err(|error| DumpError::Output(error.into()))?;
-    out.write_all(b"\n").map_err(DumpError::Output)
+    out.write_all(&to_line(line)).map_err(DumpError::Output)
 }
 
 fn entry_line(inspected: InspectedEntry, show_values: bool) -> Line {

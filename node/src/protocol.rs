@@ -5,5 +5,6 @@ pub(crate) mod item;
 pub(crate) mod json;
 pub(crate) mod legacy_client;
 pub mod problem;
+pub(crate) mod sink;
 pub(crate) mod time;
 pub(crate) mod trace_id;

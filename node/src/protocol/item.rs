@@ -3,13 +3,11 @@
 //! An envelope can be six times the size of its record (a control character is `\u0001` in JSON). So the same code can compute the length
 //! first, which is used to limit a page and to reserve memory.
 
-use std::io::{self, Write};
-
-use base64::{engine::general_purpose::STANDARD, write::EncoderWriter};
 use bytes::Bytes;
 
 use super::{
     json::{self, OneLine},
+    sink::{ByteCounter, Sink},
     time,
 };
 use crate::state::{Kind, ListResult, Record};
@@ -32,9 +30,9 @@ pub(crate) fn encode_list(key: &str, result: ListResult, now_ms: u64) -> Vec<u8>
     json.pop();
     field(&mut json, "values");
     json.reserve(popped.len() + 3);
-    raw(&mut json, b"[");
-    raw(&mut json, &popped);
-    raw(&mut json, b"]}");
+    json.put(b"[");
+    json.put(&popped);
+    json.put(b"]}");
     json
 }
 
@@ -58,91 +56,68 @@ pub(crate) fn encoded_len(key: &str, record: &Record, now_ms: u64, detail: Detai
     ByteCounter::count(|length| write(length, key, record, now_ms, detail))
 }
 
-/// A writer that only counts bytes.
-pub(crate) struct ByteCounter(u64);
-
-impl ByteCounter {
-    /// The number of bytes that `write` produces.
-    pub(crate) fn count(write: impl FnOnce(&mut ByteCounter)) -> u64 {
-        let mut length = ByteCounter(0);
-        write(&mut length);
-        length.0
-    }
-}
-
-impl Write for ByteCounter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0 += bytes.len() as u64;
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-/// Appends an envelope. The writer must be in memory, because errors are ignored.
-pub(crate) fn write(json: &mut impl Write, key: &str, record: &Record, now_ms: u64, detail: Detail) {
+/// Appends an envelope.
+pub(crate) fn write(json: &mut impl Sink, key: &str, record: &Record, now_ms: u64, detail: Detail) {
     match detail {
         Detail::Export => write_envelope(&mut OneLine(json), key, record, now_ms, detail),
         _ => write_envelope(json, key, record, now_ms, detail),
     }
 }
 
-fn write_envelope(json: &mut impl Write, key: &str, record: &Record, now_ms: u64, detail: Detail) {
-    raw(json, b"{\"key\":");
-    string(json, key);
+fn write_envelope(json: &mut impl Sink, key: &str, record: &Record, now_ms: u64, detail: Detail) {
+    json.put(b"{\"key\":");
+    json.put_json(key);
     field(json, "kind");
-    string(json, record.kind.as_str());
+    json.put_json(record.kind.as_str());
     match detail {
         Detail::Export if must_stay_verbatim(record) && !json::embeds_verbatim(&record.value) => write_base64(json, &record.value),
         Detail::Full | Detail::Export => write_value(json, record),
         Detail::List { count } => {
             field(json, "count");
-            raw(json, count.to_string().as_bytes());
+            json.put(count.to_string().as_bytes());
         }
         Detail::KeyOnly | Detail::NoValue => {}
     }
     if let Some(content_type) = record.content_type.as_deref().filter(|_| detail != Detail::KeyOnly) {
         field(json, "content_type");
-        string(json, content_type);
+        json.put_json(content_type);
     }
     for (name, number) in [("revision", record.revision), ("create_revision", record.create_revision)] {
         field(json, name);
-        raw(json, number.to_string().as_bytes());
+        json.put(number.to_string().as_bytes());
     }
     for (name, time_ms) in [("created_at", record.created_at_ms), ("updated_at", record.updated_at_ms)] {
         field(json, name);
-        string(json, &time::format(time_ms));
+        json.put_json(&time::format(time_ms));
     }
     if let Some(time_ms) = record.timestamp_ms {
         field(json, "timestamp");
-        string(json, &time::format(time_ms));
+        json.put_json(&time::format(time_ms));
     }
     field(json, "ttl_seconds");
     match record.expires_at_ms {
         // Rounded up, so that a live record never reports 0.
-        Some(time_ms) => raw(json, time_ms.saturating_sub(now_ms).div_ceil(1_000).to_string().as_bytes()),
-        None => raw(json, b"null"),
+        Some(time_ms) => json.put(time_ms.saturating_sub(now_ms).div_ceil(1_000).to_string().as_bytes()),
+        None => json.put(b"null"),
     }
     field(json, "expires_at");
     match record.expires_at_ms {
-        Some(time_ms) => string(json, &time::format(time_ms)),
-        None => raw(json, b"null"),
+        Some(time_ms) => json.put_json(&time::format(time_ms)),
+        None => json.put(b"null"),
     }
     if detail != Detail::KeyOnly {
         field(json, "meta");
         let mut separator = b"{";
         for (name, value) in &record.metadata {
-            raw(json, separator);
+            json.put(separator);
             separator = b",";
-            string(json, name);
-            raw(json, b":");
-            string(json, value);
+            json.put_json(name);
+            json.put(b":");
+            json.put_json(value);
         }
-        raw(json, if separator == b"{" { b"{}" } else { b"}" });
+        json.put(if separator == b"{" { b"{}" } else { b"}" });
     }
-    raw(json, b"}");
+    json.put(b"}");
 }
 
 /// Tests whether an import needs the value's text as stored. JSON is stored as sent. A list is normalised, but escapes can triple its text,
@@ -151,45 +126,33 @@ fn must_stay_verbatim(record: &Record) -> bool {
     record.kind == Kind::Json || (record.kind == Kind::List && record.value.len() > 16 << 10)
 }
 
-fn write_value(json: &mut impl Write, record: &Record) {
+fn write_value(json: &mut impl Sink, record: &Record) {
     match (record.kind, std::str::from_utf8(&record.value)) {
         // One such value would make the whole page unreadable.
         (Kind::Json, Ok(json_value)) if !json::is_interoperable(json_value) => write_base64(json, &record.value),
         (Kind::Json | Kind::List, Ok(json_value)) => {
             field(json, "value");
-            raw(json, json_value.as_bytes());
+            json.put(json_value.as_bytes());
         }
         (Kind::String | Kind::Bytes | Kind::Counter, Ok(value)) => {
             field(json, "value");
-            string(json, value);
+            json.put_json(value);
         }
         (_, Err(_)) => write_base64(json, &record.value),
     }
 }
 
-fn write_base64(json: &mut impl Write, value: &[u8]) {
+fn write_base64(json: &mut impl Sink, value: &[u8]) {
     field(json, "value_base64");
-    raw(json, b"\"");
-    let mut encoded = EncoderWriter::new(&mut *json, &STANDARD);
-    let _ = encoded.write_all(value);
-    let _ = encoded.finish();
-    drop(encoded);
-    raw(json, b"\"");
+    json.put(b"\"");
+    json.put_base64(value);
+    json.put(b"\"");
 }
 
-fn field(json: &mut impl Write, name: &str) {
-    raw(json, b",");
-    string(json, name);
-    raw(json, b":");
-}
-
-fn raw(json: &mut impl Write, bytes: &[u8]) {
-    let _ = json.write_all(bytes);
-}
-
-/// Writes a JSON string.
-pub(crate) fn string(json: &mut impl Write, text: &str) {
-    let _ = serde_json::to_writer(json, text);
+fn field(json: &mut impl Sink, name: &str) {
+    json.put(b",");
+    json.put_json(name);
+    json.put(b":");
 }
 
 #[cfg(test)]

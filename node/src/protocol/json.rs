@@ -8,7 +8,7 @@ mod object;
 pub(crate) use encoding::{Transcoder, strip_bom, to_utf8};
 pub(crate) use interoperable::is_interoperable;
 use kvfleet_api::Code;
-pub(crate) use line::{OneLine, embeds_verbatim};
+pub(crate) use line::{OneLine, embeds_verbatim, to_line};
 pub(crate) use object::{Object, ObjectDeserializer};
 use serde::Deserialize;
 use serde_path_to_error::{Path, Segment};

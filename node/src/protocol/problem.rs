@@ -12,7 +12,7 @@ use kvfleet_api::{
     error::{ExtendedCode, Outcome},
 };
 
-use super::trace_id::new_trace_id;
+use super::{sink::Sink, trace_id::new_trace_id};
 use crate::{
     raft::{ProposeError, ReadError},
     storage::StoreError,
@@ -123,8 +123,7 @@ pub fn to_response(mut problem: Problem) -> Response {
     }
     // Both capacities suffice for a typical refusal, so that it needs no reallocation.
     let (mut body, mut headers) = (Vec::with_capacity(512), HeaderMap::with_capacity(12));
-    // Writing strings and numbers to a vector cannot fail.
-    let _ = serde_json::to_writer(&mut body, &problem);
+    body.put_json(&problem);
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
     let mut response = Response::new(body.into());
     *response.status_mut() = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

@@ -1,6 +1,6 @@
 //! Encodes the lines of a page or an increment.
 
-use std::io::{self, Write};
+use std::io::Write;
 
 use kvfleet_api::backup::{ControlLine, ENTRY_PREFIX, End, Section};
 use serde::Serialize;
@@ -10,6 +10,7 @@ use crate::{
     protocol::{
         item::{self, Detail},
         json::OneLine,
+        sink::Sink,
     },
     state::{KeyState, Tenant, View},
 };
@@ -19,7 +20,7 @@ pub(super) struct LineWriter<'o, W> {
     output: &'o mut W,
     bytes: u64,
     entries: u64,
-    /// Set after a failed write, because the encoder of envelopes ignores errors.
+    /// Set by the first failed write. Nothing more is written, and this line and all later ones fail.
     failed: bool,
 }
 
@@ -67,39 +68,36 @@ impl<'o, W: Write> LineWriter<'o, W> {
 
     /// Flushes the output.
     pub(super) fn send(&mut self) -> Result<(), CopyError> {
-        self.flush().map_err(|_| CopyError::Interrupted)
+        self.failed = self.failed || self.output.flush().is_err();
+        self.check()
     }
 
     fn without_record(&mut self, key: &str, field: &str, value: &impl Serialize) {
-        let _ = self.write_all(ENTRY_PREFIX.as_bytes());
+        self.put(ENTRY_PREFIX.as_bytes());
         self.json(&key);
-        let _ = write!(self, ",\"{field}\":");
+        self.put(format!(",\"{field}\":").as_bytes());
         self.json(value);
-        let _ = self.write_all(b"}");
+        self.put(b"}");
     }
 
     fn json(&mut self, value: &impl Serialize) {
-        let written = serde_json::to_writer(OneLine(&mut *self), value);
-        self.failed |= written.is_err();
+        OneLine(self).put_json(value);
     }
 
     fn end_line(&mut self) -> Result<(), CopyError> {
-        self.write_all(b"\n").map_err(|_| CopyError::Interrupted)
+        self.put(b"\n");
+        self.check()
+    }
+
+    fn check(&self) -> Result<(), CopyError> {
+        if self.failed { Err(CopyError::Interrupted) } else { Ok(()) }
     }
 }
 
-impl<W: Write> Write for LineWriter<'_, W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+impl<W: Write> Sink for LineWriter<'_, W> {
+    fn put(&mut self, bytes: &[u8]) {
         self.failed = self.failed || self.output.write_all(bytes).is_err();
-        if self.failed {
-            return Err(io::ErrorKind::BrokenPipe.into());
-        }
         self.bytes += bytes.len() as u64;
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.output.flush()
     }
 }
 

@@ -1,7 +1,7 @@
 //! `GET /export`: streams a tenant's records, one per line, in the format that `POST /import` takes. The body is produced as the client
 //! reads it. The last line confirms that the export is complete, and gives the revision from which `/changes` has the concurrent writes.
 
-use std::{convert::Infallible, io::Write, sync::Arc, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use axum::{body::Body, http::HeaderName, response::Response};
 use bytes::Bytes;
@@ -20,7 +20,7 @@ use crate::{
     limits::{fair_share::Share, rate::RateScope},
     protocol::{
         item::{self, Detail},
-        json::OneLine,
+        json::to_line,
         problem::Failure,
     },
     state::{Header, PageSink, Record, ScanPosition, ScanRange, TenantId},
@@ -103,7 +103,7 @@ impl Export {
             self.range = None;
             problem.trace_id.clone_from(&self.trace_id);
             let end = json!({"end": false, "start_after": from.start_after, "problem": problem});
-            json_line(&end).into()
+            to_line(&end).into()
         }))
     }
 
@@ -148,7 +148,7 @@ impl Export {
             }),
             _ => {
                 let (count, revision) = (self.count, self.revision);
-                lines.extend_from_slice(&json_line(&match &self.start_after {
+                lines.extend_from_slice(&to_line(&match &self.start_after {
                     None => json!({"end": true, "count": count, "revision": revision}),
                     Some(key) => json!({"end": true, "count": count, "revision": revision, "start_after": key}),
                 }));
@@ -157,14 +157,6 @@ impl Export {
         };
         Ok(body::chunk(lines, Some(share)))
     }
-}
-
-fn json_line(value: &serde_json::Value) -> Vec<u8> {
-    let mut line = Vec::new();
-    // Writing to memory does not fail.
-    let _ = OneLine(&mut line).write_all(value.to_string().as_bytes());
-    line.push(b'\n');
-    line
 }
 
 /// Encodes records as they are read.

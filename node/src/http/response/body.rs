@@ -5,7 +5,6 @@
 use std::{
     collections::VecDeque,
     convert::Infallible,
-    io,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
@@ -21,7 +20,10 @@ use hyper::body::{Frame, SizeHint};
 use kvfleet_api::Code;
 use serde::Serialize;
 
-use crate::{limits::fair_share::Share, protocol::problem::Failure};
+use crate::{
+    limits::fair_share::Share,
+    protocol::{problem::Failure, sink::Sink},
+};
 
 /// Size of a chunk. The first chunk starts at `MIN_CHUNK_BYTES` and grows, because most pages are small.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -108,28 +110,26 @@ impl ChunkedBuf {
     }
 }
 
-impl io::Write for ChunkedBuf {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.last.len() == CHUNK_BYTES {
-            self.full.push(std::mem::take(&mut self.last));
+impl Sink for ChunkedBuf {
+    fn put(&mut self, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            if self.last.len() == CHUNK_BYTES {
+                self.full.push(std::mem::take(&mut self.last));
+            }
+            let (taken, rest) = bytes.split_at(bytes.len().min(CHUNK_BYTES - self.last.len()));
+            let needed = self.last.len() + taken.len();
+            if needed > self.last.capacity() {
+                let capacity = if self.full.is_empty() {
+                    (2 * needed).clamp(MIN_CHUNK_BYTES, CHUNK_BYTES)
+                } else {
+                    CHUNK_BYTES
+                };
+                self.last.reserve_exact(capacity - self.last.len());
+            }
+            self.last.extend_from_slice(taken);
+            self.length += taken.len() as u64;
+            bytes = rest;
         }
-        let (taken, _) = bytes.split_at(bytes.len().min(CHUNK_BYTES - self.last.len()));
-        let needed = self.last.len() + taken.len();
-        if needed > self.last.capacity() {
-            let capacity = if self.full.is_empty() {
-                (2 * needed).clamp(MIN_CHUNK_BYTES, CHUNK_BYTES)
-            } else {
-                CHUNK_BYTES
-            };
-            self.last.reserve_exact(capacity - self.last.len());
-        }
-        self.last.extend_from_slice(taken);
-        self.length += taken.len() as u64;
-        Ok(taken.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }
 
@@ -160,8 +160,6 @@ impl hyper::body::Body for ChunkedBody {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write;
-
     use http_body_util::BodyExt;
     use hyper::body::Body as _;
 
@@ -186,7 +184,7 @@ mod tests {
             let text: Vec<u8> = (0..length).map(|index| index as u8).collect();
             let mut chunks = ChunkedBuf::default();
             for part in text.chunks(977) {
-                chunks.write_all(part).unwrap();
+                chunks.put(part);
             }
             assert_eq!(chunks.len(), length as u64);
             assert!(

@@ -1,14 +1,13 @@
 //! Encodes change feed events as JSON, such as `{"type":"put","key":"a","revision":57,"time":"…","item":{…}}`. In a stream, each event is
 //! one line.
 
-use std::io::Write;
-
 use crate::{
     app::EventFormat,
     protocol::{
-        item::{self, ByteCounter, Detail},
+        item::{self, Detail},
         json::OneLine,
         problem::Failure,
+        sink::{ByteCounter, Sink},
         time,
     },
     state::{Change, ChangeKind, Record},
@@ -46,7 +45,7 @@ impl EventFormat for FeedFormat {
 }
 
 /// Writes the events of a change.
-fn write(out: &mut impl Write, format: FeedFormat, change: &Change) {
+fn write(out: &mut impl Sink, format: FeedFormat, change: &Change) {
     if change.replaces_expired {
         // The expiry has no revision of its own. A client that resumes from the previous one still gets the put.
         let revision = Some(change.revision.saturating_sub(1));
@@ -54,7 +53,7 @@ fn write(out: &mut impl Write, format: FeedFormat, change: &Change) {
             write_fields(json, ChangeKind::Expire.name(), Some(&change.key), revision, change.time_ms);
         });
         if format == FeedFormat::Json {
-            raw(out, b",");
+            out.put(b",");
         }
     }
     let revision = Some(change.revision);
@@ -67,18 +66,18 @@ fn write(out: &mut impl Write, format: FeedFormat, change: &Change) {
                 None if change.unchanged_value().is_some() => Detail::NoValue,
                 None => Detail::Full,
             };
-            raw(json, b",\"item\":");
+            json.put(b",\"item\":");
             item::write(&mut json, &change.key, &record, change.time_ms, detail);
         }
     });
 }
 
 /// Writes the current state of a record as a put. The event has no id, so a stream that is interrupted here starts over.
-pub(in crate::http) fn write_record(out: &mut impl Write, format: FeedFormat, key: &str, record: &Record, now_ms: u64) {
+pub(in crate::http) fn write_record(out: &mut impl Sink, format: FeedFormat, key: &str, record: &Record, now_ms: u64) {
     write_event(out, format, None, |mut json| {
         write_fields(json, ChangeKind::Put.name(), Some(key), Some(record.revision), record.updated_at_ms);
-        raw(json, INITIAL_FIELD);
-        raw(json, b",\"item\":");
+        json.put(INITIAL_FIELD);
+        json.put(b",\"item\":");
         item::write(&mut json, key, record, now_ms, Detail::Full);
     });
 }
@@ -89,45 +88,45 @@ pub(in crate::http) fn max_record_len(key: &str, record: &Record, now_ms: u64) -
 }
 
 /// Writes a bookmark: the revision that the stream has reached.
-pub(in crate::http) fn write_bookmark(out: &mut impl Write, format: FeedFormat, revision: u64, now_ms: u64) {
+pub(in crate::http) fn write_bookmark(out: &mut impl Sink, format: FeedFormat, revision: u64, now_ms: u64) {
     write_event(out, format, Some(revision), |json| {
         write_fields(json, "bookmark", None, Some(revision), now_ms)
     });
 }
 
 /// Writes the last event of a stream. `resume` is the revision to continue from; `None` while initial records are missing.
-pub(in crate::http) fn write_end(out: &mut impl Write, format: FeedFormat, resume: Option<u64>, now_ms: u64, Failure(problem): &Failure) {
-    write_event(out, format, resume, |json| {
+pub(in crate::http) fn write_end(out: &mut impl Sink, format: FeedFormat, resume: Option<u64>, now_ms: u64, Failure(problem): &Failure) {
+    write_event(out, format, resume, |mut json| {
         write_fields(json, "end", None, resume, now_ms);
         if resume.is_none() {
-            raw(json, INITIAL_FIELD);
+            json.put(INITIAL_FIELD);
         }
-        raw(json, b",\"problem\":");
-        let _ = serde_json::to_writer(json, problem);
+        json.put(b",\"problem\":");
+        Sink::put_json(&mut json, problem);
     });
 }
 
-fn write_fields(mut json: &mut dyn Write, kind: &str, key: Option<&str>, revision: Option<u64>, time_ms: u64) {
-    let _ = write!(json, "\"type\":\"{kind}\"");
+fn write_fields(mut json: &mut dyn Sink, kind: &str, key: Option<&str>, revision: Option<u64>, time_ms: u64) {
+    json.put(format!("\"type\":\"{kind}\"").as_bytes());
     if let Some(key) = key {
-        raw(json, b",\"key\":");
-        item::string(&mut json, key);
+        json.put(b",\"key\":");
+        Sink::put_json(&mut json, key);
     }
     if let Some(revision) = revision {
-        let _ = write!(json, ",\"revision\":{revision}");
+        json.put(format!(",\"revision\":{revision}").as_bytes());
     }
-    let _ = write!(json, ",\"time\":\"{}\"", time::format(time_ms));
+    json.put(format!(",\"time\":\"{}\"", time::format(time_ms)).as_bytes());
 }
 
 /// Writes one object with these fields in the framing of `format`.
-fn write_event(out: &mut impl Write, format: FeedFormat, id: Option<u64>, fields: impl FnOnce(&mut dyn Write)) {
+fn write_event(out: &mut impl Sink, format: FeedFormat, id: Option<u64>, fields: impl FnOnce(&mut dyn Sink)) {
     if format == FeedFormat::Sse {
         if let Some(id) = id {
-            let _ = writeln!(out, "id: {id}");
+            out.put(format!("id: {id}\n").as_bytes());
         }
-        raw(out, b"data: ");
+        out.put(b"data: ");
     }
-    raw(out, b"{");
+    out.put(b"{");
     match format {
         FeedFormat::Json => fields(out),
         FeedFormat::Ndjson | FeedFormat::Sse => fields(&mut OneLine(&mut *out)),
@@ -137,10 +136,5 @@ fn write_event(out: &mut impl Write, format: FeedFormat, id: Option<u64>, fields
         FeedFormat::Ndjson => b"}\n",
         FeedFormat::Sse => b"}\n\n",
     };
-    raw(out, end);
-}
-
-/// Writing to memory cannot fail.
-fn raw(out: &mut dyn Write, bytes: &[u8]) {
-    let _ = out.write_all(bytes);
+    out.put(end);
 }

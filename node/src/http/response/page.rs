@@ -2,14 +2,15 @@
 //!
 //! Records are encoded as they are read, so only one of them is in memory besides the page.
 
-use std::io::Write;
-
 use axum::response::Response;
 
 use super::body::{self, ChunkedBuf};
 use crate::{
     limits::fair_share::Share,
-    protocol::item::{self, Detail},
+    protocol::{
+        item::{self, Detail},
+        sink::Sink,
+    },
     state::{Header, PageSink, Record},
 };
 
@@ -83,28 +84,28 @@ impl PageWriter {
 
     pub(in crate::http) fn into_response(mut self, continuation: &Continuation<'_>, revision: u64) -> Response {
         if self.items.len() == 0 {
-            raw(&mut self.items, ITEMS_START);
+            self.items.put(ITEMS_START);
         }
-        raw(&mut self.items, b"]");
+        self.items.put(b"]");
         if let Some(prefixes) = &mut self.prefixes {
             if prefixes.len() == 0 {
-                raw(prefixes, PREFIXES_START);
+                prefixes.put(PREFIXES_START);
             }
-            raw(prefixes, b"]");
+            prefixes.put(b"]");
         }
         let end = self.prefixes.as_mut().unwrap_or(&mut self.items);
         match continuation {
             Continuation::None => {}
             Continuation::Cursor(cursor) => {
-                raw(end, b",\"cursor\":");
-                item::string(end, cursor);
+                end.put(b",\"cursor\":");
+                end.put_json(cursor);
             }
             Continuation::Keys(keys) => {
-                raw(end, b",\"left\":");
-                let _ = serde_json::to_writer(&mut *end, keys);
+                end.put(b",\"left\":");
+                end.put_json(keys);
             }
         }
-        raw(end, format!(",\"revision\":{revision}}}").as_bytes());
+        end.put(format!(",\"revision\":{revision}}}").as_bytes());
         body::with_type("application/json", self.items.into_body(self.prefixes, self.share))
     }
 
@@ -131,11 +132,6 @@ impl PageWriter {
     }
 }
 
-/// Writing to memory cannot fail.
-fn raw(json: &mut ChunkedBuf, bytes: &[u8]) {
-    let _ = json.write_all(bytes);
-}
-
 impl PageSink for PageWriter {
     fn needs_values(&self) -> bool {
         self.options.detail == Detail::Full
@@ -156,14 +152,14 @@ impl PageSink for PageWriter {
         if !self.try_reserve(u64::from(!first) + length, content) {
             return false;
         }
-        raw(&mut self.items, if first { ITEMS_START } else { b"," });
+        self.items.put(if first { ITEMS_START } else { b"," });
         item::write(&mut self.items, key, record, self.now_ms, self.options.detail);
         true
     }
 
     fn add_prefix(&mut self, prefix: &str) -> bool {
         let mut json = b"{\"prefix\":".to_vec();
-        item::string(&mut json, prefix);
+        json.put_json(prefix);
         json.push(b'}');
         let first = self.prefixes.as_ref().is_none_or(|prefixes| prefixes.len() == 0);
         if !self.try_reserve(u64::from(!first) + json.len() as u64, prefix.len() as u64) {
@@ -172,8 +168,8 @@ impl PageSink for PageWriter {
         let Some(prefixes) = &mut self.prefixes else {
             return false;
         };
-        raw(prefixes, if first { PREFIXES_START } else { b"," });
-        raw(prefixes, &json);
+        prefixes.put(if first { PREFIXES_START } else { b"," });
+        prefixes.put(&json);
         true
     }
 }

@@ -1,28 +1,38 @@
 //! JSON for line-based formats (NDJSON, server-sent events).
 
-use std::io::{self, Write};
+use serde::Serialize;
 
-/// A writer that keeps JSON on one line. Each `write` must consist of whole UTF-8 characters.
+use crate::protocol::sink::Sink;
+
+/// A sink that keeps JSON on one line. Each `put` must consist of whole UTF-8 characters.
 ///
 /// CR and LF can only be white space between tokens, and become a space. U+0085, U+2028 and U+2029 can only be inside strings, and are
 /// escaped: Python's `splitlines`, httpx and Java's `Scanner` split lines at them.
-pub(crate) struct OneLine<W>(pub(crate) W);
+pub(crate) struct OneLine<S>(pub(crate) S);
 
-impl<W: Write> Write for OneLine<W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+impl<S: Sink> Sink for OneLine<S> {
+    fn put(&mut self, bytes: &[u8]) {
         let mut rest = bytes;
         while let Some((before, replacement, after)) = split_at_break(rest) {
-            self.0.write_all(before)?;
-            self.0.write_all(replacement.as_bytes())?;
+            self.0.put(before);
+            self.0.put(replacement.as_bytes());
             rest = after;
         }
-        self.0.write_all(rest)?;
-        Ok(bytes.len())
+        self.0.put(rest);
     }
 
-    fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
+    /// Base64 has no line breaks.
+    fn put_base64(&mut self, bytes: &[u8]) {
+        self.0.put_base64(bytes);
     }
+}
+
+/// Encodes a value as one line, with its line feed.
+pub(crate) fn to_line(value: &impl Serialize) -> Vec<u8> {
+    let mut line = Vec::new();
+    OneLine(&mut line).put_json(value);
+    line.push(b'\n');
+    line
 }
 
 /// Whether a parser gets exactly these bytes back when they are a member's value on a line. It drops surrounding white space.

@@ -38,6 +38,7 @@ pub(super) fn run(directory: Option<&Path>, names: &[&str], output: Output) -> R
         return Err(Error::new(ErrorKind::ConditionFailed, message));
     }
     for link in missing {
+        // The link is usually absent. If it cannot be removed, creating it fails below.
         let _ = fs::remove_file(link);
         let remedy = "pass --dir with a directory on PATH that you may write to";
         let failed = |error| Error::usage(format!("cannot create {}: {error}; {remedy}", link.display()));

@@ -104,9 +104,7 @@ impl SessionFiles {
     fn write(&self, extension: &str, bytes: &[u8]) -> io::Result<()> {
         let mut file = tempfile::NamedTempFile::new_in(&self.directory)?;
         file.write_all(bytes)?;
-        file.as_file().sync_all()?;
-        file.persist(self.path(extension))?;
-        Ok(())
+        crate::atomic_file::persist(file, &self.path(extension))
     }
 
     fn store(&self, tokens: SessionTokens) -> Result<Secret> {

@@ -108,6 +108,7 @@ pub(super) async fn fingerprint(State(member): State<AdminContext>, body: Bytes)
     let deadline = Instant::now() + FINGERPRINT_TIMEOUT;
     slot.spawn(move || {
         let found = view.fingerprint(id, outlive_ms, &|| !sender.is_closed() && Instant::now() < deadline);
+        // The client may have disconnected.
         let _ = sender.send(found);
     })?;
     let found = result.await.unwrap_or(Ok(None)).map_err(CopyError::Store)?;

@@ -109,6 +109,7 @@ impl PasswordHasher {
             }
             let result = work();
             let pause = if result.is_some() { Duration::ZERO } else { FAILURE_PAUSE };
+            // The request may have been cancelled.
             let _ = sender.send(result);
             std::thread::sleep(pause);
         };

@@ -185,6 +185,7 @@ async fn release(
             "moved the damaged data aside; restarting as a new member"
         );
         if let Some(reply) = reply {
+            // The member is released even if the client has disconnected.
             let _ = reply.send(Ok(identity.member));
         }
         return Ok(());

@@ -132,6 +132,7 @@ impl<O: Write> Writer<O> {
                     self.counts.queued_bytes.fetch_sub(line.len(), Ordering::Relaxed);
                 }
                 Ok(Message::Flush(done)) => {
+                    // As for a write, there is nowhere to report the error.
                     let _ = self.output.flush();
                     // The caller may have timed out.
                     let _ = done.try_send(());

@@ -143,6 +143,7 @@ impl StagedLog {
 /// Submits a write and waits until it is durable. Fails on a full disk, where the log itself would wait forever.
 fn write_and_wait(wal: &Wal, write: impl FnOnce(WriteCallback)) -> io::Result<()> {
     let (done, outcome) = mpsc::channel();
+    // The send fails only if the wait below has already returned an error.
     write(Box::new(move |result| drop(done.send(result))));
     loop {
         match outcome.recv_timeout(POLL_INTERVAL) {

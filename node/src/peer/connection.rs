@@ -207,6 +207,7 @@ async fn receive<R: AsyncRead + Unpin>(
             permit: None,
         };
         if let Some(outgoing) = pings.upgrade() {
+            // A send fails only if the connection has already ended.
             let _ = outgoing.send(ping);
         }
     };
@@ -302,6 +303,7 @@ async fn dispatch(
         }),
     };
     if let Some(waiter) = lock(waiters).responses.remove(&header.request_id) {
+        // The caller may have timed out.
         let _ = waiter.send(response);
     }
     Ok(())

@@ -156,7 +156,8 @@ impl Archive {
         self.append("summary.json", &(summary + "\n"))?;
         let persist = |temporary: NamedTempFile| {
             temporary.as_file().sync_all()?;
-            Ok(temporary.persist_noclobber(&self.file)?)
+            temporary.persist_noclobber(&self.file)?;
+            crate::atomic_file::flush_rename(&self.file)
         };
         let persisted = self.builder.into_inner().and_then(GzEncoder::finish).and_then(persist);
         persisted.map_err(|error| unwritable(&self.file, &error))?;

@@ -9,6 +9,7 @@ use std::{
 use tempfile::NamedTempFile;
 
 use crate::{
+    atomic_file::{directory_of, persist},
     error::{Error, Result},
     output::Output,
 };
@@ -27,10 +28,6 @@ pub enum Destination {
 /// Whether the path is a pipe or a device, such as `/dev/stdout`.
 pub fn is_stream(path: &Path) -> bool {
     path == Path::new("/dev/stdout") || fs::metadata(path).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
-}
-
-fn directory_of(path: &Path) -> &Path {
-    path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."))
 }
 
 fn failed(path: &Path, error: &io::Error) -> String {
@@ -72,11 +69,6 @@ impl Destination {
         let Destination::File { temporary, path } = self else {
             return Ok(());
         };
-        let synced = temporary.as_file().sync_all();
-        let renamed = synced.and_then(|()| temporary.persist(&path).map_err(|error| error.error));
-        renamed.map_err(|error| Error::other(failed(&path, &error)))?;
-        // Makes the rename durable. Not every system can sync a directory.
-        let _ = File::open(directory_of(&path)).and_then(|directory| directory.sync_all());
-        Ok(())
+        persist(temporary, &path).map_err(|error| Error::other(failed(&path, &error)))
     }
 }

@@ -116,6 +116,7 @@ impl Session {
             problem.outcome = problem.outcome.map(|_| Outcome::NotApplied);
         }
         if let Some(caller) = caller {
+            // The caller may have been cancelled. The new tokens are stored regardless.
             let _ = caller.send(result);
         }
         while must_repeat && start.elapsed() + RETRY_DELAY < Duration::from_secs(bounds::REFRESH_RETRY) {

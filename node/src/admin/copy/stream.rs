@@ -89,6 +89,7 @@ pub(super) async fn respond(
         deadline: Instant::now() + timeout,
         runtime: Handle::current(),
     };
+    // The outcome has no receiver once the client has disconnected.
     slot.spawn(move || drop(report.send(write(&mut output))))?;
     let outcome = async { outcome.await.unwrap_or(Err(CopyError::Interrupted)).map_err(Failure::from) };
     let Some(first) = chunks.recv().await else {

@@ -199,6 +199,7 @@ impl Gate {
         for release in released {
             // The client may have disconnected.
             match release {
+                // A send fails only if the request was cancelled while it waited.
                 Release::Poll(sender) => drop(sender.send(())),
                 Release::Slice(sender) => drop(sender.send(self.start_slice())),
             }

@@ -106,6 +106,7 @@ pub(crate) fn start<S: Store>(
     let (work, queue) = mpsc::unbounded_channel();
     let (exit_tx, exit_rx) = oneshot::channel();
     runtime::thread("apply", async move {
+        // There is no receiver if the group was dropped without a shutdown.
         drop(exit_tx.send(run(machine, queue, &progress, &on_error).await));
     })?;
     Ok((

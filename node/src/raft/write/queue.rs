@@ -96,6 +96,7 @@ impl Responder {
 impl Drop for Responder {
     fn drop(&mut self) {
         if let Some(sender) = self.sender.take() {
+            // The caller may have stopped waiting.
             let _ = sender.send(if self.proposed {
                 ProposeAttempt::Done(Err(ProposeError::NoLeader { outcome: Outcome::Unknown }))
             } else {

@@ -767,7 +767,7 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'expiry.historyRetention must be a duration from 1m to 168h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                    - message: 'expiry.historyRetention must be a duration from 1m to 168h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 1m30s'
                       rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1m')) && n <= int(duration('168h')))
                   idempotencyRetention:
                     default: 10m
@@ -775,7 +775,7 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'expiry.idempotencyRetention must be a duration from 1s to 24h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                    - message: 'expiry.idempotencyRetention must be a duration from 1s to 24h, with the units w, d, h, m, s or ms, largest first: 1.5h, 7.5s, 1m30s'
                       rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('24h')))
                   sweepInterval:
                     default: 1s
@@ -786,7 +786,7 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'expiry.sweepInterval must be a duration from 100ms to 24h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                    - message: 'expiry.sweepInterval must be a duration from 100ms to 24h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 7.5s'
                       rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('100ms')) && n <= int(duration('24h')))
                   tombstoneRetention:
                     default: 24h
@@ -797,7 +797,7 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'expiry.tombstoneRetention must be a duration from 1m to 168h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                    - message: 'expiry.tombstoneRetention must be a duration from 1m to 168h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 1m30s'
                       rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1m')) && n <= int(duration('168h')))
                 type: object
               image:
@@ -908,7 +908,7 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'limits.longPoll must be a duration from 1s to 5m, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                    - message: 'limits.longPoll must be a duration from 1s to 5m, with the units w, d, h, m, s or ms, largest first: 7.5s, 1m30s'
                       rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('5m')))
                   maxRequestTimeout:
                     default: 60s
@@ -916,7 +916,7 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'limits.maxRequestTimeout must be a duration from 10ms to 60s, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                    - message: 'limits.maxRequestTimeout must be a duration from 10ms to 60s, with the units w, d, h, m, s or ms, largest first: 500ms, 7.5s'
                       rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('10ms')) && n <= int(duration('60s')))
                   requestTimeout:
                     default: 5s
@@ -924,7 +924,7 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'limits.requestTimeout must be a duration from 10ms to 60s, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                    - message: 'limits.requestTimeout must be a duration from 10ms to 60s, with the units w, d, h, m, s or ms, largest first: 500ms, 7.5s'
                       rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('10ms')) && n <= int(duration('60s')))
                   scanBytes:
                     default: 1Mi
@@ -932,8 +932,8 @@ spec:
                     maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: 'limits.scanBytes must be a whole number of bytes from 1Ki to 8Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                      rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
+                    - message: 'limits.scanBytes must be a whole number of bytes from 1Ki to 8Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
+                      rule: 'type(self) == int ? int(self) >= 1024 && int(self) <= 8388608 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
                   scanItems:
                     default: 100
                     description: The number of records per scan page if the request sets no `limit`, from 1 to 1000. Default 100.
@@ -1067,7 +1067,7 @@ spec:
                         maxLength: 32
                         type: string
                         x-kubernetes-validations:
-                        - message: 'maintenance.window.duration must be a duration from 1m to 168h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                        - message: 'maintenance.window.duration must be a duration from 1m to 168h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 1m30s'
                           rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1m')) && n <= int(duration('168h')))
                       schedule:
                         description: 'The start time in cron syntax: minute, hour, day of month, month, day of week. `0 2 * * SAT` is 02:00 each Saturday.'
@@ -1647,8 +1647,8 @@ spec:
                     maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: 'replication.compressAbove must be a whole number of bytes from 0 to 32Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                      rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''32Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''32Mi'')) <= 0)'
+                    - message: 'replication.compressAbove must be a whole number of bytes from 0 to 32Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
+                      rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 33554432 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''32Mi'')) <= 0)'
                   electionTimeout:
                     default: 900ms
                     description: |-
@@ -1658,7 +1658,7 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'replication.electionTimeout must be a duration from 100ms to 60s, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                    - message: 'replication.electionTimeout must be a duration from 100ms to 60s, with the units w, d, h, m, s or ms, largest first: 500ms, 7.5s'
                       rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('100ms')) && n <= int(duration('60s')))
                   heartbeatInterval:
                     default: 75ms
@@ -1666,7 +1666,7 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: 'replication.heartbeatInterval must be a duration from 10ms to 10s, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                    - message: 'replication.heartbeatInterval must be a duration from 10ms to 10s, with the units w, d, h, m, s or ms, largest first: 500ms, 7.5s'
                       rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('10ms')) && n <= int(duration('10s')))
                   maxBatch:
                     default: 4096
@@ -1705,9 +1705,9 @@ spec:
                     - message: 'resources.limits.ephemeral-storage must be at least 8Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
                       optionalOldSelf: true
                       rule: '!(''ephemeral-storage'' in self) || !isQuantity(string(self[''ephemeral-storage''])) || [quantity(string(self[''ephemeral-storage'']))].all(amount, amount.compareTo(quantity(''8Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''ephemeral-storage'' in oldSelf.value() && oldSelf.value()[''ephemeral-storage''] == self[''ephemeral-storage''])'
-                    - message: 'resources.limits.cpu must be from 0 to 4096 cores: write 500m for half a core, because 500M means 500 million cores'
+                    - message: 'resources.limits.cpu must be from 0 to 175000000 cores: write 500m for half a core, because 500M means 500 million cores'
                       optionalOldSelf: true
-                      rule: '!(''cpu'' in self) || !isQuantity(string(self[''cpu''])) || [quantity(string(self[''cpu'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0 && amount.compareTo(quantity(''4096'')) <= 0) || (oldSelf.hasValue() && ''cpu'' in oldSelf.value() && oldSelf.value()[''cpu''] == self[''cpu''])'
+                      rule: '!(''cpu'' in self) || !isQuantity(string(self[''cpu''])) || [quantity(string(self[''cpu'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0 && amount.compareTo(quantity(''175000000'')) <= 0) || (oldSelf.hasValue() && ''cpu'' in oldSelf.value() && oldSelf.value()[''cpu''] == self[''cpu''])'
                   requests:
                     additionalProperties:
                       x-kubernetes-int-or-string: true
@@ -1721,12 +1721,12 @@ spec:
                     - message: 'resources.requests names an unknown resource: write cpu, memory or ephemeral-storage; the volume''s size is storage.size'
                       optionalOldSelf: true
                       rule: self.all(name, name in ['cpu', 'memory', 'ephemeral-storage'] || name.startsWith('hugepages-') || name.contains('/')) || (oldSelf.hasValue() && oldSelf.value() == self)
-                    - message: 'resources.requests.memory must be at least 1Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
+                    - message: 'resources.requests.memory may not be negative: write a size such as 512Mi'
                       optionalOldSelf: true
-                      rule: '!(''memory'' in self) || !isQuantity(string(self[''memory''])) || [quantity(string(self[''memory'']))].all(amount, amount.compareTo(quantity(''1Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''memory'' in oldSelf.value() && oldSelf.value()[''memory''] == self[''memory''])'
-                    - message: 'resources.requests.ephemeral-storage must be at least 1Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
+                      rule: '!(''memory'' in self) || !isQuantity(string(self[''memory''])) || [quantity(string(self[''memory'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0) || (oldSelf.hasValue() && ''memory'' in oldSelf.value() && oldSelf.value()[''memory''] == self[''memory''])'
+                    - message: 'resources.requests.ephemeral-storage may not be negative: write a size such as 512Mi'
                       optionalOldSelf: true
-                      rule: '!(''ephemeral-storage'' in self) || !isQuantity(string(self[''ephemeral-storage''])) || [quantity(string(self[''ephemeral-storage'']))].all(amount, amount.compareTo(quantity(''1Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''ephemeral-storage'' in oldSelf.value() && oldSelf.value()[''ephemeral-storage''] == self[''ephemeral-storage''])'
+                      rule: '!(''ephemeral-storage'' in self) || !isQuantity(string(self[''ephemeral-storage''])) || [quantity(string(self[''ephemeral-storage'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0) || (oldSelf.hasValue() && ''ephemeral-storage'' in oldSelf.value() && oldSelf.value()[''ephemeral-storage''] == self[''ephemeral-storage''])'
                     - message: 'resources.requests.cpu must be from 0 to 4096 cores: write 500m for half a core, because 500M means 500 million cores'
                       optionalOldSelf: true
                       rule: '!(''cpu'' in self) || !isQuantity(string(self[''cpu''])) || [quantity(string(self[''cpu'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0 && amount.compareTo(quantity(''4096'')) <= 0) || (oldSelf.hasValue() && ''cpu'' in oldSelf.value() && oldSelf.value()[''cpu''] == self[''cpu''])'
@@ -1880,8 +1880,8 @@ spec:
                         maxLength: 32
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - message: 'storage.autoGrow.max must be a whole number of bytes from 64Mi to 1Pi, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                          rule: 'type(self) == int ? int(self) >= quantity(''64Mi'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Mi'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
+                        - message: 'storage.autoGrow.max must be a whole number of bytes from 64Mi to 1Pi, or a number with a unit: 1073741824, 512Mi, 1.5Gi'
+                          rule: 'type(self) == int ? int(self) >= 67108864 && int(self) <= 1125899906842624 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Mi'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                     required:
                     - max
                     type: object
@@ -1934,8 +1934,8 @@ spec:
                     maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
-                    - message: 'storage.size must be a whole number of bytes from 64Mi to 1Pi, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                      rule: 'type(self) == int ? int(self) >= quantity(''64Mi'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Mi'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
+                    - message: 'storage.size must be a whole number of bytes from 64Mi to 1Pi, or a number with a unit: 1073741824, 512Mi, 1.5Gi'
+                      rule: 'type(self) == int ? int(self) >= 67108864 && int(self) <= 1125899906842624 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Mi'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                   storageClassName:
                     description: 'The StorageClass of the volumes. It cannot change, not even from unset to set. Default: the Kubernetes cluster''s default class.'
                     maxLength: 253
@@ -2048,8 +2048,8 @@ spec:
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''16Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
+                            - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
+                              rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 16777216 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
                           maxFeeds:
                             description: 'The maximum number of open `GET /changes` requests per member, from 1 to 1000. Default: the cluster''s, or else 100.'
                             format: int64
@@ -2076,15 +2076,15 @@ spec:
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Ki'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
+                            - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, or a number with a unit: 4096, 4Ki'
+                              rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 8192 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
                           maxValueSize:
                             description: 'The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
+                            - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
+                              rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 8388608 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
                         type: object
                       quota:
                         description: A tenant's storage quota.
@@ -2100,8 +2100,8 @@ spec:
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
+                            - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, or a number with a unit: 4096, 512Mi, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 1125899906842624 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                         type: object
                       rateLimit:
                         description: A tenant's rate limits.
@@ -2117,8 +2117,8 @@ spec:
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
+                            - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, or a number with a unit: 4096, 512Mi, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= 1024 && int(self) <= 1099511627776 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                           requestsPerSecond:
                             description: |-
                               Average requests per second across all members, from 1 to 1000000. Default: the cluster's, or else 1000000.
@@ -2137,7 +2137,7 @@ spec:
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
-                            - message: 'ttl.default must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                            - message: 'ttl.default must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 7.5s'
                               rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                           max:
                             description: |-
@@ -2147,7 +2147,7 @@ spec:
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
-                            - message: 'ttl.max must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                            - message: 'ttl.max must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 7.5s'
                               rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                         type: object
                         x-kubernetes-validations:
@@ -2181,8 +2181,8 @@ spec:
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''16Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
+                            - message: 'limits.maxBatchSize must be a whole number of bytes from 0 to 16Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
+                              rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 16777216 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''16Mi'')) <= 0)'
                           maxFeeds:
                             description: 'The maximum number of open `GET /changes` requests per member, from 1 to 1000. Default: the cluster''s, or else 100.'
                             format: int64
@@ -2209,15 +2209,15 @@ spec:
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Ki'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
+                            - message: 'limits.maxMetadataSize must be a whole number of bytes from 0 to 8Ki, or a number with a unit: 4096, 4Ki'
+                              rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 8192 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Ki'')) <= 0)'
                           maxValueSize:
                             description: 'The largest value in bytes, from 0 to 8Mi: a quantity such as `16Ki`. Default: the cluster''s, or else 1Mi.'
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''8Mi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
+                            - message: 'limits.maxValueSize must be a whole number of bytes from 0 to 8Mi, or a number with a unit: 4096, 64Ki, 1.5Mi'
+                              rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 8388608 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''8Mi'')) <= 0)'
                         type: object
                       quota:
                         description: A tenant's storage quota.
@@ -2233,8 +2233,8 @@ spec:
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''0'').asInteger() && int(self) <= quantity(''1Pi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
+                            - message: 'quota.storage must be a whole number of bytes from 0 to 1Pi, or a number with a unit: 4096, 512Mi, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= 0 && int(self) <= 1125899906842624 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''0'')) >= 0 && q.compareTo(quantity(''1Pi'')) <= 0)'
                         type: object
                       rateLimit:
                         description: A tenant's rate limits.
@@ -2250,8 +2250,8 @@ spec:
                             maxLength: 32
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                              rule: 'type(self) == int ? int(self) >= quantity(''1Ki'').asInteger() && int(self) <= quantity(''1Ti'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
+                            - message: 'rateLimit.bytesPerSecond must be a whole number of bytes from 1Ki to 1Ti, or a number with a unit: 4096, 512Mi, 1.5Gi'
+                              rule: 'type(self) == int ? int(self) >= 1024 && int(self) <= 1099511627776 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''1Ki'')) >= 0 && q.compareTo(quantity(''1Ti'')) <= 0)'
                           requestsPerSecond:
                             description: |-
                               Average requests per second across all members, from 1 to 1000000. Default: the cluster's, or else 1000000.
@@ -2270,7 +2270,7 @@ spec:
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
-                            - message: 'ttl.default must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                            - message: 'ttl.default must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 7.5s'
                               rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                           max:
                             description: |-
@@ -2280,7 +2280,7 @@ spec:
                             maxLength: 32
                             type: string
                             x-kubernetes-validations:
-                            - message: 'ttl.max must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                            - message: 'ttl.max must be a duration from 1s to 87600h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 7.5s'
                               rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('87600h')))
                         type: object
                         x-kubernetes-validations:

@@ -39,7 +39,7 @@ pub use monitoring::Monitoring;
 pub use network_policy::NetworkPolicy;
 pub use otlp::Otlp;
 pub(crate) use pods::resource_rules;
-pub use pods::{MAX_CORES, MIN_LIMIT_MIB, Resources, Spread};
+pub use pods::{MAX_CORES, MAX_LIMIT_CORES, MIN_LIMIT_MIB, Resources, Spread};
 pub use rebuild::{Rebuild, RebuildPhase, RebuildSource, RebuildStatus};
 pub use rollout::{KnownImage, RestartStatus, Rollout, StuckStatus, Template, Window, WindowStatus};
 pub use service::{ExternalTrafficPolicy, IpFamily, IpFamilyPolicy, Service, ServiceType};

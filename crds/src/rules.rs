@@ -1,6 +1,7 @@
 //! Builders for the CEL rules in `x-kubernetes-validations`. Each rule has a message that the user sees when it fails.
 
 use kube::core::{Reason, Rule};
+use kvfleet_units::UnitError;
 
 /// The rules on one node of the schema.
 pub(crate) type Rules = Vec<Rule>;
@@ -58,25 +59,50 @@ pub(crate) fn is_quantity(expression: &str) -> String {
     format!("isQuantity(string({expression}))")
 }
 
+/// Lists the first `count` candidates that are within the bounds, so that a message suggests only values that pass its rule.
+fn examples<T: Ord>(candidates: &[&str], count: usize, [min, max]: [&str; 2], parse: fn(&str) -> Result<T, UnitError>) -> String {
+    let range = parse(min).ok()..=parse(max).ok();
+    let valid = candidates
+        .iter()
+        .copied()
+        .filter(|candidate| range.contains(&parse(candidate).ok()));
+    valid.take(count).collect::<Vec<_>>().join(", ")
+}
+
 /// Requires the quantity `field` to be well formed and between `min` and `max`.
 pub(crate) fn quantity(field: &str, min: &str, max: &str) -> Rules {
     // Each conversion to a string and each parse counts against the API server's cost budget.
     let parsed = format!("[quantity(self)].all(q, q.compareTo(quantity('{min}')) >= 0 && q.compareTo(quantity('{max}')) <= 0)");
-    let integer = format!("int(self) >= quantity('{min}').asInteger() && int(self) <= quantity('{max}').asInteger()");
+    // CEL's `asInteger` fails for large quantities such as 1Pi, so the bounds are converted here.
+    let [min_bytes, max_bytes] = [min, max].map(|bound| kvfleet_units::quantity::parse(bound).expect("a bound is a quantity"));
+    let integer = format!("int(self) >= {min_bytes} && int(self) <= {max_bytes}");
+    let number = examples(&["4096", "65536", "1073741824"], 1, [min, max], kvfleet_units::quantity::parse);
+    let with_unit = examples(
+        &["512Mi", "1.5Gi", "64Ki", "1.5Mi", "4Ki"],
+        2,
+        [min, max],
+        kvfleet_units::quantity::parse,
+    );
     rule(
         &format!("type(self) == int ? {integer} : self.matches(r'{QUANTITY}') && isQuantity(self) && {parsed}"),
-        &format!("{field} must be a whole number of bytes from {min} to {max}, or a number with a unit: 65536, 64Ki, 1.5Gi"),
+        &format!("{field} must be a whole number of bytes from {min} to {max}, or a number with a unit: {number}, {with_unit}"),
     )
 }
 
 /// Requires the duration `field` to be well formed and between `min` and `max`.
 pub(crate) fn duration(field: &str, min: &str, max: &str) -> Rules {
+    let examples = examples(
+        &["500ms", "1.5h", "1d12h", "7.5s", "1m30s"],
+        3,
+        [min, max],
+        kvfleet_units::duration::parse,
+    );
     rule(
         &format!(
             "self.matches(r'{DURATION}') && [{}].all(n, n >= int(duration('{min}')) && n <= int(duration('{max}')))",
             nanoseconds("self")
         ),
-        &format!("{field} must be a duration from {min} to {max}, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h"),
+        &format!("{field} must be a duration from {min} to {max}, with the units w, d, h, m, s or ms, largest first: {examples}"),
     )
 }
 

@@ -48,8 +48,10 @@ fn amounts_schema(_: &mut SchemaGenerator) -> Schema {
 
 /// The smallest limit of memory or ephemeral storage with which a member can start, in MiB. A limit of 0 means none.
 pub const MIN_LIMIT_MIB: u64 = 8;
-/// Upper bound for CPU amounts, above the core count of any node.
+/// Upper bound for a CPU request, above the core count of any node.
 pub const MAX_CORES: u64 = 4_096;
+/// Upper bound for a CPU limit, which may exceed the node's cores. Linux rejects a quota from 2^44 µs, and the period is 100 ms.
+pub const MAX_LIMIT_CORES: u64 = 175_000_000;
 
 /// The rules of `resources.requests` or `resources.limits`. A malformed amount fails the first rule only. The API server's cost
 /// estimate assumes amounts of 3 MiB, so a regular expression over all entries would exceed its budget.
@@ -67,18 +69,26 @@ fn amount_rules(part: &str) -> Rules {
         let rule = format!("!isQuantity({amount}) || [quantity({amount})].all(amount, {condition})");
         rules::ratcheted_entry(name, &rule, &format!("resources.{part}.{name} {message}"))
     };
-    let min = format!("{}Mi", if part == "limits" { MIN_LIMIT_MIB } else { 1 });
-    let bytes = |name| {
-        entry(
+    let bytes = |name| match part {
+        "limits" => entry(
             name,
-            &format!("amount.compareTo(quantity('{min}')) >= 0 || amount.compareTo(quantity('0')) == 0"),
-            &format!("must be at least {min}: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes"),
-        )
+            &format!("amount.compareTo(quantity('{MIN_LIMIT_MIB}Mi')) >= 0 || amount.compareTo(quantity('0')) == 0"),
+            &format!(
+                "must be at least {MIN_LIMIT_MIB}Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes"
+            ),
+        ),
+        // A pod runs with any small request, and earlier releases accept one.
+        _ => entry(
+            name,
+            "amount.compareTo(quantity('0')) >= 0",
+            "may not be negative: write a size such as 512Mi",
+        ),
     };
+    let max = if part == "limits" { MAX_LIMIT_CORES } else { MAX_CORES };
     let cpu = entry(
         "cpu",
-        &format!("amount.compareTo(quantity('0')) >= 0 && amount.compareTo(quantity('{MAX_CORES}')) <= 0"),
-        &format!("must be from 0 to {MAX_CORES} cores: write 500m for half a core, because 500M means 500 million cores"),
+        &format!("amount.compareTo(quantity('0')) >= 0 && amount.compareTo(quantity('{max}')) <= 0"),
+        &format!("must be from 0 to {max} cores: write 500m for half a core, because 500M means 500 million cores"),
     );
     [well_formed, known_names, bytes("memory"), bytes("ephemeral-storage"), cpu].concat()
 }

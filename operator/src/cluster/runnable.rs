@@ -2,7 +2,7 @@
 
 use kvfleet_crds::{
     KvClusterSpec,
-    cluster::{Image, MAX_CORES, MIN_LIMIT_MIB},
+    cluster::{Image, MAX_CORES, MAX_LIMIT_CORES, MIN_LIMIT_MIB},
 };
 use serde_json::json;
 
@@ -27,7 +27,7 @@ pub fn check(spec: &KvClusterSpec) -> Result<(), Error> {
         Err(Error::InvalidSpec { field, problem })
     };
     let (requests, limits) = (&spec.resources.requests, &spec.resources.limits);
-    let [min_limit, max_cores] = [MIN_LIMIT_MIB << 20, MAX_CORES].map(|number| number as f64);
+    let min_limit = (MIN_LIMIT_MIB << 20) as f64;
     for (field, name) in [
         ("resources.limits.memory", "memory"),
         ("resources.limits.ephemeral-storage", "ephemeral-storage"),
@@ -42,9 +42,14 @@ pub fn check(spec: &KvClusterSpec) -> Result<(), Error> {
             );
         }
     }
-    for (field, amounts) in [("resources.requests.cpu", requests), ("resources.limits.cpu", limits)] {
+    // Without a request, Kubernetes requests the limit.
+    let max_limit = if requests.contains_key("cpu") { MAX_LIMIT_CORES } else { MAX_CORES };
+    for (field, amounts, max_cores) in [
+        ("resources.requests.cpu", requests, MAX_CORES),
+        ("resources.limits.cpu", limits, max_limit),
+    ] {
         if let Some(cpu) = amounts.get("cpu")
-            && amount(&json!(cpu)).is_some_and(|cores| cores > max_cores)
+            && amount(&json!(cpu)).is_some_and(|cores| cores > max_cores as f64)
         {
             return invalid(field, format!("no node has {} cores: write 500m for half a core", cpu.0));
         }
@@ -87,6 +92,8 @@ mod tests {
             ("resources: {limits: {memory: '512'}}", Some("resources.limits.memory")),
             ("resources: {limits: {ephemeral-storage: 100m}}", Some("ephemeral-storage")),
             ("resources: {requests: {cpu: 500M}}", Some("resources.requests.cpu")),
+            ("resources: {limits: {cpu: '5000'}}", Some("resources.limits.cpu")),
+            ("resources: {requests: {cpu: 500m}, limits: {cpu: '5000'}}", None),
             ("image: {repository: 'kvfleet-node:dev'}", Some("image.tag")),
             ("image: {repository: 'https://example.org/kvnode'}", Some("scheme")),
             ("image: {repository: example.org/Team/kvnode}", Some("lower case")),

@@ -65,8 +65,8 @@ spec:
                 maxLength: 32
                 x-kubernetes-int-or-string: true
                 x-kubernetes-validations:
-                - message: 'bytesPerSecond must be a whole number of bytes from 64Ki to 100Gi, or a number with a unit: 65536, 64Ki, 1.5Gi'
-                  rule: 'type(self) == int ? int(self) >= quantity(''64Ki'').asInteger() && int(self) <= quantity(''100Gi'').asInteger() : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Ki'')) >= 0 && q.compareTo(quantity(''100Gi'')) <= 0)'
+                - message: 'bytesPerSecond must be a whole number of bytes from 64Ki to 100Gi, or a number with a unit: 65536, 512Mi, 1.5Gi'
+                  rule: 'type(self) == int ? int(self) >= 65536 && int(self) <= 107374182400 : self.matches(r''^\d*(\.?\d+[A-k](\w|\+\d)?\d?)?$'') && isQuantity(self) && [quantity(self)].all(q, q.compareTo(quantity(''64Ki'')) >= 0 && q.compareTo(quantity(''100Gi'')) <= 0)'
               clusterRef:
                 description: The KvCluster to back up, in the same namespace. It cannot change.
                 properties:
@@ -128,7 +128,7 @@ spec:
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
-                - message: 'fullEvery must be a duration from 1m to 8760h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                - message: 'fullEvery must be a duration from 1m to 8760h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h, 1m30s'
                   rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1m')) && n <= int(duration('8760h')))
               interval:
                 default: 5s
@@ -136,7 +136,7 @@ spec:
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
-                - message: 'interval must be a duration from 1s to 1m, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                - message: 'interval must be a duration from 1s to 1m, with the units w, d, h, m, s or ms, largest first: 7.5s'
                   rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1s')) && n <= int(duration('1m')))
               maxLag:
                 default: 2m
@@ -144,7 +144,7 @@ spec:
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
-                - message: 'maxLag must be a duration from 5s to 24h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                - message: 'maxLag must be a duration from 5s to 24h, with the units w, d, h, m, s or ms, largest first: 1.5h, 7.5s, 1m30s'
                   rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('5s')) && n <= int(duration('24h')))
               pod:
                 description: Settings of the pods of the agent and the drills.
@@ -316,9 +316,9 @@ spec:
                         - message: 'resources.limits.ephemeral-storage must be at least 8Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
                           optionalOldSelf: true
                           rule: '!(''ephemeral-storage'' in self) || !isQuantity(string(self[''ephemeral-storage''])) || [quantity(string(self[''ephemeral-storage'']))].all(amount, amount.compareTo(quantity(''8Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''ephemeral-storage'' in oldSelf.value() && oldSelf.value()[''ephemeral-storage''] == self[''ephemeral-storage''])'
-                        - message: 'resources.limits.cpu must be from 0 to 4096 cores: write 500m for half a core, because 500M means 500 million cores'
+                        - message: 'resources.limits.cpu must be from 0 to 175000000 cores: write 500m for half a core, because 500M means 500 million cores'
                           optionalOldSelf: true
-                          rule: '!(''cpu'' in self) || !isQuantity(string(self[''cpu''])) || [quantity(string(self[''cpu'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0 && amount.compareTo(quantity(''4096'')) <= 0) || (oldSelf.hasValue() && ''cpu'' in oldSelf.value() && oldSelf.value()[''cpu''] == self[''cpu''])'
+                          rule: '!(''cpu'' in self) || !isQuantity(string(self[''cpu''])) || [quantity(string(self[''cpu'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0 && amount.compareTo(quantity(''175000000'')) <= 0) || (oldSelf.hasValue() && ''cpu'' in oldSelf.value() && oldSelf.value()[''cpu''] == self[''cpu''])'
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
@@ -332,12 +332,12 @@ spec:
                         - message: 'resources.requests names an unknown resource: write cpu, memory or ephemeral-storage; the volume''s size is storage.size'
                           optionalOldSelf: true
                           rule: self.all(name, name in ['cpu', 'memory', 'ephemeral-storage'] || name.startsWith('hugepages-') || name.contains('/')) || (oldSelf.hasValue() && oldSelf.value() == self)
-                        - message: 'resources.requests.memory must be at least 1Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
+                        - message: 'resources.requests.memory may not be negative: write a size such as 512Mi'
                           optionalOldSelf: true
-                          rule: '!(''memory'' in self) || !isQuantity(string(self[''memory''])) || [quantity(string(self[''memory'']))].all(amount, amount.compareTo(quantity(''1Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''memory'' in oldSelf.value() && oldSelf.value()[''memory''] == self[''memory''])'
-                        - message: 'resources.requests.ephemeral-storage must be at least 1Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
+                          rule: '!(''memory'' in self) || !isQuantity(string(self[''memory''])) || [quantity(string(self[''memory'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0) || (oldSelf.hasValue() && ''memory'' in oldSelf.value() && oldSelf.value()[''memory''] == self[''memory''])'
+                        - message: 'resources.requests.ephemeral-storage may not be negative: write a size such as 512Mi'
                           optionalOldSelf: true
-                          rule: '!(''ephemeral-storage'' in self) || !isQuantity(string(self[''ephemeral-storage''])) || [quantity(string(self[''ephemeral-storage'']))].all(amount, amount.compareTo(quantity(''1Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''ephemeral-storage'' in oldSelf.value() && oldSelf.value()[''ephemeral-storage''] == self[''ephemeral-storage''])'
+                          rule: '!(''ephemeral-storage'' in self) || !isQuantity(string(self[''ephemeral-storage''])) || [quantity(string(self[''ephemeral-storage'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0) || (oldSelf.hasValue() && ''ephemeral-storage'' in oldSelf.value() && oldSelf.value()[''ephemeral-storage''] == self[''ephemeral-storage''])'
                         - message: 'resources.requests.cpu must be from 0 to 4096 cores: write 500m for half a core, because 500M means 500 million cores'
                           optionalOldSelf: true
                           rule: '!(''cpu'' in self) || !isQuantity(string(self[''cpu''])) || [quantity(string(self[''cpu'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0 && amount.compareTo(quantity(''4096'')) <= 0) || (oldSelf.hasValue() && ''cpu'' in oldSelf.value() && oldSelf.value()[''cpu''] == self[''cpu''])'
@@ -492,7 +492,7 @@ spec:
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
-                - message: 'retention must be a duration from 1h to 87600h, with the units w, d, h, m, s or ms, largest first: 500ms, 1.5h, 1d12h'
+                - message: 'retention must be a duration from 1h to 87600h, with the units w, d, h, m, s or ms, largest first: 1.5h, 1d12h'
                   rule: self.matches(r'^(\d*\.?\d+w)?(\d*\.?\d+d)?(\d*\.?\d+(ms|s|m|h))*$') && [(168 * int(duration('0' + self.find('[0-9.]+w').replace('w', '') + 'h')) + 24 * int(duration('0' + self.find('[0-9.]+d').replace('d', '') + 'h')) + int(duration('0s' + self.find('([0-9.]+(ms|s|m|h))*$'))))].all(n, n >= int(duration('1h')) && n <= int(duration('87600h')))
               suspend:
                 default: false

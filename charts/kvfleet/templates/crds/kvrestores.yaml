@@ -382,9 +382,9 @@ spec:
                         - message: 'resources.limits.ephemeral-storage must be at least 8Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
                           optionalOldSelf: true
                           rule: '!(''ephemeral-storage'' in self) || !isQuantity(string(self[''ephemeral-storage''])) || [quantity(string(self[''ephemeral-storage'']))].all(amount, amount.compareTo(quantity(''8Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''ephemeral-storage'' in oldSelf.value() && oldSelf.value()[''ephemeral-storage''] == self[''ephemeral-storage''])'
-                        - message: 'resources.limits.cpu must be from 0 to 4096 cores: write 500m for half a core, because 500M means 500 million cores'
+                        - message: 'resources.limits.cpu must be from 0 to 175000000 cores: write 500m for half a core, because 500M means 500 million cores'
                           optionalOldSelf: true
-                          rule: '!(''cpu'' in self) || !isQuantity(string(self[''cpu''])) || [quantity(string(self[''cpu'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0 && amount.compareTo(quantity(''4096'')) <= 0) || (oldSelf.hasValue() && ''cpu'' in oldSelf.value() && oldSelf.value()[''cpu''] == self[''cpu''])'
+                          rule: '!(''cpu'' in self) || !isQuantity(string(self[''cpu''])) || [quantity(string(self[''cpu'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0 && amount.compareTo(quantity(''175000000'')) <= 0) || (oldSelf.hasValue() && ''cpu'' in oldSelf.value() && oldSelf.value()[''cpu''] == self[''cpu''])'
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
@@ -398,12 +398,12 @@ spec:
                         - message: 'resources.requests names an unknown resource: write cpu, memory or ephemeral-storage; the volume''s size is storage.size'
                           optionalOldSelf: true
                           rule: self.all(name, name in ['cpu', 'memory', 'ephemeral-storage'] || name.startsWith('hugepages-') || name.contains('/')) || (oldSelf.hasValue() && oldSelf.value() == self)
-                        - message: 'resources.requests.memory must be at least 1Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
+                        - message: 'resources.requests.memory may not be negative: write a size such as 512Mi'
                           optionalOldSelf: true
-                          rule: '!(''memory'' in self) || !isQuantity(string(self[''memory''])) || [quantity(string(self[''memory'']))].all(amount, amount.compareTo(quantity(''1Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''memory'' in oldSelf.value() && oldSelf.value()[''memory''] == self[''memory''])'
-                        - message: 'resources.requests.ephemeral-storage must be at least 1Mi: write a size such as 512Mi, because 512m means 0.512 bytes and 512 means 512 bytes'
+                          rule: '!(''memory'' in self) || !isQuantity(string(self[''memory''])) || [quantity(string(self[''memory'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0) || (oldSelf.hasValue() && ''memory'' in oldSelf.value() && oldSelf.value()[''memory''] == self[''memory''])'
+                        - message: 'resources.requests.ephemeral-storage may not be negative: write a size such as 512Mi'
                           optionalOldSelf: true
-                          rule: '!(''ephemeral-storage'' in self) || !isQuantity(string(self[''ephemeral-storage''])) || [quantity(string(self[''ephemeral-storage'']))].all(amount, amount.compareTo(quantity(''1Mi'')) >= 0 || amount.compareTo(quantity(''0'')) == 0) || (oldSelf.hasValue() && ''ephemeral-storage'' in oldSelf.value() && oldSelf.value()[''ephemeral-storage''] == self[''ephemeral-storage''])'
+                          rule: '!(''ephemeral-storage'' in self) || !isQuantity(string(self[''ephemeral-storage''])) || [quantity(string(self[''ephemeral-storage'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0) || (oldSelf.hasValue() && ''ephemeral-storage'' in oldSelf.value() && oldSelf.value()[''ephemeral-storage''] == self[''ephemeral-storage''])'
                         - message: 'resources.requests.cpu must be from 0 to 4096 cores: write 500m for half a core, because 500M means 500 million cores'
                           optionalOldSelf: true
                           rule: '!(''cpu'' in self) || !isQuantity(string(self[''cpu''])) || [quantity(string(self[''cpu'']))].all(amount, amount.compareTo(quantity(''0'')) >= 0 && amount.compareTo(quantity(''4096'')) <= 0) || (oldSelf.hasValue() && ''cpu'' in oldSelf.value() && oldSelf.value()[''cpu''] == self[''cpu''])'

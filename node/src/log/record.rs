@@ -181,15 +181,40 @@ impl<'a> Frame<'a> {
 pub(super) fn find_frames<'a>(bytes: &'a [u8], salt: &'a Salt, group: u64) -> impl Iterator<Item = (usize, Frame<'a>)> {
     // Group numbers are consecutive, so a much higher number is noise.
     let max_group = group.saturating_add(u64::from(u32::MAX));
-    bytes.windows(HEADER_BYTES).enumerate().filter_map(move |(offset, head)| {
-        let (&kind, front) = head.split_last()?;
-        if !(ENTRY..=PURGE).contains(&(kind & !LAST_IN_GROUP)) {
-            return None;
+    // Most of a segment is often unused. No kind is zero, so blocks of zeros are skipped with one comparison.
+    const ZEROS: &[u8] = &[0; 4096];
+    let kinds = bytes.get(KIND_OFFSET..).unwrap_or_default().chunks(ZEROS.len());
+    let blocks = (0..).step_by(ZEROS.len()).zip(kinds).filter(|(_, kinds)| *kinds != ZEROS);
+    blocks
+        .flat_map(|(start, kinds)| start..start + kinds.len())
+        .filter_map(move |offset| {
+            let (&kind, front) = bytes.get(offset..offset + HEADER_BYTES)?.split_last()?;
+            if !(ENTRY..=PURGE).contains(&(kind & !LAST_IN_GROUP)) {
+                return None;
+            }
+            let number = u64::from_le_bytes(*front.last_chunk::<8>()?);
+            if number < group || number > max_group {
+                return None;
+            }
+            Some((offset, Frame::read(bytes.get(offset..)?, salt)?))
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn record_among_zeros_is_found_on_both_sides_of_a_block_border() {
+        let salt = Salt::new([7; 16]);
+        let mut record = [&MIN_LENGTH.to_le_bytes()[..], &[0; 4], &5_u64.to_le_bytes(), &[COMMITTED]].concat();
+        seal(&mut record, &salt);
+        for offset in (0..20).chain(4_070..4_120).chain(8_170..8_220) {
+            for after in [0, 10_000] {
+                let bytes = [vec![0; offset], record.clone(), vec![0; after]].concat();
+                let found: Vec<_> = find_frames(&bytes, &salt, 5).map(|(offset, _)| offset).collect();
+                assert_eq!(found, [offset]);
+            }
         }
-        let number = u64::from_le_bytes(*front.last_chunk::<8>()?);
-        if number < group || number > max_group {
-            return None;
-        }
-        Some((offset, Frame::read(bytes.get(offset..)?, salt)?))
-    })
+    }
 }

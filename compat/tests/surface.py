@@ -22,6 +22,9 @@ START_TIMEOUT = 60.0
 
 def of(tree, kvnode):
     items = {*error_codes(tree), *node_settings(tree, kvnode), *operator(tree), *request_names(tree), *crds(tree), *chart_values(tree)}
+    # Releases before 0.3.0 have neither program.
+    if (tree / "cli").is_dir():
+        items |= {*commands(Path(kvnode).with_name("kvbackup")), *commands(Path(kvnode).with_name("kubectl-kv")), *exit_codes(tree)}
     with running(kvnode) as ports:
         items |= {*routes(tree, ports), *openapi(ports["data"]), *metrics(ports["metrics"])}
     return sorted(items)
@@ -48,6 +51,26 @@ def node_settings(tree, kvnode):
         usage = subprocess.run([kvnode, command, "--help"], check=True, capture_output=True, text=True).stdout
         for flag in re.findall(r"^\s+(?:-\w, )?(--[a-z-]+)", usage, re.MULTILINE):
             yield f"flag kvnode {command} {flag}"
+
+
+def commands(program, *path):
+    """Yields the subcommands, flags and environment variables in a program's help."""
+    usage = subprocess.run([program, *path, "--help"], check=True, capture_output=True, text=True).stdout
+    name = " ".join([program.name, *path])
+    yield f"command {name}"
+    for spellings in re.findall(r"^ {2,6}(?:(-\w), )?(--[a-z0-9-]+)", usage, re.MULTILINE):
+        yield from (f"flag {name} {flag}" for flag in spellings if flag)
+    yield from (f"variable {program.name} {variable}" for variable in re.findall(r"\[env: (\w+)", usage))
+    for subcommand in re.findall(r"^  ([a-z-]+)", usage.partition("\nCommands:\n")[2].partition("\n\n")[0], re.MULTILINE):
+        if subcommand != "help":
+            yield from commands(program, *path, subcommand)
+
+
+def exit_codes(tree):
+    for name, code in re.findall(r"^    (\w+) = (\d+),", rust(tree / "cli/src/error"), re.MULTILINE):
+        yield f"exit kubectl-kv {code} {name}"
+    for name, code in re.findall(r"const EXIT_(\w+): u8 = (\d+);", rust(tree / "api/src/backup", tree / "backup/src")):
+        yield f"exit kvbackup {code} {name}"
 
 
 def operator(tree):

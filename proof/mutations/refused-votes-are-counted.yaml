@@ -5,6 +5,6 @@ replace: |2-
           let answer = self.call(RpcMethod::Vote, request.encode(), &option, RPCTypes::Vote).await;
           
           answer.map(|_: VoteResponse<Types>| VoteResponse::new(request.vote, None, true))
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --target-dir, ../simulation, --, --nocapture, "raft::tests::simulation::no_seed_breaks_an_invariant"]
-environment: {RUSTFLAGS: --cfg tokio_unstable, CARGO_PROFILE_DEV_OPT_LEVEL: "1", SEEDS: "300"}
-minutes: 20
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, --nocapture, "raft::tests::simulation::no_seed_breaks_an_invariant"]
+environment: {SEEDS: "300"}
+minutes: 40

@@ -18,8 +18,6 @@ use crate::{changefeed::Feeds, protocol::problem::Failure, telemetry::metrics::M
 const SLOTS: usize = 4;
 /// Maximum wait for a slot. A client may have read the end of a response just before its slot is released.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(1);
-/// With this nice value a thread gets about a tenth of a busy core.
-const NICE: i32 = 10;
 
 /// The classes have separate slots, so that long scans cannot delay recovery points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,7 +91,7 @@ impl CopySlot {
         let CopySlot { class, permit } = self;
         let run = move || {
             if class == CopyClass::Scan {
-                lower_priority();
+                crate::runtime::lower_priority();
             }
             work();
             drop(permit);
@@ -103,9 +101,4 @@ impl CopySlot {
             .map(drop)
             .map_err(|error| failure::internal(format!("cannot start a thread for the copy: {error}; try again")))
     }
-}
-
-/// Lowers the priority of the calling thread; on Linux it affects no other. If that fails, the copy merely competes as an equal.
-pub(super) fn lower_priority() {
-    let _ = rustix::process::nice(NICE);
 }

@@ -24,10 +24,7 @@ use self::{
     increment::{Increment, IncrementLimits},
     lines::LineWriter,
 };
-use super::{
-    context::AdminContext,
-    copier::{self, CopyClass},
-};
+use super::{context::AdminContext, copier::CopyClass};
 use crate::{
     protocol::{json, problem::Failure},
     raft::{ProposeError, ReadPoint},
@@ -83,7 +80,7 @@ pub(super) async fn increment(State(member): State<AdminContext>, body: Bytes) -
         let mut lines = LineWriter::new(output);
         increment.write_sections(&mut lines)?;
         if !request.fingerprints.is_empty() {
-            copier::lower_priority();
+            crate::runtime::lower_priority();
             lines.output().extend_deadline(FINGERPRINT_TIMEOUT);
             let is_needed = lines.output().watch();
             increment.write_fingerprints(&request.fingerprints, &is_needed, &mut lines)?;

@@ -20,8 +20,6 @@ use crate::state::{TenantId, accounts::PasswordHash};
 
 /// Maximum number of queued jobs. The last one waits about a second on an idle machine, or four if all passwords are wrong.
 const MAX_QUEUED: usize = 32;
-/// With this nice value the thread gets about a tenth of a busy core.
-const NICE: i32 = 10;
 /// Pause after a wrong password, about four times as long as a hash. Even at a low priority, continuous hashing delays other threads.
 const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
@@ -129,9 +127,7 @@ impl PasswordHasher {
     }
 
     fn work(&self) {
-        // On Linux this affects only the calling thread. If it fails, hashing merely competes as an equal.
-        // Unit tests keep all CPUs busy, and would starve the thread.
-        let _ = rustix::process::nice(if cfg!(test) { 0 } else { NICE });
+        crate::runtime::lower_priority();
         // The lock must be released before the job runs.
         let next = || self.lock().pop();
         while let Some(job) = next() {

@@ -28,7 +28,6 @@ mod simulation;
 mod snapshots;
 mod storage_suite;
 mod test_cluster;
-#[cfg(not(tokio_unstable))]
 mod threads;
 mod workload;
 mod write_batching;

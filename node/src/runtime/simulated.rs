@@ -1,4 +1,6 @@
 //! The simulated runtime. Everything runs on one thread, and a process can be paused or given a skewed clock.
+//!
+//! The other unit tests share this binary. On their threads, each function delegates to the production runtime.
 
 use std::{
     cell::Cell,
@@ -11,11 +13,27 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
+use futures::future::BoxFuture;
 use openraft::{
     impls::TokioRuntime,
     rt::{deterministic_rng::DeterministicRng, task_local::TaskLocalFuture},
 };
 use tokio::task::JoinHandle;
+
+use super::machine;
+
+thread_local! {
+    static IS_ACTIVE: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Selects the simulated runtime for the rest of the current thread's life.
+pub(crate) fn activate() {
+    IS_ACTIVE.set(true);
+}
+
+pub(crate) fn is_active() -> bool {
+    IS_ACTIVE.get()
+}
 
 tokio::task_local! {
     static PROCESS: Arc<SimProcess>;
@@ -108,26 +126,42 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
+    // Boxed, so that Tokio's task code is compiled once for each output type, and not twice for each future.
+    let future: BoxFuture<'static, F::Output> = Box::pin(future);
     match PROCESS.try_with(Arc::clone) {
         Ok(process) => tokio::spawn(run_in(process, future)),
-        Err(_) => tokio::spawn(future),
+        Err(_) => machine::spawn(future),
     }
 }
 
-pub(crate) async fn run_on_raft<F: Future>(future: F) -> io::Result<F::Output> {
-    Ok(future.await)
+pub(crate) async fn run_on_raft<F>(future: F) -> io::Result<F::Output>
+where
+    F: Future + Send + 'static,
+    F::Output: Send + 'static,
+{
+    if is_active() {
+        Ok(future.await)
+    } else {
+        machine::run_on_raft(future).await
+    }
 }
 
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
-    Ok(work())
+    if is_active() { Ok(work()) } else { machine::blocking(work).await }
 }
 
-pub(crate) fn thread(_name: &str, future: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
+pub(crate) fn thread(name: &str, future: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
+    if !is_active() {
+        return machine::thread(name, future);
+    }
     drop(spawn(future));
     Ok(())
 }
 
 pub(crate) fn wall_ms() -> u64 {
+    if !is_active() {
+        return machine::wall_ms();
+    }
     let read = |process: &Arc<SimProcess>| {
         let now = process.now_ms.load(Ordering::Relaxed);
         now.saturating_add_signed(process.offset_ms.load(Ordering::Relaxed))

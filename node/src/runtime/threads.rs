@@ -41,7 +41,6 @@ thread_local! {
 }
 
 /// Returns the Raft runtime, or `None` on its own threads and in a process without one.
-#[cfg_attr(all(test, tokio_unstable), allow(dead_code))]
 pub(super) fn raft_handle() -> Option<Handle> {
     RAFT_HANDLE.try_with(|raft_handle| raft_handle.borrow().clone()).ok().flatten()
 }

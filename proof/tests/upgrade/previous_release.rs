@@ -1,4 +1,4 @@
-//! Builds the `kvnode` of the previous release, which is the last line of `compat/releases`.
+//! Builds the `kvnode` of the previous release, which is the last line of `compat/releases`. `KVFLEET_RELEASE` selects another one.
 
 use std::{
     path::{Path, PathBuf},
@@ -12,8 +12,10 @@ use kvfleet_proof::fleet::Binary;
 pub fn binary() -> Result<Binary> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR"));
     let releases = std::fs::read_to_string(directory.join("../compat/releases")).context("compat/releases")?;
-    let commit = releases.split_whitespace().last().context("compat/releases names no release")?;
-    binary_at(commit)
+    let version = std::env::var("KVFLEET_RELEASE").unwrap_or_default();
+    let release = releases.lines().rfind(|line| line.starts_with(&version));
+    let commit = release.and_then(|line| line.split_whitespace().last());
+    binary_at(commit.context("KVFLEET_RELEASE must be a version in compat/releases")?)
 }
 
 /// Like `binary`, for any commit.

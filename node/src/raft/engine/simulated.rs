@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
+use futures::FutureExt;
 use openraft::{
     OptionalSend,
     rt::{AsyncRuntime, deterministic_rng::DeterministicRng},
 };
 
+use crate::runtime::simulated;
+
 type Tokio = openraft::impls::TokioRuntime;
 
-/// Delegates everything to Tokio except spawning and randomness.
+/// Delegates everything to Tokio except spawning and randomness on the thread of a simulation.
 #[derive(Debug)]
 pub struct Runtime(Tokio);
 
@@ -31,7 +34,12 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        crate::runtime::spawn(future)
+        let future = future.boxed();
+        if simulated::is_active() {
+            simulated::spawn(future)
+        } else {
+            Tokio::spawn(future)
+        }
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
@@ -55,7 +63,12 @@ impl AsyncRuntime for Runtime {
     }
 
     fn thread_rng() -> Self::ThreadLocalRng {
-        DeterministicRng::<Tokio>::thread_rng()
+        let rng = DeterministicRng::<Tokio>::thread_rng;
+        if simulated::is_active() {
+            return rng();
+        }
+        let unseeded = DeterministicRng::<Tokio>::scope(fastrand::u64(..), async { rng() });
+        unseeded.now_or_never().expect("the future awaits nothing")
     }
 
     fn new(threads: usize) -> Self {

@@ -58,6 +58,7 @@ fn trace_lines() -> usize {
 }
 
 pub(super) fn run(seed: u64) -> SeedReport {
+    crate::runtime::simulated::activate();
     let world = World::new();
     let result = catch_unwind(AssertUnwindSafe(|| simulate(seed, &world)));
     let mut state = world.state();

@@ -300,6 +300,7 @@ async fn helm_test_passes_only_with_active_operator() -> Result<()> {
 async fn crds_survive_upgrade_rollback_and_takeover() -> Result<()> {
     let _guard = CRD_LOCK.lock().await;
     let env = TestEnv::new("definitions").await?;
+    *env::ARE_CRDS_CURRENT.lock().await = false;
     // The CRDs of this release lack `spread`.
     let source = releases::source("0.1.0")?;
     let old_chart = format!("{}/charts/kvfleet", source.path().display());

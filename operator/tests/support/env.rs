@@ -21,7 +21,10 @@ use kvfleet_crds::{
 };
 use kvfleet_operator::{RunError, config::Config, run, runtime::apply::Object};
 use serde_json::{Value, json};
-use tokio::{sync::oneshot, task::JoinHandle};
+use tokio::{
+    sync::{Mutex, oneshot},
+    task::JoinHandle,
+};
 
 const FIELD_MANAGER: &str = "kvfleet-tests";
 pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -34,19 +37,32 @@ pub struct TestEnv {
     pub timeout: Duration,
 }
 
+/// Applying the CRDs takes the API server seconds of CPU, so a process does it once. A test that changes them resets this.
+pub static ARE_CRDS_CURRENT: Mutex<bool> = Mutex::const_new(false);
+
+async fn apply_crds(client: &Client) -> Result<()> {
+    let mut are_current = ARE_CRDS_CURRENT.lock().await;
+    if *are_current {
+        return Ok(());
+    }
+    let crds: Api<CustomResourceDefinition> = Api::all(client.clone());
+    for crd in kvfleet_crds::definition::all() {
+        let name = crd.pointer("/metadata/name").and_then(Value::as_str).unwrap().to_owned();
+        let parameters = PatchParams::apply(FIELD_MANAGER).force();
+        crds.patch(&name, &parameters, &Patch::Apply(&crd)).await?;
+        let established = await_condition(crds.clone(), &name, conditions::is_crd_established());
+        tokio::time::timeout(TIMEOUT, established).await??;
+    }
+    *are_current = true;
+    Ok(())
+}
+
 impl TestEnv {
     pub async fn new(prefix: &str) -> Result<Self> {
         let path = std::env::var("KVFLEET_TEST_KUBECONFIG").context("KVFLEET_TEST_KUBECONFIG is not set: run `make integration`")?;
         let kube_config = kube::Config::from_custom_kubeconfig(Kubeconfig::read_from(path)?, &KubeConfigOptions::default()).await?;
         let client = Client::try_from(kube_config.clone())?;
-        let crds: Api<CustomResourceDefinition> = Api::all(client.clone());
-        for crd in kvfleet_crds::definition::all() {
-            let name = crd.pointer("/metadata/name").and_then(Value::as_str).unwrap().to_owned();
-            let parameters = PatchParams::apply(FIELD_MANAGER).force();
-            crds.patch(&name, &parameters, &Patch::Apply(&crd)).await?;
-            let established = await_condition(crds.clone(), &name, conditions::is_crd_established());
-            tokio::time::timeout(TIMEOUT, established).await??;
-        }
+        apply_crds(&client).await?;
         let namespace: Namespace = serde_json::from_value(json!({ "metadata": { "generateName": format!("{prefix}-") } }))?;
         let created = Api::all(client.clone()).create(&PostParams::default(), &namespace).await?;
         Ok(TestEnv {

@@ -4,10 +4,8 @@
 use kube::api::{Patch, PatchParams};
 use serde_json::Value;
 
-use super::{
-    env::{OperatorHandle, claim_labels},
-    *,
-};
+use super::*;
+use crate::env::{OperatorHandle, claim_labels};
 
 const OLD_IMAGE: &str = "example.org/kvnode:0.9.0";
 

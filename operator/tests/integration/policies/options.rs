@@ -26,10 +26,8 @@ use kvfleet_operator::{config::Config, runtime::apply::Object};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::{
-    env::{OperatorHandle, TIMEOUT, TestEnv, claim_labels, member_labels},
-    from_json, install_release, pod_spec,
-};
+use super::{from_json, install_release, pod_spec};
+use crate::env::{OperatorHandle, TIMEOUT, TestEnv, claim_labels, member_labels};
 
 async fn start(prefix: &str) -> Result<(TestEnv, OperatorHandle, KvCluster)> {
     let env = TestEnv::new(prefix).await?;

@@ -2,8 +2,6 @@
 //!
 //! Tests that need running members are in `e2e`.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
-
 use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
@@ -15,10 +13,7 @@ use kvfleet_crds::{
 use kvfleet_operator::lift_finalizers;
 use serde_json::json;
 
-#[path = "support/env.rs"]
-mod env;
-
-use env::TestEnv;
+use crate::env::TestEnv;
 
 impl TestEnv {
     async fn delete_tenant(&self) -> Result<()> {

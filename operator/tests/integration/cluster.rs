@@ -2,8 +2,6 @@
 //!
 //! Tests that need running members are in `e2e`.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
-
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -19,16 +17,10 @@ use kvfleet_crds::{KvCluster, conditions::ConditionType};
 use kvfleet_operator::config::Config;
 use serde_json::json;
 
-#[path = "support/env.rs"]
-mod env;
-#[path = "cluster/runtime.rs"]
-mod runtime;
-#[path = "../../proof/src/time_limit.rs"]
-mod time_limit;
-#[path = "cluster/volumes.rs"]
-mod volumes;
+use crate::{env::TestEnv, time_limit};
 
-use env::TestEnv;
+mod runtime;
+mod volumes;
 
 impl TestEnv {
     async fn wait_for_lease(&self, holder: &str) -> Result<()> {

@@ -3,8 +3,6 @@
 //!
 //! Tests that need running members are in `e2e`.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
-
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -25,12 +23,10 @@ use kvfleet_crds::{
 use kvfleet_identity::{Pair, Signer};
 use serde_json::{Value, json};
 
-#[path = "support/env.rs"]
-mod env;
-#[path = "../../proof/src/time_limit.rs"]
-mod time_limit;
-
-use env::{OperatorHandle, TestEnv, claim_labels, member_labels};
+use crate::{
+    env::{OperatorHandle, TestEnv, claim_labels, member_labels},
+    time_limit,
+};
 
 /// Starts an environment with an operator. Its timeout exceeds the 30 s after which a persistent error sets `Degraded` and Secrets are read
 /// again.

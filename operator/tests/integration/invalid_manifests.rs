@@ -3,15 +3,9 @@
 //!
 //! The tests use the API server of `KVFLEET_TEST_KUBECONFIG` without an operator, so every rejection comes from the schema.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
-
-#[path = "support/env.rs"]
-mod env;
-
 use std::{fs, path::Path};
 
 use anyhow::{Context, Result, bail, ensure};
-use env::TestEnv;
 use kube::{
     api::{GetParams, Patch, PatchParams, PostParams},
     core::{DynamicObject, Request},
@@ -20,6 +14,8 @@ use kvfleet_crds::KvCluster;
 use kvfleet_units::{duration, quantity};
 use serde::Deserialize;
 use serde_json::{Value, json};
+
+use crate::env::TestEnv;
 
 /// Returns the path and text of each manifest in a folder of the repository.
 fn manifests(folder: &str) -> Result<Vec<(String, String)>> {

@@ -1,8 +1,6 @@
 //! Tests the KvBackup controller against a real API server without a kubelet. The tests create the pods and end the Jobs, and a loopback
 //! server serves the agent's status.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
-
 use std::{
     net::{Ipv4Addr, SocketAddr},
     time::Duration,
@@ -35,10 +33,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-#[path = "support/env.rs"]
-mod env;
-
-use env::TestEnv;
+use crate::env::{self, TestEnv};
 
 const CURRENT: ConditionType = ConditionType::CURRENT;
 const VERIFIED: ConditionType = ConditionType::VERIFIED;
@@ -117,7 +112,7 @@ impl TestEnv {
         self.wait_for(DEPLOYMENT, "replicas", has_replicas).await?.context("no Deployment")
     }
 
-    async fn create_pod(&self, name: &str, template: PodTemplateSpec, owner: Value, status: Value) -> Result<Pod> {
+    async fn create_pod_from(&self, name: &str, template: PodTemplateSpec, owner: Value, status: Value) -> Result<Pod> {
         let mut pod = json!(template);
         (pod["metadata"]["name"], pod["metadata"]["ownerReferences"]) = (json!(name), json!([owner]));
         pod["spec"]["nodeName"] = json!("worker-1");
@@ -128,7 +123,8 @@ impl TestEnv {
     async fn create_agent_pod(&self, status: Value) -> Result<Pod> {
         let deployment = self.wait_for_deployment(1).await?;
         let owner = json!(deployment.controller_owner_ref(&()));
-        self.create_pod("agent", deployment.spec.unwrap().template, owner, status).await
+        self.create_pod_from("agent", deployment.spec.unwrap().template, owner, status)
+            .await
     }
 
     async fn wait_for_drill(&self, number: u32) -> Result<Job> {
@@ -149,7 +145,7 @@ impl TestEnv {
         };
         let state = json!({ "terminated": { "exitCode": exit_code, "message": report.to_string() } });
         let status = json!({ "phase": phase, "containerStatuses": [container(&state)] });
-        self.create_pod(&name, job.spec.unwrap().template, owner, status).await?;
+        self.create_pod_from(&name, job.spec.unwrap().template, owner, status).await?;
         let conditions = types.map(|type_| json!({ "type": type_, "status": "True", "lastTransitionTime": now }));
         let status = json!({ "startTime": now, "completionTime": (exit_code == 0).then_some(&now), "conditions": conditions });
         self.edit_status::<Job>(&name, status).await.map(drop)

@@ -2,19 +2,12 @@
 //!
 //! The chart is rendered by `helm`, which `make integration` builds and puts on PATH.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
-
-#[path = "support/env.rs"]
-mod env;
-#[path = "policies/escalation.rs"]
 mod escalation;
-#[path = "policies/options.rs"]
 mod options;
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use env::{TIMEOUT, TestEnv};
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{ConfigMap, Namespace, PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount},
@@ -31,6 +24,8 @@ use kvfleet_crds::{KvCluster, Tenant};
 use kvfleet_operator::{config::Config, runtime::apply::Object};
 use serde::Deserialize;
 use serde_json::{Value, json};
+
+use crate::env::{TIMEOUT, TestEnv};
 
 /// Applies the chart's RBAC objects and admission policies for a release that is installed in, and watches only, the test namespace.
 async fn apply_rbac_and_policies(env: &TestEnv, release: &str) -> Result<()> {

@@ -2,18 +2,14 @@
 //!
 //! One object is not enough: restart bugs show only when several reconciles wait for the same thing.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
-
-#[path = "support/env.rs"]
-mod env;
-
 use anyhow::{Context, Result};
-use env::TestEnv;
 use k8s_openapi::api::{core::v1::ObjectReference, events::v1::Event};
 use kube::{ResourceExt, api::ListParams, runtime::events::EventType};
 use kvfleet_crds::{KvCluster, Tenant};
 use kvfleet_operator::runtime::events::{EventData, Recorder};
 use serde_json::json;
+
+use crate::env::TestEnv;
 
 const CLUSTERS: [&str; 4] = ["one", "two", "three", "four"];
 const TENANTS: usize = 6;

@@ -1,0 +1,15 @@
+//! Tests of the operator and the CRDs against the API server of `KVFLEET_TEST_KUBECONFIG`, each in its own namespace.
+
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
+
+mod backups;
+mod cluster;
+#[path = "../support/env.rs"]
+mod env;
+mod invalid_manifests;
+mod policies;
+mod restart;
+mod tenants;
+#[path = "../../../proof/src/time_limit.rs"]
+mod time_limit;
+mod truth;

@@ -200,7 +200,7 @@ def test_export_resumes_with_a_renewed_token(member, admin, tmp_path):
     # More than the member and the sockets buffer.
     keys = [f"export/{number:02}" for number in range(48)]
     for key in keys:
-        admin.put(key, "x" * 1_000_000, content_type="text/plain")
+        admin.put(key, b"\xff" * 750_000)
     first, second = (admin.create_token("export", rules=[Rule.read()]) for _ in range(2))
     replace(tmp_path / "token", first.token)
     with Client(member.endpoint("team"), token_file=tmp_path / "token") as client:

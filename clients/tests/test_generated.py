@@ -22,7 +22,7 @@ def generator_environment():
     stamp = venv / "installed"
     if not stamp.exists() or stamp.read_text() != REQUIREMENTS.read_text():
         subprocess.run([sys.executable, "-m", "venv", "--clear", venv], check=True)
-        subprocess.run([venv / "bin/pip", "install", "--quiet", "-r", REQUIREMENTS], check=True)
+        subprocess.run([venv / "bin/pip", "install", "--quiet", "--no-compile", "-r", REQUIREMENTS], check=True)
         stamp.write_text(REQUIREMENTS.read_text())
     return venv / "bin"
 

@@ -5,6 +5,7 @@
 
 #![allow(missing_docs, reason = "not a public library")]
 
+pub mod cases;
 pub mod fleet;
 pub mod group;
 pub mod ports;

@@ -1,30 +1,59 @@
 //! Finds free TCP ports on this machine.
 
 use std::{
-    net::{Ipv4Addr, TcpListener},
-    process,
-    sync::atomic::{AtomicU64, Ordering},
+    collections::VecDeque,
+    net::{Ipv4Addr, TcpListener, UdpSocket},
+    ops::Range,
+    sync::{Mutex, PoisonError},
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Result, bail, ensure};
 
-/// The range lies above the ports of well-known services and below the kernel's ephemeral ports.
-const MIN_PORT: u16 = 12_000;
-const MAX_PORT: u16 = 31_000;
+/// The range lies above the ports of well-known services, and below those of `dev/cluster/api-server` and the kernel's ephemeral ports.
+const PORTS: Range<u16> = 12_000..30_000;
+const BLOCK_PORTS: u16 = 200;
+/// Blocks that one process holds. It then releases its oldest.
+const MAX_BLOCKS: usize = 20;
 
-/// Returns the first of `count` consecutive free ports.
-///
-/// Each call continues after the ports of the previous one, whose caller may not have bound them yet. The first call starts at a port
-/// derived from the PID, so that concurrent processes rarely collide.
+/// Consecutive ports that one process hands out. A UDP socket on the first keeps the other processes out, until this one exits.
+struct Block {
+    unused: Range<u16>,
+    _claim: UdpSocket,
+}
+
+/// Returns the first of `count` consecutive free ports. No concurrent test gets them, even while they are not bound.
 pub fn find_free(count: u16) -> Result<u16> {
-    static PROBED: AtomicU64 = AtomicU64::new(0);
-    let span = MAX_PORT - MIN_PORT;
-    let start = u64::from(process::id()) * 2_003;
-    let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-    (0..span / count)
-        .map(|_| MIN_PORT + ((start + PROBED.fetch_add(count.into(), Ordering::Relaxed)) % u64::from(span)) as u16)
-        .find(|first| (*first..first + count).all(is_free))
-        .with_context(|| format!("no {count} consecutive free ports between {MIN_PORT} and {MAX_PORT}"))
+    static BLOCKS: Mutex<VecDeque<Block>> = Mutex::new(VecDeque::new());
+    ensure!((1..=BLOCK_PORTS).contains(&count), "count must be from 1 to {BLOCK_PORTS}");
+    let mut blocks = BLOCKS.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(first) = blocks.back_mut().and_then(|block| block.take(count)) {
+        return Ok(first);
+    }
+    for mut block in PORTS.step_by(BLOCK_PORTS.into()).filter_map(Block::claim) {
+        let Some(first) = block.take(count) else { continue };
+        if blocks.len() == MAX_BLOCKS {
+            blocks.pop_front();
+        }
+        blocks.push_back(block);
+        return Ok(first);
+    }
+    bail!("no {count} consecutive free ports in {PORTS:?}")
+}
+
+impl Block {
+    fn claim(first: u16) -> Option<Block> {
+        Some(Block {
+            unused: first..first + BLOCK_PORTS,
+            _claim: UdpSocket::bind((Ipv4Addr::LOCALHOST, first)).ok()?,
+        })
+    }
+
+    fn take(&mut self, count: u16) -> Option<u16> {
+        let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+        let first = (self.unused.start..=self.unused.end - count).find(|first| (*first..first + count).all(is_free))?;
+        self.unused.start = first + count;
+        Some(first)
+    }
 }
 
 /// Returns the `kvnode` arguments that bind the data, health, metrics, admin and peer ports to five loopback ports from `first`.

@@ -60,7 +60,8 @@ impl Process {
 
     /// Sends a signal such as `TERM`, `STOP` or `CONT`.
     pub fn signal(&self, signal: &str) -> Result<()> {
-        let output = Command::new("kill").arg(format!("-{signal}")).arg(self.id().to_string()).output()?;
+        // The shell's builtin, because the program is not installed everywhere.
+        let output = Command::new("sh").arg("-c").arg(format!("kill -{signal} {}", self.id())).output()?;
         anyhow::ensure!(
             output.status.success(),
             "kill -{signal}: {}",

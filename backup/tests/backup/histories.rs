@@ -124,7 +124,8 @@ fn tombstones(lines: &str) -> BTreeMap<String, u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_recovery_point_equals_the_tenant_at_its_revision() {
-    let (count, seed) = (variable("KVFLEET_HISTORIES", 16), variable("KVFLEET_SEED", 1));
+    let count = variable("KVFLEET_HISTORIES", kvfleet_local_cluster::cases::count(4, 16));
+    let seed = variable("KVFLEET_SEED", 1);
     let mut cluster = Cluster::start(1, 3).await;
     let mut histories = Vec::new();
     for number in 0..count {

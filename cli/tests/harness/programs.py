@@ -25,7 +25,12 @@ def free_ports(count):
     with contextlib.ExitStack() as stack:
         sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
         for one in sockets:
+            one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             one.bind(("127.0.0.1", 0))
+            # This leaves the port in TIME_WAIT. For a minute the kernel gives it to no other test, but a server can bind it.
+            one.listen()
+            with socket.create_connection(one.getsockname()):
+                one.accept()[0].close()
         return [one.getsockname()[1] for one in sockets]
 
 

@@ -120,7 +120,9 @@ impl Sandbox {
                 break Some(status);
             }
             if Instant::now() > deadline {
-                Command::new("kill").args(["-9", "--", &format!("-{}", child.id())]).status()?;
+                Command::new("sh")
+                    .args(["-c", &format!("kill -s KILL -- -{}", child.id())])
+                    .status()?;
                 child.wait()?;
                 break None;
             }

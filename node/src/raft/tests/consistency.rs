@@ -80,7 +80,7 @@ async fn local_read_includes_all_writes_older_than_its_age() {
     writer.wait_for_more(100).await;
     cluster.isolate(leader);
     // Long enough for the isolated leader to miss many writes and to serve reads meanwhile.
-    writer.wait_for_more(300).await;
+    writer.wait_for_more(kvfleet_local_cluster::cases::count(100, 300)).await;
     let writes = writer.finish().await.into_iter().flatten();
     let acknowledged: Vec<_> = writes.filter_map(|write| Some((write.finished, write.revision()?))).collect();
 

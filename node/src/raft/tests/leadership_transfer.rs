@@ -39,6 +39,7 @@ async fn transfer_is_noop_on_follower_and_fails_on_single_member() {
     assert_eq!(cluster.group(follower).transfer_leadership(deadline()).await, Ok(()));
     assert_eq!(cluster.group(follower).status().term, term);
 
+    drop(cluster);
     let single = TestCluster::formed(1).await;
     assert_eq!(
         single.group(0).transfer_leadership(deadline()).await,

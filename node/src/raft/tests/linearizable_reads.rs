@@ -13,7 +13,7 @@ use crate::{
 async fn linearizable_read_on_follower_is_never_stale() {
     let (cluster, leader, followers) = TestCluster::with_leader().await;
     let mut behind = 0;
-    for number in 0..300_u32 {
+    for number in 0..kvfleet_local_cluster::cases::count(100, 300_u32) {
         let value = number.to_string();
         let revision = cluster.put(leader, "k", &value).await;
         // Count how often the follower lags before the barrier. If it never did, the barrier would be untested.

@@ -91,7 +91,7 @@ async fn log_stays_small_when_one_key_is_overwritten() {
 /// Every member retains the entries that an offline follower is missing, with no fixed limit on their number.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn offline_follower_needs_no_snapshot_after_leader_change() {
-    const WRITES: u64 = 12_000;
+    let writes: u64 = kvfleet_local_cluster::cases::count(2_000, 12_000);
     let (mut cluster, leader, [offline, _]) = TestCluster::with_leader().await;
     set_purge_policy(&cluster, PurgePolicy::FAST);
     cluster.stop(offline).await;
@@ -99,7 +99,7 @@ async fn offline_follower_needs_no_snapshot_after_leader_change() {
     let writers = (0..50).map(|writer| {
         let group = cluster.group(leader).clone();
         tokio::spawn(async move {
-            for n in 0..WRITES / 50 {
+            for n in 0..writes / 50 {
                 let result = group.propose(put(&format!("{writer}/{n}"), "v"), deadline()).await;
                 assert!(is_put(&result), "{result:?}");
             }
@@ -119,7 +119,7 @@ async fn offline_follower_needs_no_snapshot_after_leader_change() {
     cluster.group(leader).transfer_leadership(deadline()).await.unwrap();
     cluster.start_ready(offline).await;
     let written: BTreeMap<_, _> = (0..50)
-        .flat_map(|writer| (0..WRITES / 50).map(move |n| (format!("{writer}/{n}"), "v".to_owned())))
+        .flat_map(|writer| (0..writes / 50).map(move |n| (format!("{writer}/{n}"), "v".to_owned())))
         .collect();
     cluster.assert_contains(&written).await;
     for idx in 0..3 {

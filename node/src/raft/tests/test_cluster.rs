@@ -6,7 +6,10 @@ use futures::future::join_all;
 use kvfleet_api::admin::MemberAddress;
 use kvfleet_identity::{Authority, ClusterId, Identity, Role};
 use tempfile::TempDir;
-use tokio::time::Instant;
+use tokio::{
+    sync::{Semaphore, SemaphorePermit},
+    time::Instant,
+};
 
 use super::{
     commands::{put, put_tenant},
@@ -33,10 +36,23 @@ pub(super) fn deadline() -> Instant {
     Instant::now() + TIMEOUT
 }
 
+/// Limits the clusters that run at once, so that the tests do not starve each other's heartbeats.
+static RUNNING_CLUSTERS: Semaphore = Semaphore::const_new(4);
+
 pub(super) struct TestCluster {
     directory: TempDir,
     authority: Authority,
     pub(super) members: Vec<TestMember>,
+    _permit: SemaphorePermit<'static>,
+}
+
+/// Prints what each member was doing when the test failed.
+impl Drop for TestCluster {
+    fn drop(&mut self) {
+        for (idx, member) in self.members.iter().enumerate().filter(|_| std::thread::panicking()) {
+            println!("member {idx}: {:?}", member.running.as_ref().map(Group::status));
+        }
+    }
 }
 
 /// A member that can be stopped and restarted.
@@ -61,6 +77,7 @@ impl TestCluster {
     /// Starts one blank member for each item of `levels`.
     async fn blank_with(levels: impl IntoIterator<Item = LevelSupport>) -> Self {
         let mut cluster = TestCluster {
+            _permit: RUNNING_CLUSTERS.acquire().await.unwrap(),
             directory: tempfile::tempdir().unwrap(),
             authority: Authority::create(CLUSTER, None).unwrap(),
             members: Vec::new(),
@@ -102,7 +119,9 @@ impl TestCluster {
 
     pub(super) async fn add_blank_with(&mut self, levels: LevelSupport) -> usize {
         let name = format!("m{}", self.members.len() + 1);
-        self.add_member(name, "127.0.0.1:0".to_owned(), levels).await
+        // Another test could get an ephemeral port while the member is stopped.
+        let port = kvfleet_local_cluster::ports::find_free(1).unwrap();
+        self.add_member(name, format!("127.0.0.1:{port}"), levels).await
     }
 
     /// Like [`TestCluster::add_blank`], with the name and address of a stopped member.

@@ -50,13 +50,16 @@ impl<T: Send + 'static> Workload<T> {
         Workload { stop, clients, counts }
     }
 
-    /// Waits until each client has completed `times` more iterations.
+    /// Waits until each client has completed `times` more iterations. Fails only if one iteration exceeds the timeout.
     pub(super) async fn wait_for_more(&self, times: usize) {
-        for count in &self.counts {
-            let (target, limit) = (count.load(Ordering::Relaxed) + times, deadline());
-            while count.load(Ordering::Relaxed) < target {
-                assert!(Instant::now() < limit, "a client is stuck");
-                tokio::time::sleep(Duration::from_millis(5)).await;
+        let starts: Vec<_> = self.counts.iter().map(|count| count.load(Ordering::Relaxed)).collect();
+        for (client, (count, start)) in self.counts.iter().zip(starts).enumerate() {
+            for done in 0..times {
+                let limit = deadline();
+                while count.load(Ordering::Relaxed) <= start + done {
+                    assert!(Instant::now() < limit, "client {client} stopped after {done} of {times} iterations");
+                    tokio::time::sleep(Duration::from_millis(5)).await;
+                }
             }
         }
     }

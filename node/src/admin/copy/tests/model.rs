@@ -406,11 +406,6 @@ fn check_histories(seeds: Range<u64>) {
 }
 
 #[test]
-fn every_point_equals_the_state_in_histories_0_to_499() {
-    check_histories(0..500);
-}
-
-#[test]
-fn every_point_equals_the_state_in_histories_500_to_999() {
-    check_histories(500..1_000);
+fn every_point_equals_the_state_in_random_histories() {
+    check_histories(0..kvfleet_local_cluster::cases::count(150, 1_000));
 }

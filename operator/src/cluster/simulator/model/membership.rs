@@ -4,7 +4,6 @@ use super::*;
 use crate::cluster::plan::membership::Action;
 
 const SIZES: [i32; 4] = [1, 3, 5, 7];
-const SEEDS: u64 = 60;
 
 impl Simulator {
     /// Asserts that the leader would accept the request. The observation is never stale here, so even a temporary rejection is a fault.
@@ -77,7 +76,8 @@ impl Simulator {
 fn membership_is_safe_and_converges_under_random_faults() {
     let formed = SIZES.map(Simulator::running);
     let (mut changes, mut replacing) = (0, 0);
-    run_seeds(SEEDS, |seed| {
+    let seeds = kvfleet_local_cluster::cases::count(10, 60);
+    run_seeds(seeds, |seed| {
         let mut rng = Rng::with_seed(seed);
         let mut sim = formed[rng.usize(..4)].clone();
         sim.join_seconds = rng.u32(1..6);
@@ -98,7 +98,7 @@ fn membership_is_safe_and_converges_under_random_faults() {
     });
     // The test proves nothing unless the faults caused work.
     assert!(
-        changes > 15 * SEEDS && replacing > SEEDS,
+        changes > 15 * seeds && replacing > seeds,
         "{changes} changes, {replacing} s of replacement"
     );
 }

@@ -1,6 +1,7 @@
 # Targets that need a cluster use the kind cluster $(CLUSTER). CONTRIBUTING.md lists their durations.
 #   CLUSTER=name    use another kind cluster            WORKERS=3      three worker nodes (cluster-up)
 #   KUBECONFIG=f    load, install and uninstall use the current context of this file
+#   OPTIMIZE=yes    release builds in the images        FULL=yes       all seeds and slow cases of a test target, as in test-all
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
@@ -9,7 +10,12 @@ MAKEFLAGS += --no-print-directory
 
 CLUSTER ?= kvfleet
 KIND_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/kvfleet-kind
-export CLUSTER KIND_CACHE
+FULL ?= no
+OPTIMIZE ?= no
+$(foreach name,FULL OPTIMIZE,$(if $(filter yes no,$($(name))),,$(error $(name) is "$($(name))": use $(name)=yes or $(name)=no)))
+export CLUSTER KIND_CACHE FULL OPTIMIZE
+bench-%: OPTIMIZE = yes
+test-upgrade-cluster test-nodes: OPTIMIZE = yes
 # Tests and the demo use only this file and ignore KUBECONFIG, so they never touch the user's current context.
 OWN_KUBECONFIG := $(KIND_CACHE)/$(CLUSTER).kubeconfig
 HELM := PATH="$(KIND_CACHE)/helm:$$PATH"
@@ -20,7 +26,15 @@ programs_in = $(basename $(notdir $(wildcard $(1)/tests/*.rs) $(patsubst %/main.
 select = $(addprefix --test ,$(1))
 INTEGRATION_PROGRAMS := $(call programs_in,operator)
 # Every test binary that needs no API server, cluster or root. New ones are included automatically.
-UNIT_PROGRAMS := $(filter-out $(INTEGRATION_PROGRAMS) $(call programs_in,e2e) faults upgrade conformance,$(call programs_in,*))
+UNIT_PROGRAMS := $(filter-out $(INTEGRATION_PROGRAMS) $(call programs_in,e2e) faults upgrade,$(call programs_in,*))
+# Without FULL=yes, tests run fewer seeds (local-cluster/src/cases.rs), and those in dev/slow-tests.txt are left out.
+unless_full = $(if $(filter no,$(FULL)),$(1))
+TIERED_TEST = $(call unless_full,KVFLEET_QUICK=1) $(TEST) --no-fail-fast
+skip_slow = $(call unless_full,$(shell awk '$$1 == "$(1)" {print "--skip", $$2}' dev/slow-tests.txt))
+# The tests of test-interop, which run other projects' programs.
+INTEROP_RUST := behind_nginx s3::
+INTEROP_CLIENTS := test_access.py test_demo_local.py test_generated.py test_guide.py test_proxy.py test_schema.py
+INTEROP_CLI := local/test_local_examples.py
 
 .PHONY: help
 help: ## list the targets
@@ -29,45 +43,55 @@ help: ## list the targets
 .PHONY: demo demo-local test test-all
 demo: ## create a kind cluster, install kvfleet, kubectl kv and examples/quickstart.yaml, then write and read a key
 	@dev/preflight rust cluster disk=3
-	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install cli
+	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up+programs images load install+cli
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/demo
 demo-local: ## run three members without Kubernetes or root: write a key, kill the leader, read the key
 	@dev/preflight rust curl disk=3
 	dev/cargo build --bin kvnode
 	@dev/demo-local
 test: ## run the script, unit, process, client and command-line tests; needs no root or cluster
-	@dev/preflight rust python nginx backup disk=10
-	@dev/steps test-scripts backup-tools build-tests unit+test-clients test-cli
-test-all: ## run make test and the compatibility, fuzz, simulation, fault, upgrade, integration, console, image, installation and e2e tests
-	@dev/preflight rust python nginx backup fuzz faults api browser cluster disk=25
-	@dev/steps cluster-downloads test test-compat-clients test-compat-members fuzz
-	@dev/beside 'dev/steps cluster-programs image-binaries test-simulation' -- dev/steps faults upgrade integration test-cli-servers
-	@dev/steps images test-image test-push test-install e2e test-cli-kind
+	@dev/preflight rust python disk=10
+	@dev/steps python-packages+build-tests
+	@dev/steps --keep-going test-libraries,test-doc,test-scripts+test-processes+test-cli,test-clients
+test-all: override FULL = yes
+test-all: ## run the tests of CI with all their cases, and the image, installation and e2e tests
+	@dev/preflight rust python interop fuzz faults api browser cluster disk=25
+	@dev/steps cluster-downloads
+	@dev/steps --keep-going test test-interop test-compat-clients test-compat-members fuzz test-simulation faults upgrade integration test-cli-servers
+	@OPTIMIZE=yes dev/steps --keep-going images test-image test-push test-install e2e test-cli-kind
 
-.PHONY: build build-tests run member cli images push
+.PHONY: build build-tests programs python-packages run member cli images push
 build: ## compile everything (dev profile)
 	dev/cargo build --all-targets
 build-tests:
-	$(TEST) --no-run --lib --bins $(call select,$(UNIT_PROGRAMS) conformance) 2>&1 | sed --unbuffered '/^ *Executable /d'
+	@dev/cargo test --no-run --lib --bins $(call select,$(UNIT_PROGRAMS)) 2>&1 | sed --unbuffered '/^ *Executable /d'
+	@$(MAKE) programs
+programs:
+	dev/cargo build --bin kvnode --bin kvfleet-operator --bin kvbackup --bin kubectl-kv
+python-packages:
+	@clients/tests/run --version
+	@cli/tests/run --version
 run: ## run a single member with a demo tenant, and print a curl command to try
 	@dev/cargo run kvnode --dev
 member: ## run a single member that keeps its data (DATA=kvnode-dev; FLAGS='--listen=…': see docs/node-flags.md)
 	@dev/cargo run kvnode --name=dev --data-dir=$(or $(DATA),kvnode-dev) $(FLAGS)
-cli: ## build kubectl-kv, and install it with its completion links in BIN (default: the tool cache, which make demo adds to PATH)
-	cargo build --locked --release -p kvfleet-cli
+cli: CLI_PROFILE = $(if $(BIN)$(filter yes,$(OPTIMIZE)),release,debug)
+cli: ## install a release build of kubectl-kv and its completion links in BIN (without BIN: the dev build, in the tool cache)
+	$(if $(filter release,$(CLI_PROFILE)),cargo build --locked --release -p kvfleet-cli,dev/cargo build --bin kubectl-kv)
 	@mkdir -p "$(CLI_DIRECTORY)"
-	install "$(BUILT)/release/kubectl-kv" "$(CLI_DIRECTORY)/"
+	install "$(BUILT)/$(CLI_PROFILE)/kubectl-kv" "$(CLI_DIRECTORY)/"
 	@"$(CLI_DIRECTORY)/kubectl-kv" completion install > /dev/null
-images: ## build localhost/kvfleet-{operator,node,backup}:dev, each under 25 MiB (BUILD=container: compile in a container)
+images: ## build localhost/kvfleet-{operator,node,backup}:dev, not optimized (OPTIMIZE=yes: release builds; BUILD=container: the same, in a container)
 	@dev/images/build
-push: ## build the images, push them to REGISTRY=host/path (TAG=tag), and print the helm install command
+push: ## build optimized images, push them to REGISTRY=host/path (TAG=tag), and print the helm install command
 	@dev/images/push
 
-.PHONY: cluster-downloads cluster-programs cluster-up cluster-down load install uninstall
+.PHONY: cluster-downloads idle-tools cluster-up cluster-down load install uninstall
 cluster-downloads:
 	@dev/cluster/build downloads
-cluster-programs:
-	@dev/cluster/build programs
+# At idle priority, to use only the CPU time that concurrent tests leave.
+idle-tools:
+	@dev/beside 'dev/cluster/build programs versitygw age age-keygen' -- true
 cluster-up: ## create the kind cluster, on Docker or else on podman (PREBUILT=no: build Kubernetes and helm from source)
 	@dev/preflight cluster
 	@dev/cluster/up
@@ -80,40 +104,64 @@ install: ## install the chart on the cluster of $KUBECONFIG, and wait until the 
 uninstall: ## uninstall the chart from the cluster of $KUBECONFIG; CRDs and data are kept
 	@dev/cluster/uninstall
 
-.PHONY: backup-tools unit t test-scripts fuzz integration smoke e2e
+.PHONY: backup-tools unit test-libraries test-processes test-doc t test-scripts test-interop fuzz integration test-api test-fleet test-manifests
 backup-tools:
-	@dev/preflight backup
 	@for tool in versitygw age age-keygen; do dev/tool $$tool > /dev/null; done
+unit: ## run the Rust tests that need only loopback
+	@dev/steps build-tests
+	@dev/steps --keep-going test-libraries,test-doc+test-processes
 # Many tests wait for timers, so they get more threads than there are cores. A process test starts up to three members.
-unit t: export RUST_TEST_THREADS ?= 8
-unit: backup-tools ## run the Rust tests that need only loopback
-	$(TEST) --quiet --lib --bins
-	@# The backup tests start the kvnode that is beside kvbackup.
-	dev/cargo build --quiet --bin kvnode
-	$(TEST) --quiet $(call select,$(UNIT_PROGRAMS)) -- --test-threads=4
-	$(TEST) --quiet --doc | sed '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
+test-libraries t: export RUST_TEST_THREADS ?= 5
+test-libraries:
+	@$(TIERED_TEST) --quiet --lib --bins -- --skip raft::tests::simulation:: $(call skip_slow,unit)
+# The backup tests start the kvnode that is beside kvbackup.
+test-processes: programs
+	@$(TIERED_TEST) --quiet $(call select,$(UNIT_PROGRAMS)) -- --test-threads=4 $(INTEROP_RUST:%=--skip %) $(call skip_slow,unit)
+test-doc:
+	@$(TIERED_TEST) --quiet --doc | sed '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
 t: ## run the library tests whose names contain T, for example make t T=log::
 	@dev/expect-tests 1 $(TEST) --quiet --lib -- $(T)
 test-scripts: ## test the scripts in dev, with bad input and missing tools
 	clients/tests/run "$(CURDIR)/dev/tests"
-fuzz: ## fuzz each parser for SECONDS=5 (PARSERS='patch cursor': only those)
+test-interop: programs ## test with other projects' programs: nginx, an S3 server, age, curl, a generated client and random requests
+	@dev/preflight python interop
+	@dev/nginx > /dev/null
+	@dev/steps backup-tools
+	@dev/expect-tests 5 $(TEST) --no-fail-fast --quiet --test backup --test conformance -- $(INTEROP_RUST)
+	$(call unless_full,KVFLEET_FUZZ_SECONDS=15) clients/tests/run $(INTEROP_CLIENTS)
+	cli/tests/run $(INTEROP_CLI)
+fuzz: ## fuzz each parser for SECONDS=2, or 5 with FULL=yes (PARSERS='patch cursor': only those)
 	@dev/preflight rust fuzz
-	@fuzz/run $(or $(SECONDS),5) $(PARSERS)
+	@fuzz/run $(or $(SECONDS),$(call unless_full,2),5) $(PARSERS)
 integration: ## test the operator against a temporary Kubernetes API server
-	@dev/preflight rust api
+	@dev/preflight rust python api
 	@dev/cluster/build helm kube-apiserver kube-controller-manager etcd
-	$(TEST) $(call select,$(INTEGRATION_PROGRAMS)) --no-run
-	@dev/cluster/api-server run $(TEST) $(call select,$(INTEGRATION_PROGRAMS)) -- --test-threads=4
+	$(TEST) --quiet $(call select,$(INTEGRATION_PROGRAMS)) --no-run
+	@dev/steps --keep-going test-fleet+test-api,test-manifests
+test-api:
+	@dev/cluster/api-server run $(TEST) --no-fail-fast $(call select,$(filter-out fleet,$(INTEGRATION_PROGRAMS))) -- --test-threads=6
+test-fleet:
+	@$(HELM) $(TIERED_TEST) --test fleet -- --test-threads=4 $(call skip_slow,fleet)
+test-manifests:
+	@dev/cluster/api-server run clients/tests/run "$(CURDIR)/compat/tests/api"
 
+.PHONY: smoke smoke-cluster smoke-e2e smoke-cli smoke-uninstall e2e
 SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforced_and_editable failover::deleted_primary_loses_no_writes \
 	failover::killed_primary_loses_no_writes rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
-	access::pod_uses_tls_and_its_service_account_until_the_grant_is_removed uninstalling_the_operator_leaves_data_alone \
+	access::pod_uses_tls_and_its_service_account_until_the_grant_is_removed \
 	guides::a_wrong_delete_is_undone_while_another_tenant_is_served guides::manifests_bucket_and_key_recover_a_deleted_namespace \
 	backups::drill_passes_and_a_stopped_backup_is_not_current
-smoke: cli-programs ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, access, backup, restore, uninstall
+smoke: programs ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, access, backup, restore, uninstall
+	@dev/steps smoke-cluster smoke-e2e smoke-uninstall
+smoke-cluster:
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe s3
-	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e --test uninstall -- --test-threads=3 --exact $(SMOKE_TESTS)
-e2e: cli-programs ## run all end-to-end tests on kind, with freshly built images
+smoke-e2e:
+	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e -- --test-threads=3 --exact $(SMOKE_TESTS)
+smoke-cli:
+	@dev/cluster/run cli/tests/run kind
+smoke-uninstall:
+	@dev/cluster/run dev/expect-tests 1 $(TEST) --test uninstall -- --exact uninstalling_the_operator_leaves_data_alone
+e2e: programs ## run all end-to-end tests on kind, with freshly built images
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe s3
 	@dev/cluster/run $(TEST) $(call select,$(filter-out nodes cluster_upgrade lost_cluster,$(call programs_in,e2e))) -- --test-threads=4
 
@@ -130,24 +178,18 @@ test-scale: fleet-programs ## measure the operator's memory, CPU, writes and lat
 	ulimit -n "$$(ulimit -Hn)"; KVFLEET_CLUSTERS=$(or $(CLUSTERS),500) KVFLEET_TENANTS=$(or $(TENANTS),10000) KVFLEET_FOREIGN=$(or $(FOREIGN),5000) KVFLEET_REST_SECONDS=$(or $(REST),60) $(FLEET) scale::
 
 .PHONY: test-clients
-test-clients: ## test the REST API, both clients, a generated client, the examples in docs/api, nginx as a proxy, and random requests
-	@dev/nginx > /dev/null
-	dev/cargo build --bin kvnode
-	$(TEST) --quiet --test conformance
-	clients/tests/run . "$(CURDIR)/compat/tests"
+test-clients: programs ## test the REST API, the Python client, and the surface, accounts and backups of each release
+	clients/tests/run . $(INTEROP_CLIENTS:%=--ignore=%) "$(CURDIR)/compat/tests" --ignore="$(CURDIR)/compat/tests/api"
 
-.PHONY: cli-programs test-cli test-cli-servers test-cli-kind bench-cli
-cli-programs:
-	dev/cargo build --bin kubectl-kv --bin kvnode
-test-cli: cli-programs ## test kubectl kv against kvnode processes
-	cli/tests/run local
-test-cli-servers: cli-programs ## test kubectl kv against an API server, its importers against other stores, and the console in Chromium
+.PHONY: test-cli test-cli-servers test-cli-kind bench-cli
+test-cli: programs ## test kubectl kv against kvnode processes
+	cli/tests/run local --ignore=$(INTEROP_CLI)
+test-cli-servers: programs ## test kubectl kv against an API server, its importers against other stores, and the console in Chromium
 	@dev/preflight python api browser
 	@dev/cluster/build kubectl kube-apiserver etcd
 	cli/tests/run api stores browser
-test-cli-kind: cli-programs ## test kubectl kv and its documented examples on kind
-	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe s3
-	@dev/cluster/run cli/tests/run kind
+test-cli-kind: programs ## test kubectl kv and its documented examples on kind
+	@dev/steps smoke-cluster smoke-cli
 bench-cli: ## measure export, import, status beside a dead node, and the console (ONLY=transfer: one part)
 	@dev/preflight rust python api browser cluster
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install cli
@@ -182,18 +224,21 @@ FAULTS := $(TEST) --test faults --
 faults: ## run the fault tests with real processes, a few rounds each (needs root)
 	@dev/preflight rust faults
 	dev/cargo build --bin kvnode
-	$(FAULTS) --test-threads=3
+	@$(call unless_full,KVFLEET_HISTORIES=$${KVFLEET_HISTORIES:-1}) $(FAULTS) --test-threads=4 $(call skip_slow,faults)
 test-faults: ## run the full fault tests: 100 histories, 100 frozen leaders, 50 failovers of each kind, 200 power cuts, 200 damaged files, 10,000 overwrites, large deletions
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_BARS=1 KVFLEET_HISTORIES=100 KVFLEET_PARTITION_SECONDS=30 KVFLEET_FREEZES=100 KVFLEET_GAPS=50 KVFLEET_CUTS=200 KVFLEET_CORRUPTIONS=200 KVFLEET_OVERWRITES=10000 KVFLEET_AWAY_SECONDS=60 KVFLEET_DELETIONS=1 KVFLEET_PAUSE_SECONDS=20 KVFLEET_VOLUMES=1 $(FAULTS) --nocapture --test-threads=1
 
 # Two versions in one group: the last release of compat/releases and this one. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
-.PHONY: upgrade test-upgrade test-upgrade-cluster
-upgrade: ## test one upgrade round from the previous release, and the migration of 0.1.0 data (needs root)
+.PHONY: previous-release upgrade test-upgrade test-upgrade-cluster
+previous-release:
+	@dev/before "$$(awk 'END {print $$2}' compat/releases)"
+upgrade: ## test one upgrade round from the previous release (needs root; FULL=yes: also from 0.2.0, and the migration of 0.1.0 data)
 	@dev/preflight rust faults
 	dev/cargo build --bin kvnode
-	$(UPGRADE)
+	$(UPGRADE) $(call skip_slow,upgrade)
+	[ $(FULL) = no ] || KVFLEET_RELEASE=0.2.0 $(UPGRADE) previous_release_and
 test-upgrade-cluster: ## upgrade chart, operator and members from each release on kind (RELEASES=0.1.0: only that release)
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load probe
 	@for release in $(or $(RELEASES),$$(awk '/^[0-9]/ {print $$1}' compat/releases)); do \
@@ -205,11 +250,9 @@ test-upgrade: test-upgrade-cluster ## run test-upgrade-cluster and the full upgr
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_BARS=1 KVFLEET_UPGRADES=$(or $(ROUNDS),20) KVFLEET_MIXED_SECONDS=$(or $(SECONDS),120) $(UPGRADE)
 
-# Tokio's scheduler can be seeded only with this cfg, so the simulation has a separate build.
-SIMULATION := RUSTFLAGS='--cfg tokio_unstable' CARGO_TARGET_DIR="$${CARGO_TARGET_DIR:-target}/simulation"
 .PHONY: test-simulation
-test-simulation: ## run the deterministic cluster simulation (SEEDS=60; SEED=7: replay one seed)
-	$(SIMULATION) CARGO_PROFILE_DEV_OPT_LEVEL=1 dev/expect-tests 1 cargo test --locked -p kvfleet-node --lib raft::tests::simulation:: -- --nocapture
+test-simulation: ## run the deterministic cluster simulation (SEEDS=12, or 60 with FULL=yes; SEED=7: replay one seed)
+	$(call unless_full,SEEDS=$(or $(SEEDS),12)) dev/expect-tests 1 $(TEST) --quiet --lib raft::tests::simulation:: -- --nocapture
 
 .PHONY: test-lost-cluster
 test-lost-cluster: ## delete a temporary kind cluster, and recover its tenants in a new one from the bucket's files and the key
@@ -231,10 +274,7 @@ bench-volume-loss: ## measure the time from the loss of a pod and its volume to 
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@KVFLEET_BARS=1 dev/cluster/run $(TEST) --test e2e storage::deleted_claims -- --nocapture
 
-.PHONY: image-binaries probe s3
-# Compiles the binaries of `images` and `probe` without the container engine, whose mount namespaces would disturb the fault tests.
-image-binaries:
-	cargo build --release --locked -p kvfleet-operator -p kvfleet-node -p kvfleet-backup -p kvfleet-e2e --bin kvfleet-operator --bin kvnode --bin kvbackup --bin kvprobe
+.PHONY: probe s3
 probe:
 	@dev/images/build probe
 	@dev/cluster/load localhost/kvfleet-probe:dev
@@ -291,11 +331,11 @@ bench-limits bench-limits-cluster: export KVFLEET_BARS = 1
 bench-limits: ## enforce the wall-clock limits of the unit, process, client, fault, upgrade and integration tests (needs root)
 	@dev/preflight rust faults api
 	cargo build --locked --release -p kvfleet-node --bin kvnode
-	$(TEST) --lib --test process $(ONE_AT_A_TIME)
+	$(TEST) --lib --test process $(ONE_AT_A_TIME) --skip raft::tests::simulation::
 	clients/tests/run test_hostile.py
 	KVNODE_BIN=$(abspath $(BUILT))/release/kvnode $(TEST) --test faults --test upgrade $(ONE_AT_A_TIME)
 	@dev/cluster/build helm
-	@dev/cluster/api-server run $(TEST) --test cluster --test truth $(ONE_AT_A_TIME)
+	@dev/cluster/api-server run $(TEST) --test integration $(ONE_AT_A_TIME) cluster:: truth::
 bench-limits-cluster: ## enforce the wall-clock limits of the e2e tests on kind
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe s3
 	@dev/cluster/run $(TEST) --test e2e --test operator_handover $(ONE_AT_A_TIME)
@@ -337,10 +377,10 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, th
 	$(LINT) cargo-deny --locked --log-level error check bans licenses sources
 	@! cargo tree --locked -p kvfleet-crds -e normal | grep 'kube-client' || { echo "error: crds pulls in a Kubernetes client: take kube with the feature derive only"; exit 1; }
 	dev/cargo package --quiet --no-verify --allow-dirty
-	dev/cargo clippy --all-targets -- -D warnings
-	@# The code that only the simulation and the fuzzer compile. Clippy links nothing, so libFuzzer itself is not built.
-	$(SIMULATION) CUSTOM_LIBFUZZER_PATH=/dev/null cargo clippy --locked -p kvfleet-node -p kvfleet-fuzz --features kvfleet-fuzz/libfuzzer --lib --bins --tests -- --cfg fuzzing -D warnings
-	RUSTDOCFLAGS='-D warnings' dev/cargo doc --no-deps
+	@# With the code that only the fuzzer compiles.
+	dev/cargo clippy --all-targets --features kvfleet-fuzz/libfuzzer -- --cfg fuzzing -D warnings
+	@# With an example, Cargo selects the features of the tests, and reuses the dependencies that clippy has checked.
+	RUSTDOCFLAGS='-D warnings' dev/cargo doc --no-deps --lib --bins --example openapi
 	dev/cargo run mutations --check
 	dev/cargo run crdgen --check
 fix: ## format the code, apply lint fixes and write the generated files

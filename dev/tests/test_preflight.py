@@ -38,7 +38,7 @@ def preflight(checkout, *needs, **variables):
 def test_every_missing_tool_is_named_once_with_its_remedy(checkout):
     status, errors = preflight(checkout, "rust", "python", "verify")
     assert status == 1
-    assert [error.split()[1] for error in errors] == ["cc", "cargo", "python3", "curl", "gzip", "jq", "git", "kill", "go", "npm", "flock"]
+    assert [error.split()[1] for error in errors] == ["cc", "cargo", "python3", "c++", "go", "npm", "git", "flock"]
     assert all(": install " in error for error in errors), errors
 
 

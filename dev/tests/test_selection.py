@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-TARGETS = ["unit", "test-clients", "integration", "faults", "upgrade", "e2e", "test-upgrade-cluster", "test-lost-cluster"]
+TARGETS = ["test-processes", "test-api", "test-fleet", "faults", "upgrade", "e2e", "test-upgrade-cluster", "test-lost-cluster"]
 
 
 def output(*command):
@@ -44,3 +44,12 @@ def test_too_few_tests_fail_the_run(count, script, status, error):
     ended = subprocess.run([ROOT / "dev/expect-tests", str(count), "sh", "-c", script], check=False, capture_output=True, text=True)
     assert ended.returncode == status
     assert error in ended.stderr
+
+
+def test_only_a_quick_run_leaves_out_cases():
+    targets = ["test-libraries", "test-processes", "test-fleet", "faults", "upgrade"]
+    quick, full = (output("make", "--dry-run", *targets, f"FULL={setting}") for setting in ("no", "yes"))
+    slow = re.findall(r"^\w+ (\S+)$", (ROOT / "dev/slow-tests.txt").read_text(), re.MULTILINE)
+    assert slow
+    for option in ["KVFLEET_QUICK", *(f"--skip {name}" for name in slow)]:
+        assert option in quick and option not in full

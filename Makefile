@@ -146,10 +146,10 @@ test-manifests:
 	@dev/cluster/api-server run clients/tests/run "$(CURDIR)/compat/tests/api"
 
 .PHONY: smoke smoke-cluster smoke-e2e smoke-cli smoke-uninstall e2e
-SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforced_and_editable failover::deleted_primary_loses_no_writes \
+SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforced_and_editable \
 	failover::killed_primary_loses_no_writes rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
 	access::pod_uses_tls_and_its_service_account_until_the_grant_is_removed \
-	guides::a_wrong_delete_is_undone_while_another_tenant_is_served guides::manifests_bucket_and_key_recover_a_deleted_namespace \
+	guides::a_wrong_delete_is_undone_while_another_tenant_is_served \
 	backups::drill_passes_and_a_stopped_backup_is_not_current
 smoke: programs ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, access, backup, restore, uninstall
 	@dev/steps smoke-cluster smoke-e2e smoke-uninstall
@@ -158,7 +158,7 @@ smoke-cluster:
 smoke-e2e:
 	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e -- --test-threads=3 --exact $(SMOKE_TESTS)
 smoke-cli:
-	@dev/cluster/run cli/tests/run kind
+	@dev/cluster/run cli/tests/run kind $(subst --skip,--deselect,$(call skip_slow,kind))
 smoke-uninstall:
 	@dev/cluster/run dev/expect-tests 1 $(TEST) --test uninstall -- --exact uninstalling_the_operator_leaves_data_alone
 e2e: programs ## run all end-to-end tests on kind, with freshly built images
@@ -377,10 +377,7 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, th
 	$(LINT) cargo-deny --locked --log-level error check bans licenses sources
 	@! cargo tree --locked -p kvfleet-crds -e normal | grep 'kube-client' || { echo "error: crds pulls in a Kubernetes client: take kube with the feature derive only"; exit 1; }
 	dev/cargo package --quiet --no-verify --allow-dirty
-	@# With the code that only the fuzzer compiles.
-	dev/cargo clippy --all-targets --features kvfleet-fuzz/libfuzzer -- --cfg fuzzing -D warnings
-	@# With an example, Cargo selects the features of the tests, and reuses the dependencies that clippy has checked.
-	RUSTDOCFLAGS='-D warnings' dev/cargo doc --no-deps --lib --bins --example openapi
+	dev/lint/rust
 	dev/cargo run mutations --check
 	dev/cargo run crdgen --check
 fix: ## format the code, apply lint fixes and write the generated files

@@ -47,9 +47,9 @@ def test_too_few_tests_fail_the_run(count, script, status, error):
 
 
 def test_only_a_quick_run_leaves_out_cases():
-    targets = ["test-libraries", "test-processes", "test-fleet", "faults", "upgrade"]
+    targets = ["test-libraries", "test-processes", "test-fleet", "faults", "upgrade", "smoke-cli"]
     quick, full = (output("make", "--dry-run", *targets, f"FULL={setting}") for setting in ("no", "yes"))
     slow = re.findall(r"^\w+ (\S+)$", (ROOT / "dev/slow-tests.txt").read_text(), re.MULTILINE)
     assert slow
-    for option in ["KVFLEET_QUICK", *(f"--skip {name}" for name in slow)]:
+    for option in ["KVFLEET_QUICK", *(f" {name}" for name in slow)]:
         assert option in quick and option not in full

@@ -1,7 +1,6 @@
 # Targets that need a cluster use the kind cluster $(CLUSTER). CONTRIBUTING.md lists their durations.
 #   CLUSTER=name    use another kind cluster            WORKERS=3      three worker nodes (cluster-up)
 #   KUBECONFIG=f    load, install and uninstall use the current context of this file
-#   OPTIMIZE=yes    release builds in the images        FULL=yes       all seeds and slow cases of a test target, as in test-all
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
@@ -32,15 +31,16 @@ unless_full = $(if $(filter no,$(FULL)),$(1))
 TIERED_TEST = $(call unless_full,KVFLEET_QUICK=1) $(TEST) --no-fail-fast
 skip_slow = $(call unless_full,$(shell awk '$$1 == "$(1)" {print "--skip", $$2}' dev/slow-tests.txt))
 # The tests of test-interop, which run other projects' programs.
-INTEROP_RUST := behind_nginx s3::
+INTEROP_RUST := behind_nginx s3:: printed_curl_command
 INTEROP_CLIENTS := test_access.py test_demo_local.py test_generated.py test_guide.py test_proxy.py test_schema.py
 INTEROP_CLI := local/test_local_examples.py
 
 .PHONY: help
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-21s %s\n", $$1, $$2}' Makefile
+	@echo; echo 'FULL=yes adds the seeds and slow cases that a test target leaves out. OPTIMIZE=yes puts release builds into the images.'
 
-.PHONY: demo demo-local test test-all
+.PHONY: demo demo-local test test-all test-optimized
 demo: ## create a kind cluster, install kvfleet, kubectl kv and examples/quickstart.yaml, then write and read a key
 	@dev/preflight rust cluster disk=3
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up+programs images load install+cli
@@ -53,12 +53,16 @@ test: ## run the script, unit, process, client and command-line tests; needs no 
 	@dev/preflight rust python disk=10
 	@dev/steps python-packages+build-tests
 	@dev/steps --keep-going test-libraries,test-doc,test-scripts+test-processes+test-cli,test-clients
-test-all: override FULL = yes
+test-all: FULL = yes
 test-all: ## run the tests of CI with all their cases, and the image, installation and e2e tests
 	@dev/preflight rust python interop fuzz faults api browser cluster disk=25
 	@dev/steps cluster-downloads
-	@dev/steps --keep-going test test-interop test-compat-clients test-compat-members fuzz test-simulation faults upgrade integration test-cli-servers
-	@OPTIMIZE=yes dev/steps --keep-going images test-image test-push test-install e2e test-cli-kind
+	@dev/steps --keep-going test test-interop test-compat-clients test-compat-members fuzz test-simulation faults upgrade integration \
+	  test-cli-servers test-optimized
+test-optimized: OPTIMIZE = yes
+test-optimized:
+	@dev/steps images
+	@dev/steps --keep-going test-image test-push test-install e2e test-cli-kind
 
 .PHONY: build build-tests programs python-packages run member cli images push
 build: ## compile everything (dev profile)
@@ -104,7 +108,8 @@ install: ## install the chart on the cluster of $KUBECONFIG, and wait until the 
 uninstall: ## uninstall the chart from the cluster of $KUBECONFIG; CRDs and data are kept
 	@dev/cluster/uninstall
 
-.PHONY: backup-tools unit test-libraries test-processes test-doc t test-scripts test-interop fuzz integration test-api test-fleet test-manifests
+.PHONY: backup-tools unit test-libraries test-processes test-doc t test-scripts test-interop interop-rust interop-clients interop-cli
+.PHONY: fuzz integration test-api test-fleet test-manifests
 backup-tools:
 	@for tool in versitygw age age-keygen; do dev/tool $$tool > /dev/null; done
 unit: ## run the Rust tests that need only loopback
@@ -127,8 +132,12 @@ test-interop: programs ## test with other projects' programs: nginx, an S3 serve
 	@dev/preflight python interop
 	@dev/nginx > /dev/null
 	@dev/steps backup-tools
-	@dev/expect-tests 5 $(TEST) --no-fail-fast --quiet --test backup --test conformance -- $(INTEROP_RUST)
+	@dev/steps --keep-going interop-rust interop-clients interop-cli
+interop-rust:
+	@dev/expect-tests 7 $(TEST) --no-fail-fast --quiet --test backup --test conformance --test process -- $(INTEROP_RUST)
+interop-clients:
 	$(call unless_full,KVFLEET_FUZZ_SECONDS=15) clients/tests/run $(INTEROP_CLIENTS)
+interop-cli:
 	cli/tests/run $(INTEROP_CLI)
 fuzz: ## fuzz each parser for SECONDS=2, or 5 with FULL=yes (PARSERS='patch cursor': only those)
 	@dev/preflight rust fuzz

@@ -8,7 +8,7 @@ use kube::{
     api::{ApiResource, DynamicObject, PostParams},
 };
 use kvfleet_crds::{
-    KvCluster, Tenant,
+    KvBackup, KvCluster, KvRestore, Tenant,
     conditions::{ConditionType, find},
 };
 use serde_json::{Value, json};
@@ -129,7 +129,12 @@ async fn released_examples_are_stored_intact_and_accepted() -> Result<()> {
 async fn apply(example: &Path) -> Result<()> {
     let env = TestEnv::new("examples").await?;
     let operator = env.start_operator();
-    for object in objects(&fs::read_to_string(example)?)? {
+    let objects = objects(&fs::read_to_string(example)?)?;
+    // The backup and restore examples refer to an existing cluster.
+    if objects.iter().all(|object| kind(object) != "KvCluster") {
+        env.create_forming_cluster(json!({})).await?;
+    }
+    for object in objects {
         let name = object.name_any();
         let stored = create_strictly(&env, &object).await?;
         ensure!(
@@ -144,6 +149,8 @@ async fn apply(example: &Path) -> Result<()> {
                 };
                 json!(env.wait_for(&name, "Forming", |cluster| cluster.is_some_and(is_forming)).await?)
             }
+            "KvBackup" => json!(env.api::<KvBackup>().get(&name).await?),
+            "KvRestore" => json!(env.api::<KvRestore>().get(&name).await?),
             _ => {
                 let is_waiting = |tenant: &Tenant| {
                     let conditions = tenant.status.as_ref().map_or(&[][..], |status| &status.conditions);
@@ -171,6 +178,8 @@ async fn apply(example: &Path) -> Result<()> {
 fn resource(object: &DynamicObject) -> ApiResource {
     match kind(object) {
         "KvCluster" => ApiResource::erase::<KvCluster>(&()),
+        "KvBackup" => ApiResource::erase::<KvBackup>(&()),
+        "KvRestore" => ApiResource::erase::<KvRestore>(&()),
         _ => ApiResource::erase::<Tenant>(&()),
     }
 }

@@ -70,6 +70,21 @@ impl Feeds {
         })
     }
 
+    /// Returns the change of a key that has this revision, while it is in memory.
+    pub fn cached_change(&self, tenant: TenantId, key: &str, revision: u64) -> Option<crate::state::Change> {
+        let limits = ReadLimits {
+            changes: 1,
+            bytes: u64::MAX,
+        };
+        match self.0.cache().read(tenant, "", revision.checked_sub(1)?, limits) {
+            CacheRead::Page(page) => page
+                .changes
+                .into_iter()
+                .find(|change| change.revision == revision && *change.key == *key),
+            CacheRead::Behind | CacheRead::Closed => None,
+        }
+    }
+
     /// Ends all feeds at shutdown, so that clients resume on another member.
     pub fn close(&self) {
         self.0.cache().close();

@@ -155,7 +155,7 @@ impl Header {
     }
 
     /// Returns the list if it has element rows.
-    pub(super) fn long_list(&self) -> Option<&List> {
+    pub(crate) fn long_list(&self) -> Option<&List> {
         match &self.value {
             ValueLocation::List(list) if list.rows().is_some() => Some(list),
             _ => None,

@@ -4,11 +4,11 @@ use axum::{
     http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use kvfleet_api::{header as kv, record::Consistency};
+use kvfleet_api::header as kv;
 use tokio::time::Instant;
 
 use crate::{
-    app::{CountAs, Principal, ReadOptions, key_not_found, precondition_failed},
+    app::{Principal, key_not_found, precondition_failed},
     http::{
         request::{
             condition::{ReadConditions, ReadVerdict},
@@ -83,7 +83,7 @@ pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: String, path_
     Ok(response)
 }
 
-/// Returns the envelope of a record that was just written, as of that write or a later one.
+/// Returns the envelope of a record as the write with this revision left it.
 pub(super) async fn read_back(
     ctx: &mut RequestContext,
     principal: &Principal,
@@ -91,15 +91,13 @@ pub(super) async fn read_back(
     revision: u64,
     deadline: Instant,
 ) -> Result<Response, Failure> {
-    let options = ReadOptions {
-        consistency: Consistency::Any,
-        min_revision: Some(revision),
-        count_as: CountAs::Part,
-    };
     let length = |record: &Record, now_ms: u64| item::encoded_len(&key, record, now_ms, Detail::Full);
-    let found = ctx.port.app.get(principal, (&tenant, &key), options, deadline, length).await?;
+    let found = ctx
+        .port
+        .app
+        .get_written(principal, (&tenant, &key), revision, deadline, length)
+        .await?;
     ctx.tenant = Some(found.info.tenant);
-    // The record may already have been deleted.
     let record = found.record.ok_or_else(key_not_found)?;
     let json = item::encode(&key, &record, found.info.now_ms);
     let mut response = body::with_type("application/json", body::from_bytes(json, found.share));

@@ -2,7 +2,7 @@
 //! request gets the record as it was written, so that every retry gets the same response.
 
 use axum::{
-    http::{HeaderName, HeaderValue, StatusCode, header},
+    http::{HeaderName, HeaderValue, StatusCode},
     response::{IntoResponse, Response},
 };
 use kvfleet_api::header as kv;
@@ -13,10 +13,7 @@ use crate::{
     app::{Action, App, Keys, Principal, Verb, unexpected},
     http::{
         request::{context::RequestContext, prefer::PreferReturn},
-        response::{
-            body,
-            headers::{etag, set_written},
-        },
+        response::{body, headers::set_written},
     },
     protocol::{item, problem::Failure},
     state::{OpResponse, PutResult},
@@ -61,11 +58,8 @@ pub(super) async fn build_idempotent(
             Some(response)
         }
         (PreferReturn::Representation, Some(_)) => None,
-        // The record was too large to cache. Return the current one only if no later write has changed it.
-        (PreferReturn::Representation, None) => {
-            let current = Box::pin(read_back(ctx, principal, target, written.revision, deadline)).await.ok();
-            current.filter(|current| current.headers().get(header::ETAG) == Some(&etag(written.revision)))
-        }
+        // The record was too large to cache.
+        (PreferReturn::Representation, None) => Box::pin(read_back(ctx, principal, target, written.revision, deadline)).await.ok(),
     };
     Ok(with_item(ctx, item, &written))
 }

@@ -106,7 +106,7 @@ async fn retry_returns_the_record_as_written() {
     assert_eq!(remove("new").await.error(), (409, Code::KindMismatch));
     assert_eq!(client.get("a").await.body, "other");
 
-    // A large record is not cached with the response. Once it has been overwritten, a retry gets no body.
+    // A large record is not cached with the response. Once it has been overwritten, a retry gets it from the recent changes.
     let patch = async || {
         let headers = [("idempotency-key", "large"), ("content-type", "text/plain")];
         client.call("PATCH", "keys/t", &headers, "x".repeat(2_000)).await
@@ -115,7 +115,14 @@ async fn retry_returns_the_record_as_written() {
     let first = patch().await;
     assert_eq!(observed(&patch().await), observed(&first));
     client.call("PUT", "keys/t", &[("content-type", "text/plain")], "u").await;
-    let again = patch().await;
+    assert_eq!(observed(&patch().await), observed(&first));
+
+    // The change lacks a large value that the write has not replaced.
+    let touch = async || client.call("PATCH", "keys/t?ttl=0", &[("idempotency-key", "touch")], "").await;
+    client.call("PUT", "keys/t", &[], "x".repeat(2_000)).await;
+    let first = touch().await;
+    client.call("PUT", "keys/t", &[], "y".repeat(2_000)).await;
+    let again = touch().await;
     assert_eq!((again.status.as_u16(), again.header("etag")), (204, first.header("etag")));
 
     let writer = client.with_claims(|claims| claims.scope = "write".to_owned());

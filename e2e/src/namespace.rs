@@ -112,7 +112,8 @@ impl Namespace {
     pub fn await_settled(&self, cluster: &str, tenants: u32) -> Result<Duration> {
         wait::until_true("the level and the tenants in status", TIMEOUT, || {
             let object = self.json(&["get", "kvcluster", cluster])?;
-            Ok(object.pointer("/status/shards/0/level") == Some(&6.into()) && object.pointer("/status/tenants") == Some(&tenants.into()))
+            Ok(object.pointer("/status/shards/0/level").and_then(|level| level.as_u64()) >= Some(6)
+                && object.pointer("/status/tenants") == Some(&tenants.into()))
         })
     }
 

@@ -34,8 +34,10 @@ impl Level {
     pub const BACKUP: Level = Level(kvfleet_api::backup::LEVEL_BACKUP);
     /// Weights of tenants.
     pub const WEIGHT: Level = Level(kvfleet_api::tenant::LEVEL_WEIGHT);
+    /// A change of only the metadata or expiry of a list needs quota for its elements, and not for their JSON.
+    pub const LIST_HEADER_QUOTA: Level = Level(7);
     /// The highest level that this binary supports.
-    pub const NEWEST: Level = Level::BACKUP;
+    pub const NEWEST: Level = Level::LIST_HEADER_QUOTA;
 
     pub fn next(self) -> Level {
         Level(self.0.saturating_add(1))

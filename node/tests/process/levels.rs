@@ -10,7 +10,7 @@ use crate::{
     member::{Member, eventually},
 };
 
-const LEVEL_ERROR: &str = "this data is of feature level 6, this program knows up to 1: run kvnode of a version that knows level 6";
+const LEVEL_ERROR: &str = "this data is of feature level 7, this program knows up to 1: run kvnode of a version that knows level 7";
 
 /// Waits until every member reports `level`.
 fn wait_for_level(cluster: &Cluster, level: u64) {
@@ -37,11 +37,11 @@ fn rows(data_dir: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
 fn older_binary_rejects_data_of_a_higher_level() {
     let mut cluster = Cluster::start();
     cluster.write_until_acknowledged(&[0], "before");
-    wait_for_level(&cluster, 6);
+    wait_for_level(&cluster, 7);
     let report = cluster.report(0);
-    assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": 1, "highest": 6}));
+    assert_eq!(report["supportedLevels"], serde_json::json!({"lowest": 1, "highest": 7}));
     let stats = cluster.admin(0, "GET", "/admin/stats").json();
-    assert!(stats["level"] == 6 && stats["supportedLevels"]["highest"] == 6, "{stats}");
+    assert!(stats["level"] == 7 && stats["supportedLevels"]["highest"] == 7, "{stats}");
 
     cluster.terminate(2);
     let before = rows(&cluster.data_dir(2));
@@ -85,7 +85,7 @@ fn unsupported_max_level_is_rejected() {
         let mut member = Member::kvnode(logs.path(), "dev", &["--dev", "--max-level", level]);
         assert_eq!(member.wait().code(), Some(2));
         let stderr = member.stderr();
-        assert!(stderr.contains("must be a feature level between 1 and 6"), "{stderr}");
+        assert!(stderr.contains("must be a feature level between 1 and 7"), "{stderr}");
     }
 }
 

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::checks::{self, Condition, ReplacedRow, Ttl};
 use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
+use crate::state::level::Level;
 use crate::state::list::{List, ListEdit, ListEnd};
 use crate::state::op_time::OpTime;
 use crate::state::record::{Header, Kind, Record, StoredHeader, ValueLocation, charge};
@@ -186,7 +187,11 @@ impl<'t> KeySlot<'t> {
         let Some(old) = self.live().map(|live| Header::clone(live)) else {
             return Err(Refusal::KeyNotFound.into());
         };
-        self.check_quota(batch, charge(&self.key, old.value_length(), &metadata))?;
+        let value_bytes = match &old.value {
+            ValueLocation::List(list) if batch.tables.level >= Level::LIST_HEADER_QUOTA => list.bytes,
+            _ => old.value_length(),
+        };
+        self.check_quota(batch, charge(&self.key, value_bytes, &metadata))?;
         let header = self.header(batch, expires_at_ms, old.value, (old.kind, old.content_type, metadata));
         let result = self.put_result(&header);
         batch.put_header(self.tenant.id, &self.key, self.stored.as_ref(), &header);

@@ -15,11 +15,15 @@ use crate::rules::{self, Rules};
 #[serde(rename_all = "camelCase")]
 pub struct Resources {
     /// Guaranteed resources, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit if set, otherwise 20m and 64Mi.
+    ///
+    /// Write a fraction as `500m` or `"0.5"`. Unlike a Pod, a custom resource cannot take the number `0.5`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "amounts_schema", extend("x-kubernetes-validations" = amount_rules("requests")))]
     pub requests: BTreeMap<String, Quantity>,
 
     /// Maximum resources, such as `memory: 1Gi`. Default: no limit.
+    ///
+    /// Write a fraction as `500m` or `"0.5"`. Unlike a Pod, a custom resource cannot take the number `0.5`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "amounts_schema", extend("x-kubernetes-validations" = amount_rules("limits")))]
     pub limits: BTreeMap<String, Quantity>,

@@ -48,7 +48,12 @@ impl Window {
             return Err(schedule("give five cron fields, such as 0 2 * * SAT".to_owned()));
         };
         let field = |text: &str, what: &str, low, high, names: &[&str]| {
-            let problem = || format!("{text} is not a valid {what}: give *, or values and ranges from {low} to {high}");
+            let problem = || {
+                format!(
+                    "{text} is not a valid {what}: give *, or values and ascending ranges from {low} to {high}, such as {}-{high},{low}",
+                    high - 1
+                )
+            };
             values(text, low, high, names).ok_or_else(|| schedule(problem()))
         };
         let duration = window
@@ -121,6 +126,7 @@ fn has(field: u64, value: i8) -> bool {
 }
 
 /// Parses a cron field with lists, ranges and steps into a bit set. `names` are aliases for the values from `low` upward.
+/// A range of such a field may wrap around, as in SAT-SUN or NOV-FEB.
 fn values(text: &str, low: usize, high: usize, names: &[&str]) -> Option<u64> {
     let value = |text: &str| {
         let named = names
@@ -138,7 +144,12 @@ fn values(text: &str, low: usize, high: usize, names: &[&str]) -> Option<u64> {
             None if range != part => (value(range)?, high),
             None => (value(range)?, value(range)?),
         };
-        (first <= last).then(|| (first..=last).step_by(step).fold(bits, |bits, value| bits | (1 << value)))
+        let values: Vec<_> = match first <= last {
+            true => (first..=last).collect(),
+            false if names.is_empty() => return None,
+            false => (first..low + names.len()).chain(low..=last).collect(),
+        };
+        Some(values.into_iter().step_by(step).fold(bits, |bits, value| bits | (1 << value)))
     })
 }
 
@@ -167,6 +178,12 @@ mod tests {
             ("0 23 * * SAT", "UTC", "01-04T01:00:00", false),
             ("0 23 * * SAT", "UTC", "01-04T23:00:00", false),
             ("0 23 * * 6-7", "UTC", "01-04T23:00:00", true),
+            ("0 23 * * SAT-SUN", "UTC", "01-03T23:00:00", true),
+            ("0 23 * * SAT-SUN", "UTC", "01-04T23:00:00", true),
+            ("0 23 * * SAT-SUN", "UTC", "01-05T23:00:00", false),
+            ("0 23 * NOV-FEB FRI-TUE/2", "UTC", "01-06T23:00:00", true),
+            ("0 23 * NOV-FEB FRI-TUE/2", "UTC", "01-05T23:00:00", false),
+            ("0 23 * NOV-FEB *", "UTC", "03-01T23:00:00", false),
             ("0 0 1 jan,feb 6", "UTC", "01-03T00:00:00", true),
             ("0 0 1 feb 6", "UTC", "01-03T00:00:00", false),
             ("0 */6 * * *", "UTC", "01-03T13:00:00", true),
@@ -191,6 +208,12 @@ mod tests {
         ] {
             assert!(window(schedule, "UTC").unwrap_err().to_string().contains("window.schedule"));
         }
+        assert!(
+            window("0 22-2 * * *", "UTC")
+                .unwrap_err()
+                .to_string()
+                .contains("ascending ranges from 0 to 23, such as 22-23,0")
+        );
         assert!(window("* * * * *", "Mars").unwrap_err().to_string().contains("window.timeZone"));
     }
 

@@ -148,7 +148,8 @@ impl<'a> Envelope<'a> {
             [None, None, None] => Ok(Expiry::Unset),
             [None, _, Some(time)] => match unix_ms(&time) {
                 _ if time == "0" => Ok(Expiry::For(0)),
-                Some(ms) if ms >= MIN_UNIX_MS || time.parse::<u64>().is_err() => Ok(Expiry::Until(ms)),
+                // A small number may be seconds, which matters only if they are in the future.
+                Some(ms) if !(now_ms() / 1_000..MIN_UNIX_MS).contains(&ms) || time.parse::<u64>().is_err() => Ok(Expiry::Until(ms)),
                 _ => Err(time_format("expires_at")),
             },
             [Some(ttl), None, None] | [None, Some(ttl), None] => {
@@ -164,7 +165,13 @@ fn unquote(raw: &RawValue) -> String {
 }
 
 fn unix_ms(time: &str) -> Option<u64> {
-    let parse = || Some(u64::try_from(time.parse::<Timestamp>().ok()?.as_millisecond()).unwrap_or(0));
+    let parse = || {
+        // As in the REST API, the zone may follow a space, or be a name of UTC.
+        let (date, clock) = time.split_at_checked("2030-01-31T".len())?;
+        let clock = clock.to_ascii_uppercase().replace(' ', "").replace("UTC", "Z").replace("GMT", "Z");
+        let parsed = time.parse::<Timestamp>().or_else(|_| format!("{date}{clock}").parse());
+        Some(u64::try_from(parsed.ok()?.as_millisecond()).unwrap_or(0))
+    };
     time.parse().ok().or_else(parse)
 }
 

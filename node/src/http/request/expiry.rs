@@ -69,13 +69,19 @@ fn parse_expires_at(text: &str, now_ms: u64) -> Result<Ttl, Failure> {
     Ok(Ttl::Until(expiry_ms))
 }
 
-/// Tests whether an exported record has expired, or does so within the minimum TTL. Exports never use numbers, so a number in the past does
-/// not count: it is a mistake, seconds instead of milliseconds.
+/// Tests whether an imported record has expired, or does so within the minimum TTL. A number that is in the future if read as seconds does
+/// not count, because skipping it would hide that mistake.
 pub(in crate::http) fn has_passed(expires_at: &str, now_ms: u64) -> bool {
-    let is_number = expires_at.bytes().all(|byte| byte.is_ascii_digit());
-    let expiry_ms = time::parse(expires_at).filter(|expiry_ms| *expiry_ms > now_ms || !is_number);
-    expiry_ms.is_some_and(|expiry_ms| expiry_ms < now_ms.saturating_add(bounds::TTL_MIN_MS))
+    let is_future_seconds = |number: u64| (now_ms / 1_000..MAX_UNIX_SECONDS).contains(&number);
+    let is_never_or_mistake = expires_at
+        .trim()
+        .parse()
+        .is_ok_and(|number| number == 0 || is_future_seconds(number));
+    !is_never_or_mistake && time::parse(expires_at).is_some_and(|expiry_ms| expiry_ms < now_ms.saturating_add(bounds::TTL_MIN_MS))
 }
+
+/// The year 10000 in seconds, and 1978 in milliseconds.
+const MAX_UNIX_SECONDS: u64 = 253_402_300_800;
 
 /// Tolerance for this member lagging behind the shard's time, so that it does not reject an expiry that the leader would accept.
 const MAX_CLOCK_LAG_MS: u64 = 60_000;

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use argon2::{Argon2, Params, PasswordHasher as _, PasswordVerifier as _};
+use argon2::{Algorithm, Argon2, Params, PasswordHasher as _, PasswordVerifier as _, Version};
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 use icu_normalizer::ComposingNormalizerBorrowed;
 use kvfleet_api::account::Secret;
@@ -18,6 +18,11 @@ use tokio::sync::oneshot;
 use super::issued::random_u128;
 use crate::state::{TenantId, accounts::PasswordHash};
 
+/// The KiB of memory, the passes and the lanes of new hashes. A stored hash is verified with its own.
+const COSTS: [u32; 3] = [19 << 10, 2, 1];
+/// The highest costs of a hash from a backup, which bound the time and memory of a login.
+const MAX_COSTS: [u32; 3] = [64 << 10, 10, 4];
+const HASH_BYTES: usize = 32;
 /// Maximum number of queued jobs. The last one waits about a second on an idle machine, or four if all passwords are wrong.
 const MAX_QUEUED: usize = 32;
 /// Pause after a wrong password, about four times as long as a hash. Even at a low priority, continuous hashing delays other threads.
@@ -140,17 +145,26 @@ impl PasswordHasher {
     }
 }
 
-/// Whether a hash from a backup has the parameters of this binary's hashes. Others could make a login take any time and memory.
+/// Whether a hash from a backup is an argon2id hash within [`MAX_COSTS`].
 pub(crate) fn is_supported_hash(hash: &str) -> bool {
-    let (memory, time, lanes) = (Params::DEFAULT_M_COST, Params::DEFAULT_T_COST, Params::DEFAULT_P_COST);
-    let salt_and_hash = hash.strip_prefix(&format!("$argon2id$v=19$m={memory},t={time},p={lanes}$"));
+    let ["", "argon2id", "v=19", costs, salt, hash] = *hash.splitn(6, '$').collect::<Vec<_>>() else {
+        return false;
+    };
+    let limits = costs.splitn(3, ',').zip(["m=", "t=", "p="]).zip(MAX_COSTS);
+    let costs = limits.filter_map(|((cost, name), max)| cost.strip_prefix(name)?.parse::<u32>().ok().filter(|cost| *cost <= max));
     let is_base64 = |part: &str| (1..=128).contains(&part.len()) && STANDARD_NO_PAD.decode(part).is_ok();
-    let parts = salt_and_hash.and_then(|rest| rest.split_once('$'));
-    parts.is_some_and(|(salt, hash)| is_base64(salt) && is_base64(hash))
+    let are_valid = matches!(*costs.collect::<Vec<_>>(), [memory, passes, lanes] if Params::new(memory, passes, lanes, None).is_ok());
+    are_valid && is_base64(salt) && is_base64(hash)
 }
 
 fn hash(password: &str, salt: u128) -> Option<PasswordHash> {
-    let hash = Argon2::default().hash_password_with_salt(password.as_bytes(), &salt.to_be_bytes());
+    let [memory, passes, lanes] = COSTS;
+    let hasher = Argon2::new(
+        Algorithm::Argon2id,
+        Version::V0x13,
+        Params::new(memory, passes, lanes, Some(HASH_BYTES)).ok()?,
+    );
+    let hash = hasher.hash_password_with_salt(password.as_bytes(), &salt.to_be_bytes());
     Some(PasswordHash(hash.ok()?.to_string()))
 }
 

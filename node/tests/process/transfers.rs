@@ -210,7 +210,8 @@ fn missing_tenant_returns_with_its_users() {
     assert_ok(&transfers.load(storage_id, &envelope("k", "string", "\"restored\"")));
     assert_eq!(admin.operator("GET", "/admin/tenants", None).json().as_array().unwrap().len(), 1);
 
-    let hash = Argon2::default()
+    // These are not the costs of new hashes.
+    let hash = Argon2::from(argon2::Params::new(8 << 10, 3, 2, None).unwrap())
         .hash_password_with_salt(PASSWORD.as_bytes(), &[7; 16])
         .unwrap()
         .to_string();

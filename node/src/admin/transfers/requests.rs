@@ -113,7 +113,7 @@ fn check_user(user: &CopiedUser, names: &mut BTreeSet<String>) -> Result<(), Inv
     if !is_supported_hash(&user.password_hash) {
         return Err(InvalidField::new(
             "/passwordHash",
-            "must be an argon2id hash that a member has made",
+            "must be an argon2id hash of at most 64 MiB, 10 passes and 4 lanes",
         ));
     }
     user.permissions.validate().map_err(|error| error.within("/permissions"))

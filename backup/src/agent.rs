@@ -5,10 +5,12 @@
 //! - `increments` stores the shard's changes at each interval, and notices new and deleted tenants.
 //! - `jobs` starts the `full` copies, and the `own` increments of tenants that the shard's increments omit.
 //! - `fingerprints` stores the recovery points that a drill can verify.
-//! - `resume` opens the timeline, and compares it with the repository every hour.
+//! - `audit` compares the session with the repository, and restarts damaged chains.
 //!
 //! The tasks share the shard's `progress`, which changes only after an object is stored. The status is computed from it.
 
+mod audit;
+mod clock_offset;
 mod context;
 mod fingerprints;
 mod full;
@@ -20,8 +22,10 @@ mod own;
 mod problem;
 mod progress;
 mod resume;
+mod scrub;
 mod session;
 mod status;
+mod summary;
 mod supervisor;
 mod tenants;
 mod ticks;

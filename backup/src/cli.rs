@@ -1,6 +1,7 @@
 //! The command line. Each command has a file with its flags. Results go to stdout; logs, progress and errors go to stderr.
 
 mod abort;
+mod child;
 mod drill;
 mod export;
 mod list;
@@ -52,10 +53,13 @@ enum Command {
     Export(export::Arguments),
     /// Print the Tenant objects that adopt the restored tenants
     Manifests(manifests::Arguments),
+    #[command(hide = true)]
+    Child(child::Arguments),
 }
 
 async fn dispatch(command: Command) -> Result<()> {
     match command {
+        Command::Child(arguments) => child::run(&arguments),
         Command::Run(arguments) => run::run(arguments).await,
         Command::List(arguments) => list::run(arguments).await,
         Command::Prune(arguments) => prune::run(arguments).await,

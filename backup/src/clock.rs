@@ -19,6 +19,12 @@ pub fn format(time_ms: u64) -> String {
     }
 }
 
+/// Describes a shard's time, given the lead of the agent's clock over it.
+pub fn describe_offset(offset_ms: i64) -> String {
+    let direction = if offset_ms > 0 { "behind" } else { "ahead of" };
+    format!("{} s {direction} the agent's clock", (offset_ms.unsigned_abs() + 500) / 1_000)
+}
+
 /// Parses a time with any offset. Returns `None` if it is malformed or before 1970.
 pub fn parse(text: &str) -> Option<u64> {
     let time = OffsetDateTime::parse(text, &Rfc3339).ok()?;

@@ -4,7 +4,7 @@ mod plan;
 mod process;
 mod scratch;
 
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 use kvfleet_api::{
     backup::{CommitTarget, TransferSummary},
@@ -18,7 +18,7 @@ use self::{
 };
 use crate::{
     clock,
-    error::Result,
+    error::{Reason, Result},
     members::Members,
     merge::{Merger, TempSpace},
     progress::{self, Progress},
@@ -29,6 +29,8 @@ use crate::{
 pub struct DrillOptions {
     /// Empty for all existing tenants.
     pub tenants: Vec<String>,
+    /// The age of a tenant's newest recovery point above which it fails.
+    pub max_age: Option<Duration>,
     pub member: ScratchMember,
     pub temp: TempSpace,
 }
@@ -49,10 +51,10 @@ pub async fn run(backup: &Backup, options: &DrillOptions, progress: &Progress, s
             ScratchMember::Running(members) => members.clone(),
         };
         let scratch = &*scratch.insert(Scratch::prepare(&members, &backup.cluster).await?);
-        let DrillPlan { chains, tenants } = plan::build(backup, &options.tenants, progress).await?;
+        let DrillPlan { chains, tenants } = plan::build(backup, &options.tenants, options.max_age, progress).await?;
         let drill = Drill {
             backup,
-            merger: Merger::read(&backup.source, chains, &options.temp).await?,
+            merger: Merger::read(&backup.source, chains, &options.temp).await?.without_fallback(),
             scratch,
             id: &id,
             progress,
@@ -110,7 +112,13 @@ impl Drill<'_> {
         transfer.verify(&staged).await?;
         let (point, records) = (clock::format(summary.point_ms), summary.records);
         if staged.merged.is_fingerprinted {
-            self.backup.source.repository.mark(&tenant.marker).await?;
+            match self.backup.source.repository.mark(&tenant.marker).await {
+                Err(error) if error.reason == Reason::AccessDenied => {
+                    let warning = "the repository is read-only, so `kvbackup list` and the pruning will not know of this drill";
+                    self.progress.findings.warn(warning.to_owned());
+                }
+                result => result?,
+            }
             tracing::info!(tenant = tenant.name, point, records, "restored and verified");
         } else {
             tracing::warn!(

@@ -11,12 +11,20 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 pub struct Error {
     pub reason: Reason,
     pub message: String,
+    /// The name of the object that cannot be read.
+    pub object: Option<String>,
 }
 
 impl Error {
     pub fn new(reason: Reason, message: impl Into<String>) -> Self {
-        let message = message.into();
-        Error { reason, message }
+        let (message, object) = (message.into(), None);
+        Error { reason, message, object }
+    }
+
+    #[must_use]
+    pub fn about(self, object: &str) -> Self {
+        let object = Some(object.to_owned());
+        Error { object, ..self }
     }
 
     pub fn invalid(message: impl Into<String>) -> Self {
@@ -26,7 +34,7 @@ impl Error {
     /// Reports a corrupt or missing object. `problem` continues a sentence that begins with the object's name.
     pub fn damaged(object: &str, problem: impl std::fmt::Display) -> Self {
         let message = format!("the object {object} {problem}; recover it from a copy of the repository, or choose another time");
-        Error::new(Reason::Damaged, message)
+        Error::new(Reason::Damaged, message).about(object)
     }
 
     pub fn into_failure(self, tenant: Option<&str>) -> Failure {

@@ -11,7 +11,9 @@ use crate::{
 
 /// Writes the end line only once the whole chain is verified. Blocks while `output` does.
 pub async fn write(backup: &Backup, tenant: &str, time_ms: Option<u64>, temp: &TempSpace, output: &mut impl Write) -> Result<()> {
-    let chain = backup.catalog.select(tenant, time_ms)?;
+    backup.check_history()?;
+    let chain = backup.named_chain(tenant, time_ms)?;
+    backup.check_point(&chain, time_ms)?;
     let options = MergeOptions {
         expiry_ms: clock::now_ms().max(chain.point_ms()),
         tombstones: Tombstones::Omit,

@@ -17,6 +17,7 @@ pub mod clock;
 pub mod drill;
 pub mod error;
 pub mod export;
+pub mod findings;
 pub mod manifests;
 pub mod members;
 pub mod merge;

@@ -61,6 +61,10 @@ pub async fn write(
     temp: &TempSpace,
     mut emit: impl FnMut(String) -> Result<()>,
 ) -> Result<()> {
+    backup.check_history()?;
+    if time_ms.is_none() && names.is_empty() {
+        backup.check_lost_tenants()?;
+    }
     let (mut plan, mut chains, mut errors) = (MergePlan::default(), Vec::new(), Vec::new());
     for name in names.iter().map(|name| name.trim()).collect::<BTreeSet<_>>() {
         chains.push((name, plan.add(&backup.catalog.select(name, time_ms)?, Keep::Settings)));

@@ -31,12 +31,13 @@ pub use self::{
 use self::{
     full::FullReader,
     increments::Split,
+    state::Destination,
     stream::{blocking, joined},
 };
 use crate::{
-    catalog::Chain,
+    catalog::{Chain, TimelineIndex},
     error::{Error, Reason, Result},
-    repository::manifest,
+    repository::{manifest, names::Object},
 };
 
 /// The chains of a plan, whose increments have been read. Cheap to clone. The temporary files are freed with the last clone.
@@ -44,24 +45,32 @@ use crate::{
 pub struct Merger {
     source: Source,
     split: Arc<Split>,
+    /// For the increments of an older full copy that replaces a damaged one. `None` if damage is an error.
+    fallback: Option<TempSpace>,
 }
 
 impl Merger {
     /// Reads the increments of a plan. A damaged one fails only the chains that need it; see [`Self::check`].
     pub async fn read(source: &Source, plan: MergePlan, temp: &TempSpace) -> Result<Self> {
-        let (reader_source, temp) = (source.clone(), temp.clone());
+        let (reader_source, fallback, temp) = (source.clone(), Some(temp.clone()), temp.clone());
         let split = blocking(move |cancel| increments::split(&reader_source, plan, &temp, cancel)).await?;
         Ok(Merger {
             source: source.clone(),
             split: Arc::new(split),
+            fallback,
         })
+    }
+
+    #[must_use]
+    pub fn without_fallback(self) -> Self {
+        Merger { fallback: None, ..self }
     }
 
     /// Streams the state of one chain.
     pub async fn stream_chain(source: &Source, chain: &Chain<'_>, temp: &TempSpace, options: MergeOptions) -> Result<StateStream> {
         let mut plan = MergePlan::default();
         let id = plan.add(chain, Keep::Entries);
-        Merger::read(source, plan, temp).await?.stream(id, options).await
+        Merger::read(source, plan, temp).await?.stream(id, options)
     }
 
     /// Returns the first error among the increments of a chain.
@@ -83,8 +92,17 @@ impl Merger {
         if let Some(settings) = blocking(move |_| changed_settings(&split, id)).await? {
             return Ok(settings);
         }
-        let mut full = self.open_full(id, 1).await?;
-        blocking(move |_| full.read_settings()).await
+        let read = async {
+            let mut full = self.open_full(id, 1).await?;
+            blocking(move |_| full.read_settings()).await
+        };
+        match read.await {
+            Ok(settings) => Ok(settings),
+            Err(error) => {
+                let (older, id) = self.older_copy(id, error).await?;
+                Box::pin(older.settings(id)).await
+            }
+        }
     }
 
     /// Reads and verifies the chain's full copy, without merging it.
@@ -100,28 +118,57 @@ impl Merger {
         .await
     }
 
-    /// Whether the chain's full copy has no entries.
-    pub async fn is_full_empty(&self, id: ChainId) -> Result<bool> {
-        let mut full = self.open_full(id, usize::MAX).await?;
-        blocking(move |_| {
-            full.read_settings()?;
-            Ok(full.next_entry()?.is_none())
-        })
-        .await
-    }
-
     /// Starts to merge a chain that was added with [`Keep::Entries`]. Dropping the stream stops the merge.
-    pub async fn stream(&self, id: ChainId, options: MergeOptions) -> Result<StateStream> {
-        let mut full = self.open_full(id, usize::MAX).await?;
-        let (split, (sender, batches)) = (Arc::clone(&self.split), mpsc::channel(1));
-        let task = tokio::task::spawn_blocking(move || {
-            let (chain, point) = split.chain(id)?;
-            let copied = full.read_settings()?;
-            let settings = changed_settings(&split, id)?.unwrap_or(copied);
-            let changes = split.runs.cursor(id.entries_slot())?;
-            state::Output::new(chain, point, options, settings, sender).merge(full, changes)
+    pub fn stream(&self, mut id: ChainId, options: MergeOptions) -> Result<StateStream> {
+        self.check(id)?;
+        let (mut merger, (sender, batches)) = (self.clone(), mpsc::channel(1));
+        let task = tokio::spawn(async move {
+            let mut destination = Destination {
+                sender,
+                sent: String::new(),
+            };
+            loop {
+                let (full, split, result);
+                (full, split) = (merger.open_full(id, usize::MAX).await, Arc::clone(&merger.split));
+                let work = move || {
+                    Ok((
+                        full.and_then(|full| merge(&split, id, full, options, &mut destination)),
+                        destination,
+                    ))
+                };
+                (result, destination) = joined(tokio::task::spawn_blocking(work).await)?;
+                match result {
+                    Ok(summary) => return Ok(summary),
+                    Err(error) => (merger, id) = merger.older_copy(id, error).await?,
+                }
+            }
         });
         Ok(StateStream { batches, task })
+    }
+
+    /// If `error` is about the chain's full copy, returns the chain from the previous copy to the same point. Otherwise returns the error.
+    async fn older_copy(&self, id: ChainId, error: Error) -> Result<(Merger, ChainId)> {
+        let (chain, _) = self.split.chain(id)?;
+        let object = error.object.as_deref().and_then(|name| chain.timeline.object(name));
+        let (Some(temp), Some(Object::Full(..)), Reason::Damaged) = (&self.fallback, object, error.reason) else {
+            return Err(error);
+        };
+        self.source.findings.record(&error);
+        let mut index = TimelineIndex::load(&self.source.repository, &chain.timeline).await?;
+        if let Some(tenant) = index.tenants.get_mut(&chain.tenant) {
+            tenant
+                .fulls
+                .retain(|id, full| (id.from, full.completed) < (chain.full.from, Some(chain.completed)));
+        }
+        let older = index
+            .history(&chain.tenant)
+            .and_then(|history| history.newest_chain(|point| point.id == chain.point).ok()?);
+        let mut plan = MergePlan::default();
+        let id = plan.add(&older.ok_or_else(|| error.clone())?, chain.keep);
+        let (tenant, object) = (&chain.tenant.name, error.object.unwrap_or_default());
+        let warning = format!("the tenant {tenant:?} is read from an older full copy, because the object {object} is damaged");
+        self.source.findings.warn(warning);
+        Ok((Merger::read(&self.source, plan, temp).await?, id))
     }
 
     async fn open_full(&self, id: ChainId, max_parts: usize) -> Result<FullReader> {
@@ -130,6 +177,14 @@ impl Merger {
         parts.truncate(max_parts);
         Ok(FullReader::new(self.source.open(parts), chain.clone()))
     }
+}
+
+fn merge(split: &Split, id: ChainId, mut full: FullReader, options: MergeOptions, destination: &mut Destination) -> Result<MergeSummary> {
+    let (chain, point) = split.chain(id)?;
+    let copied = full.read_settings()?;
+    let settings = changed_settings(split, id)?.unwrap_or(copied);
+    let changes = split.runs.cursor(id.entries_slot())?;
+    state::Output::new(chain, point, options, settings, destination).merge(full, changes)
 }
 
 /// Returns the newest settings in the increments of a chain.

@@ -8,11 +8,15 @@ use std::{
 
 use kvfleet_api::backup::{Failure, MAX_LISTED, MAX_REPORT_BYTES, RestoreReport, TransferSummary};
 
-use crate::error::{Error, Reason, Result};
+use crate::{
+    error::{Error, Reason, Result},
+    findings::Findings,
+};
 
 /// Cheap to clone. No method waits for I/O.
 #[derive(Clone)]
 pub struct Progress {
+    pub findings: Findings,
     started: Instant,
     state: Arc<Mutex<State>>,
 }
@@ -33,8 +37,8 @@ struct State {
 
 impl Default for Progress {
     fn default() -> Self {
-        let (started, state) = (Instant::now(), Arc::default());
-        Progress { started, state }
+        let (findings, started, state) = (Findings::default(), Instant::now(), Arc::default());
+        Progress { findings, started, state }
     }
 }
 
@@ -56,6 +60,7 @@ impl Progress {
 
     /// Records a failure. That of a tenant is also logged, because the command continues.
     pub fn fail(&self, tenant: Option<&str>, error: Error) {
+        self.findings.record(&error);
         if let Some(tenant) = tenant {
             tracing::error!(tenant, reason = ?error.reason, "{error}");
         }
@@ -98,6 +103,7 @@ impl Progress {
             oldest_point_ms: summaries().map(|summary| summary.point_ms).min(),
             seconds: self.started.elapsed().as_secs(),
             failures: state.failures.clone(),
+            warnings: self.findings.warnings(),
         }
     }
 
@@ -111,11 +117,12 @@ pub fn interrupted(remedy: &str) -> Error {
     Error::new(Reason::Internal, format!("interrupted by a signal; {remedy}"))
 }
 
-/// Encodes a report in at most [`MAX_REPORT_BYTES`]. Drops the last failures, and then shortens the first one.
+/// Encodes a report in at most [`MAX_REPORT_BYTES`]. Drops the last warnings and failures, and then shortens the first one.
 pub fn encode_report(mut report: RestoreReport) -> Vec<u8> {
     loop {
         let json = serde_json::to_vec(&report).unwrap_or_default();
         match report.failures.as_mut_slice() {
+            _ if json.len() > MAX_REPORT_BYTES && !report.warnings.is_empty() => drop(report.warnings.pop()),
             [_, _, ..] if json.len() > MAX_REPORT_BYTES => drop(report.failures.pop()),
             [only] if json.len() > MAX_REPORT_BYTES => {
                 for text in only.tenant.iter_mut().filter(|name| name.len() > 63).chain([&mut only.message]) {

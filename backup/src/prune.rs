@@ -18,7 +18,7 @@ use crate::{
     catalog::{self, MAX_POINT_AGE_MS, TimelineIndex},
     error::{Error, Reason, Result},
     repository::{
-        Repository,
+        Repository, manifest,
         names::{FullFile, Object},
     },
 };
@@ -32,6 +32,8 @@ pub struct PruneOptions {
     pub now_ms: u64,
     /// Only counts what would be deleted.
     pub dry_run: bool,
+    /// Deletes without the delay of a day, and writes nothing, so that it works in a full repository.
+    pub is_immediate: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -54,9 +56,10 @@ async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 /// Holds only one timeline in memory at a time.
 pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions) -> Result<Pruned> {
     let timelines = catalog::timelines(repository, cluster).await?;
-    let mut protected = Protected::default();
+    let (mut protected, mut newest_ms) = (Protected::default(), None);
     for timeline in &timelines {
         let index = TimelineIndex::load(repository, timeline).await?;
+        newest_ms = newest_ms.max(index.last_point_ms(None));
         protected = compute(move || {
             protected.add(&index);
             protected
@@ -66,17 +69,38 @@ pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions
     let protected = Arc::new(protected);
     let retention_ms = u64::try_from(options.retention.as_millis()).unwrap_or(u64::MAX);
     let cutoff_ms = options.now_ms.saturating_sub(retention_ms).saturating_sub(MAX_POINT_AGE_MS);
-    let mut pruned = Pruned::default();
+    let (mut pruned, grace_ms) = (Pruned::default(), if options.is_immediate { 0 } else { plan::GRACE_MS });
     for timeline in &timelines {
-        let index = TimelineIndex::load(repository, timeline).await?;
+        let mut index = TimelineIndex::load(repository, timeline).await?;
+        if options.is_immediate {
+            find_damaged_copies(repository, &mut index).await?;
+        }
         let protected = Arc::clone(&protected);
-        let plan = compute(move || Plan::new(&index, &protected, cutoff_ms, options.now_ms)).await?;
+        let plan = compute(move || {
+            // The newest timeline may be that of a copy of the cluster, or follow a loss. It replaces the others only after a day.
+            let own = (index.last_point_ms(None).map(|last_ms| last_ms + plan::GRACE_MS) >= newest_ms).then(|| {
+                let mut own = Protected::default();
+                own.add(&index);
+                own
+            });
+            Plan::new(
+                &index,
+                &Vec::from_iter(own.iter().chain([&*protected])),
+                cutoff_ms,
+                options.now_ms,
+                grace_ms,
+            )
+        })
+        .await?;
         pruned.retired += plan.retire.len() as u64;
         pruned.earliest_point_ms = pruned.earliest_point_ms.into_iter().chain(plan.earliest_point_ms).min();
         if !options.dry_run {
-            for (tenant, full, completed) in &plan.retire {
+            for (tenant, full, completed, retired_ms) in &plan.retire {
                 let name = |file| timeline.name(&Object::Full(tenant.clone(), *full, file));
-                repository.mark(&name(FullFile::Retired(options.now_ms))).await?;
+                // Attempts whose deletion keeps failing do not each add a marker.
+                if !options.is_immediate && retired_ms.is_none_or(|retired_ms| retired_ms + grace_ms / 2 < options.now_ms) {
+                    repository.mark(&name(FullFile::Retired(options.now_ms))).await?;
+                }
                 repository.delete(&name(FullFile::Manifest(*completed))).await?;
             }
         }
@@ -86,7 +110,14 @@ pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions
             future::ready(object.is_some_and(|object| plan.deletes(&object, info.modified_ms)))
         });
         // The listing ends before the first deletion, because deleting may remove a directory that it is reading.
-        let unneeded: Vec<_> = unneeded.take(plan::MAX_DELETES).try_collect().await?;
+        let limit = if options.is_immediate {
+            plan::MAX_IMMEDIATE_DELETES
+        } else {
+            plan::MAX_DELETES
+        };
+        let mut unneeded: Vec<_> = unneeded.take(limit).try_collect().await?;
+        // The parts of an incomplete copy go first, so that its agent finds them missing before it writes the manifest.
+        unneeded.sort_by_key(|info| !info.name.contains("/full/"));
         pruned.objects += unneeded.len() as u64;
         pruned.bytes += unneeded.iter().map(|info| info.bytes).sum::<u64>();
         if !options.dry_run {
@@ -95,4 +126,30 @@ pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions
         }
     }
     Ok(pruned)
+}
+
+/// Reads each tenant's newest full copies until one is intact, so that an older one is not deleted in favour of a damaged one.
+async fn find_damaged_copies(repository: &Repository, index: &mut TimelineIndex) -> Result<()> {
+    for (key, tenant) in &index.tenants {
+        let mut copies: Vec<_> = tenant.fulls.iter().filter_map(|(id, full)| Some((full.completed?, *id))).collect();
+        copies.sort();
+        for (completed, id) in copies.into_iter().skip(1).rev() {
+            let object = Object::Full(key.clone(), id, FullFile::Manifest(completed));
+            match verify_copy(repository, &index.timeline.name(&object)).await {
+                Ok(()) => break,
+                Err(error) if error.reason == Reason::Damaged => tracing::warn!("an older full copy is kept, because {error}"),
+                Err(error) => return Err(error),
+            }
+            index.damaged.push(object);
+        }
+    }
+    Ok(())
+}
+
+async fn verify_copy(repository: &Repository, manifest: &str) -> Result<()> {
+    for part in manifest::parts(repository, manifest).await? {
+        let content = repository.get(&part.name).await?;
+        compute(move || part.verify(content)).await??;
+    }
+    Ok(())
 }

@@ -2,7 +2,6 @@
 //! left untouched, independently of the others.
 
 mod cluster;
-mod loss;
 mod plan;
 
 use std::{cell::RefCell, collections::BTreeSet, time::Duration};
@@ -13,7 +12,7 @@ use tokio::sync::Semaphore;
 
 pub use self::plan::{RestoreOptions, TenantMapping};
 use self::{
-    cluster::DISCOVERY_TIMEOUT,
+    cluster::{DISCOVERY_TIMEOUT, TargetCluster},
     plan::{Plan, PlannedTenant},
 };
 use crate::{
@@ -54,12 +53,38 @@ pub async fn run(
         };
         let restores = stream::iter(&tenants).for_each_concurrent(CONCURRENT_TENANTS as usize, |tenant| restorer.restore(tenant));
         restores.await;
+        if !options.dry_run
+            && let Err(error) = check_quotas(members, &options.transfer, progress).await
+        {
+            progress
+                .findings
+                .warn(format!("the restored tenants were not compared with their quotas: {error}"));
+        }
         Ok(())
     };
     tokio::select! {
         result = Box::pin(restore) => result,
         () = stop => Err(clean_up(members, options, progress).await),
     }
+}
+
+/// Warns of each restored tenant that exceeds its quota.
+async fn check_quotas(members: &Members, transfer: &str, progress: &Progress) -> Result<()> {
+    let cluster = TargetCluster::read(members, transfer).await?;
+    for (name, (_, tenant)) in cluster.tenants.iter().filter(|(name, _)| cluster.transfers.contains_key(*name)) {
+        for (used, quota, unit, field) in [
+            (tenant.bytes, tenant.quota_storage, "bytes", "storage"),
+            (tenant.keys, tenant.quota_keys, "records", "keys"),
+        ] {
+            if let Some(quota) = quota.filter(|quota| used > *quota) {
+                progress.findings.warn(format!(
+                    "the tenant {name:?} has {used} {unit}, above its quota of {quota}, so it rejects new records or evicts old ones; raise \
+                     quota.{field}"
+                ));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Drops the staged records of a transfer in all shards. Returns its tenants as they were before.
@@ -121,7 +146,7 @@ impl Restorer<'_> {
     }
 
     async fn verify(&self, tenant: &PlannedTenant) -> Result<TransferSummary> {
-        let mut entries = self.merger.stream(tenant.point.chain, tenant.point.merge_options()).await?;
+        let mut entries = self.merger.stream(tenant.point.chain, tenant.point.merge_options())?;
         while let Some(batch) = entries.next_batch().await {
             self.progress.add_records(&tenant.name, batch.records);
         }
@@ -162,12 +187,11 @@ impl Restorer<'_> {
         transfer.verify(&staged).await?;
         let users = staged.merged.settings.users.len();
         if users > 0 && tenant.uid.is_some() && self.backup.cluster != self.members.cluster() {
-            let remedy = "to get them, delete the tenant and restore it again before it is created";
-            tracing::warn!(
-                tenant = tenant.name,
-                users,
-                "the tenant already exists, so the backup's users are not restored; {remedy}"
-            );
+            self.progress.findings.warn(format!(
+                "the tenant {:?} already exists, so the backup's users are not restored; to get them, delete the tenant and restore it again \
+                 before it is created",
+                tenant.name
+            ));
         }
         let target = match &tenant.uid {
             Some(uid) => CommitTarget::Existing {

@@ -98,7 +98,7 @@ pub struct Staged {
 impl TenantTransfer<'_> {
     /// Stages the transfer, and loads the merged entries.
     pub async fn load(&self, merger: &Merger, progress: &Progress) -> Result<Staged> {
-        let mut entries = merger.stream(self.point.chain, self.point.merge_options()).await?;
+        let mut entries = merger.stream(self.point.chain, self.point.merge_options())?;
         let request = StageRequest {
             id: self.id.to_owned(),
             tenant: self.tenant.to_owned(),

@@ -71,6 +71,15 @@ pub struct TenantSummary {
     pub bytes: u64,
     /// Number of records.
     pub keys: u64,
+    /// The quota of `bytes`. Members of release 0.3.0 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_storage: Option<u64>,
+    /// The quota of `keys`, likewise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_keys: Option<u64>,
+    /// The time of the recovery point from which this storage id was restored, while the shard remembers the transfer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_point_ms: Option<u64>,
 }
 
 /// Body of `POST /admin/copy/full`, which returns one page of a tenant's records and tombstones: about 4 MiB, from the current view.

@@ -13,13 +13,18 @@ pub const MAX_LISTED: usize = 20;
 /// Maximum size of the file that `--report-file` names, which is the limit of a container's termination message.
 pub const MAX_REPORT_BYTES: usize = 4_096;
 
+/// The variable with the writer of a KvBackup. A restore or a drill prefers its history to those of other writers.
+pub const PREFERRED_WRITER_VARIABLE: &str = "KVBACKUP_PREFERRED_WRITER";
+/// The variable that is `true` if the user has not chosen `--cluster-id`, and so may mean an earlier cluster.
+pub const IMPLIED_CLUSTER_VARIABLE: &str = "KVBACKUP_IMPLIED_CLUSTER";
+
 /// The status of `kvbackup run`. Times are Unix milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AgentStatus {
     /// The age of the newest recovery point of the tenant that is furthest behind, at the time of the response. A point stays current while
     /// its shard confirms that nothing has changed. A tenant without a point counts from the time at which the agent first saw it. Absent
-    /// until the agent has read the repository and the tenants of every shard.
+    /// until the agent has read the repository and the tenants of every shard, and while a tenant's newest chain is damaged.
     pub lag_ms: Option<u64>,
     /// The name of that tenant.
     pub slowest_tenant: Option<String>,
@@ -37,6 +42,24 @@ pub struct AgentStatus {
     pub bytes_written: u64,
     /// The most recent chain restarts, oldest first.
     pub restarts: Vec<ChainRestart>,
+    /// The repeated failure of a task that the lag may not show, such as pruning or a periodic full copy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lasting_problem: Option<Failure>,
+    /// The clusters of the repository whose backups ended before this one started, newest first. Absent until they are listed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub earlier_clusters: Option<Vec<ClusterPeriod>>,
+}
+
+/// The period that the backup of a cluster covers, in Unix milliseconds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterPeriod {
+    /// The cluster's id.
+    pub cluster_id: String,
+    /// The time of its oldest full copy.
+    pub from_ms: u64,
+    /// The time of its newest recovery point.
+    pub to_ms: u64,
 }
 
 /// A full copy that was needed because the previous chain of increments could not be continued.
@@ -69,6 +92,9 @@ pub struct RestoreReport {
     pub seconds: u64,
     /// The first failures.
     pub failures: Vec<Failure>,
+    /// The first warnings.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// An error of `kvbackup`.
@@ -97,7 +123,7 @@ pub enum FailureReason {
     LevelTooLow,
     /// The repository has no backup of the cluster or the tenant.
     NoBackup,
-    /// The repository has backups of several clusters, and none was chosen.
+    /// The repository has backups of several clusters or histories, and none was chosen.
     AmbiguousSource,
     /// There is no recovery point at or shortly before the requested time.
     PointNotCovered,

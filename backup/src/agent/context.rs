@@ -29,6 +29,10 @@ pub struct AgentOptions {
     pub bytes_per_second: u64,
     /// Stops when every tenant has a new recovery point with a fingerprint, and does not prune.
     pub once: bool,
+    /// Makes the copies of earlier runs due.
+    pub full: bool,
+    /// Makes the copies due that precede the first run with this value.
+    pub full_request: Option<String>,
 }
 
 pub(super) struct Context {

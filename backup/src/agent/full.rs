@@ -12,7 +12,10 @@ use super::{
 use crate::{
     error::Result,
     members::{CopyStream, RequestResult, Shard},
-    repository::{FullWriter, names::Moment},
+    repository::{
+        FullWriter,
+        names::{Moment, TenantKey},
+    },
 };
 
 /// A page is buffered, so that it can be read again from another member. One that a large record makes longer than this is streamed
@@ -50,7 +53,7 @@ pub(super) async fn copy(session: &Session, id: u32) -> Result<bool> {
     }
 }
 
-async fn store(session: &Session, id: u32, mut page: Page) -> Result<bool> {
+async fn store(session: &Session, id: u32, page: Page) -> Result<bool> {
     let first = page.rest.begin().clone();
     session.verify_history(&first).await?;
     let started = session.with_tenant(id, |tenant| {
@@ -60,9 +63,22 @@ async fn store(session: &Session, id: u32, mut page: Page) -> Result<bool> {
     let Some((key, generation)) = started else { return Ok(false) };
     let recipients = &session.context.options.recipients;
     let mut writer = FullWriter::new(&session.repository, &session.timeline, recipients, &key, &first)?;
+    let result = Box::pin(write_pages(session, &mut writer, (&key, generation), page)).await;
+    // The parts of a first copy stay, because they show that the tenant exists, and since when. Pruning deletes any that remain.
+    if result != Ok(true)
+        && session.with_tenant(id, |tenant| tenant.point.is_some()) == Some(true)
+        && let Err(error) = writer.discard().await
+    {
+        tracing::warn!("the parts of an incomplete copy of the tenant {} remain: {error}", key.name);
+    }
+    result
+}
+
+async fn write_pages(session: &Session, writer: &mut FullWriter, (key, generation): (&TenantKey, u64), mut page: Page) -> Result<bool> {
+    let id = key.id;
     let (shard, mut total_bytes) = (session.shard.with_retry_timeout(LATER_PAGE_RETRY_TIMEOUT), 0);
     let last = loop {
-        let (begin, bytes, after) = write_page(&mut writer, page).await?;
+        let (begin, bytes, after) = write_page(writer, page).await?;
         total_bytes += bytes;
         session.context.limits.throttle(bytes).await;
         if session.with_tenant(id, |tenant| tenant.generation()) != Some(generation) {

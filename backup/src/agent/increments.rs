@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::backup::{Begin, IncrementRequest, OmissionReason, Position};
 
-use super::{increment_size::IncrementSize, limits::Slots, session::Session, tenants, ticks::Tick};
+use super::{clock_offset, increment_size::IncrementSize, limits::Slots, session::Session, tenants, ticks::Tick};
 use crate::{error::Result, members::CopyStream};
 
 /// An idle shard gets a recovery point at about this interval.
@@ -65,6 +65,7 @@ async fn try_copy(
     let requested = Tick::now();
     let mut stream = request(session, size.max_bytes()).await?;
     let begin = stream.begin().clone();
+    clock_offset::record(session, begin.read_at_ms, requested).await?;
     tenants::reconcile(session, &begin).await?;
     let is_recent = |last: StoredPoint| last.requested.elapsed() + session.context.interval() / 2 < IDLE_POINT_INTERVAL;
     if last.is_some_and(|last| (last.view, last.index) == (begin.view, begin.index) && is_recent(last)) {

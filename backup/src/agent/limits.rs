@@ -61,6 +61,7 @@ pub(super) struct Limits {
     pub(super) fingerprints: Slots,
     /// For the index of a timeline.
     pub(super) indexes: Slots,
+    pub(super) scrubs: Slots,
     fulls: [Slots; 3],
     bytes_per_second: u64,
     /// The time at which all bytes so far are paid for.
@@ -74,6 +75,7 @@ impl Limits {
             own_increments: Slots::new(2),
             fingerprints: Slots::new(1),
             indexes: Slots::new(1),
+            scrubs: Slots::new(1),
             fulls: [3, 1, 1].map(Slots::new),
             bytes_per_second: bytes_per_second.max(SLICES_PER_SECOND),
             paid_until: Mutex::new(Instant::now()),

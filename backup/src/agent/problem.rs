@@ -15,6 +15,7 @@ pub(super) struct Problem(Option<Failing>);
 
 #[derive(Clone, Debug)]
 struct Failing {
+    task: String,
     error: Error,
     since: Tick,
     failures: u32,
@@ -38,6 +39,7 @@ impl Problem {
         }
         let (since, failures) = previous.map_or((Tick::now(), 1), |previous| (previous.since, previous.failures.saturating_add(1)));
         self.0 = Some(Failing {
+            task: task.to_string(),
             error: error.clone(),
             since,
             failures,
@@ -55,6 +57,12 @@ impl Problem {
 
     pub(super) fn error(&self) -> Option<&Error> {
         self.0.as_ref().filter(|failing| !failing.is_hidden).map(|failing| &failing.error)
+    }
+
+    /// Returns the error with its task, even if it is hidden, once the task has failed this often in a row.
+    pub(super) fn after_failures(&self, failures: u32) -> Option<Error> {
+        let Failing { task, error, .. } = self.0.as_ref().filter(|failing| failing.failures >= failures)?;
+        Some(Error::new(error.reason, format!("{task} fails: {error}")))
     }
 
     pub(super) fn is_persistent(&self) -> bool {

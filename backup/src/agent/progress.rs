@@ -12,7 +12,10 @@ use std::{
 use kvfleet_api::backup::{Begin, Position};
 
 use super::{increment_size::IncrementSize, problem::Problem, ticks::Tick};
-use crate::repository::names::{Moment, TenantKey};
+use crate::repository::{
+    PartRef,
+    names::{Moment, TenantKey},
+};
 
 #[derive(Clone)]
 pub(super) struct SharedProgress(Arc<Mutex<ShardProgress>>);
@@ -47,6 +50,15 @@ pub(super) struct ShardProgress {
     pub(super) tenants: BTreeMap<u32, TenantProgress>,
     pub(super) increment_problem: Problem,
     pub(super) fingerprint_problem: Problem,
+    pub(super) audit_problem: Problem,
+    /// The objects to verify, until the audit takes them.
+    pub(super) unscrubbed: Vec<PartRef>,
+    /// Whether they are verified, and the chains of any damaged ones abandoned.
+    pub(super) is_audited: bool,
+    /// The markers that the session started with.
+    pub(super) damage_markers: BTreeSet<String>,
+    /// The lead of the agent's clock over the shard's, as last stored.
+    pub(super) clock_offset_ms: i64,
 }
 
 #[derive(Debug)]
@@ -71,6 +83,8 @@ pub(super) struct TenantProgress {
     pub(super) fingerprint_attempted: Option<Tick>,
     pub(super) full_problem: Problem,
     pub(super) increment_problem: Problem,
+    /// The reason why its newest chain cannot be restored, until a new one has a recovery point.
+    pub(super) damage: Option<String>,
     /// The number of chains that were abandoned.
     generation: u64,
 }
@@ -152,6 +166,7 @@ impl TenantProgress {
             fingerprint_attempted: None,
             full_problem: Problem::default(),
             increment_problem: Problem::default(),
+            damage: None,
             generation: 0,
         }
     }
@@ -191,7 +206,7 @@ impl TenantProgress {
     fn record_point(&mut self, begin: &Begin, requested: Tick) {
         let Some(chain) = &mut self.chain else { return };
         if chain.is_completed_by(begin) {
-            (chain.has_point, chain.awaits_point) = (true, false);
+            (chain.has_point, chain.awaits_point, self.damage) = (true, false, None);
         }
         if chain.has_point {
             self.point = self.point.max(Some(requested));

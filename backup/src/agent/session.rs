@@ -25,7 +25,7 @@ use crate::{
 /// Requests are retried for the duration of an election. After that, the error belongs in the status.
 pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
 /// A storage id that no tenant has.
-const NO_TENANT: u32 = u32::MAX;
+pub(super) const NO_TENANT: u32 = u32::MAX;
 
 pub(super) struct Session {
     pub(super) context: Arc<Context>,

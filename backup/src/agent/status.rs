@@ -2,14 +2,21 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use kvfleet_api::backup::{AgentStatus, ChainRestart, MAX_LISTED};
+use kvfleet_api::backup::{AgentStatus, ChainRestart, ClusterPeriod, MAX_LISTED};
 
 use super::{
     problem::Problem,
     progress::{SharedProgress, TenantProgress},
     ticks::Tick,
 };
-use crate::{clock, error::Error, repository::Repository};
+use crate::{
+    clock,
+    error::{Error, Reason},
+    repository::Repository,
+};
+
+/// The consecutive failures after which a problem is lasting. Their retries take at least 15 s.
+const LASTING_FAILURES: u32 = 5;
 
 #[derive(Default)]
 pub(super) struct Board {
@@ -21,6 +28,7 @@ pub(super) struct Board {
     pub(super) discovery_problem: Problem,
     pub(super) prune_problem: Problem,
     pub(super) earliest_point_ms: Option<u64>,
+    pub(super) earlier_clusters: Option<Vec<ClusterPeriod>>,
     last_full_ms: Option<u64>,
     restarts: VecDeque<ChainRestart>,
 }
@@ -58,16 +66,22 @@ impl Board {
     }
 
     pub(super) fn status(&self) -> AgentStatus {
-        let problem = self.find_problem(|_| true);
+        let (damage, retried) = (self.find_damage(), self.repository.as_ref().and_then(Repository::problem));
+        let problem = damage
+            .clone()
+            .or(retried.map(|error| (None, error)))
+            .or_else(|| self.find_problem(|_| true));
         let mut status = AgentStatus {
             problem: problem.map(|(tenant, error)| error.into_failure(tenant.as_deref())),
             earliest_point_ms: self.earliest_point_ms,
             last_full_ms: self.last_full_ms,
             bytes_written: self.repository.as_ref().map_or(0, Repository::bytes_written),
             restarts: self.restarts.iter().cloned().collect(),
+            lasting_problem: self.find_lasting_problem().map(|error| error.into_failure(None)),
+            earlier_clusters: self.earlier_clusters.clone(),
             ..AgentStatus::default()
         };
-        let (mut is_known, mut oldest) = (self.has_all_shards, Tick::now());
+        let (mut is_known, mut oldest) = (self.has_all_shards && damage.is_none(), Tick::now());
         for entry in self.shards.values() {
             let progress = entry.progress.as_ref().map(SharedProgress::lock);
             let Some(progress) = progress.filter(|progress| progress.listed.is_some()) else {
@@ -96,7 +110,8 @@ impl Board {
         self.has_all_shards
             && self.shards.values().all(|entry| {
                 let progress = entry.progress.as_ref().map(SharedProgress::lock);
-                progress.is_some_and(|progress| progress.has_stored_point && progress.tenants.values().all(is_complete))
+                progress
+                    .is_some_and(|progress| progress.has_stored_point && progress.is_audited && progress.tenants.values().all(is_complete))
             })
     }
 
@@ -104,6 +119,36 @@ impl Board {
         let (tenant, error) = self.find_problem(Problem::is_persistent)?;
         let subject = tenant.map(|tenant| format!("tenant {tenant}: ")).unwrap_or_default();
         Some(Error::new(error.reason, format!("{subject}{error}")))
+    }
+
+    fn find_damage(&self) -> Option<(Option<String>, Error)> {
+        let describe = |tenant: &TenantProgress| {
+            let message = format!(
+                "the backup is not current until a new full copy is complete, because {}",
+                tenant.damage.as_ref()?
+            );
+            Some((Some(tenant.key.name.clone()), Error::new(Reason::Damaged, message)))
+        };
+        self.shards
+            .values()
+            .find_map(|entry| entry.progress.as_ref()?.lock().tenants.values().find_map(describe))
+    }
+
+    fn find_lasting_problem(&self) -> Option<Error> {
+        let of_shard = |entry: &ShardEntry| {
+            let progress = entry.progress.as_ref()?.lock();
+            let fulls = progress.tenants.values().map(|tenant| &tenant.full_problem);
+            fulls
+                .chain([&progress.fingerprint_problem, &progress.audit_problem])
+                .find_map(|problem| problem.after_failures(LASTING_FAILURES))
+        };
+        // Pruning is retried only after minutes, and the discovery every second.
+        let general = || {
+            self.prune_problem
+                .after_failures(1)
+                .or_else(|| self.discovery_problem.after_failures(120))
+        };
+        self.shards.values().find_map(of_shard).or_else(general)
     }
 
     /// Returns the matching problem that stops the most, with its tenant.
@@ -122,6 +167,7 @@ impl Board {
             .or_else(|| shards().find_map(|shard| general(&shard.lock().increment_problem)))
             .or_else(|| shards().find_map(|shard| shard.lock().tenants.values().find_map(of_tenant)))
             .or_else(|| shards().find_map(|shard| general(&shard.lock().fingerprint_problem)))
+            .or_else(|| shards().find_map(|shard| general(&shard.lock().audit_problem)))
             .or_else(|| general(&self.prune_problem))
     }
 }

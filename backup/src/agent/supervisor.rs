@@ -2,14 +2,15 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use kvfleet_api::backup::ClusterPeriod;
 use tokio::{
     task::{AbortHandle, JoinSet},
     time::sleep,
 };
 
-use super::{context::Context, fingerprints, increments, jobs, resume, session::Session, ticks::Tick};
+use super::{audit, context::Context, fingerprints, increments, jobs, resume, session::Session, ticks::Tick};
 use crate::{
-    clock,
+    catalog, clock,
     error::{Error, Reason, Result},
     members::Topology,
     prune::{PruneOptions, prune},
@@ -21,6 +22,7 @@ const INCOMPLETE_DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 /// Bounds the rate of new timelines if members keep contradicting each other.
 const NEW_TIMELINE_DELAY: Duration = Duration::from_secs(1);
 const FIRST_PRUNE_DELAY: Duration = Duration::from_secs(15);
+const EARLIER_CLUSTERS_DELAY: Duration = Duration::from_secs(2);
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3_600);
 const PRUNE_RETRY_DELAY: Duration = Duration::from_secs(300);
 
@@ -31,6 +33,7 @@ pub(super) async fn run(context: &Arc<Context>) -> Result<()> {
         let repository = open(context).await?;
         let mut pruner = JoinSet::new();
         if !context.options.once {
+            pruner.spawn(list_earlier_clusters(Arc::clone(context), repository.clone()));
             pruner.spawn(prune_regularly(Arc::clone(context), repository.clone()));
         }
         let mut running = BTreeMap::new();
@@ -108,9 +111,7 @@ async fn run_shard(context: Arc<Context>, repository: Repository, shard: u32) {
         main.spawn(increments::run(Arc::clone(&session)));
         others.spawn(jobs::run(Arc::clone(&session)));
         others.spawn(fingerprints::run(Arc::clone(&session)));
-        if !context.options.once {
-            others.spawn(resume::audit(Arc::clone(&session)));
-        }
+        others.spawn(audit::run(Arc::clone(&session)));
         tokio::select! {
             _ = main.join_next() => return,
             () = session.diverged.notified() => {}
@@ -167,6 +168,7 @@ async fn prune_regularly(context: Arc<Context>, repository: Repository) {
             retention: context.options.retention,
             now_ms: clock::now_ms(),
             dry_run: false,
+            is_immediate: false,
         };
         let result = prune(&repository, context.members.cluster(), options).await;
         let mut board = context.board();
@@ -184,4 +186,38 @@ async fn prune_regularly(context: Arc<Context>, repository: Repository) {
             board.earliest_point_ms = pruned.earliest_point_ms.or(recent);
         }
     }
+}
+
+/// Checks them again at growing intervals, because a running cluster seems to have ended until its next recovery point.
+async fn list_earlier_clusters(context: Arc<Context>, repository: Repository) {
+    let (mut delay, mut candidates) = (EARLIER_CLUSTERS_DELAY, None::<Vec<String>>);
+    while candidates.as_ref().is_none_or(|candidates| !candidates.is_empty()) {
+        sleep(delay).await;
+        delay = (delay * 8).min(PRUNE_INTERVAL);
+        match Box::pin(earlier_clusters(&repository, context.members.cluster(), candidates.clone())).await {
+            Ok(periods) => {
+                candidates = Some(periods.iter().map(|period| period.cluster_id.clone()).collect());
+                context.board().earlier_clusters = Some(periods);
+            }
+            // The other tasks report an unreachable repository.
+            Err(error) => tracing::debug!("cannot list the other clusters: {error}"),
+        }
+    }
+}
+
+async fn earlier_clusters(repository: &Repository, own: &str, candidates: Option<Vec<String>>) -> Result<Vec<ClusterPeriod>> {
+    let mut candidates = match candidates {
+        Some(candidates) => candidates,
+        None => catalog::clusters(repository).await?,
+    };
+    candidates.retain(|id| id != own);
+    if candidates.is_empty() {
+        return Ok(Vec::new());
+    }
+    let started_ms = catalog::timelines(repository, own)
+        .await?
+        .iter()
+        .map(|timeline| timeline.started_ms)
+        .min();
+    catalog::earlier_clusters(repository, &candidates, started_ms.unwrap_or_else(clock::now_ms), |_| true).await
 }

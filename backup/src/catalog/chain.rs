@@ -63,40 +63,58 @@ pub struct Coverage {
     pub points: Option<(Moment, Moment)>,
 }
 
+impl Coverage {
+    /// Whether a chain from this copy of the tenant may include the object.
+    pub fn may_need(&self, tenant: &TenantKey, object: &Object) -> bool {
+        match object {
+            Object::Full(owner, full, _) => (owner, *full) == (tenant, self.full),
+            Object::Increment(owner, id, _) => {
+                owner.as_ref().is_none_or(|owner| owner == tenant) && (id.to > self.full.from || id.read_at_ms >= self.completed.time_ms)
+            }
+            _ => false,
+        }
+    }
+}
+
 /// A tenant of a timeline, with the increments that cover it.
 pub struct TenantHistory<'a> {
     index: &'a TimelineIndex,
     key: &'a TenantKey,
     tenant: &'a TenantIndex,
-    /// Ordered by `from`.
-    increments: Vec<&'a Increment>,
+    /// Ordered by their first increments. Within a run, positions and times do not decrease. None is empty.
+    runs: Vec<&'a [Increment]>,
 }
 
 impl TimelineIndex {
-    /// Takes time in proportion to the number of increments.
+    /// Takes time in proportion to the number of runs.
     pub fn history(&self, key: &TenantKey) -> Option<TenantHistory<'_>> {
         let (key, tenant) = self.tenants.get_key_value(key)?;
         let start = tenant.fulls.keys().next().map(|full| full.from);
-        let covers = |increment: &&Increment| {
-            start.is_some_and(|start| increment.id.to >= start)
-                && !increment.omitted.contains(&key.id)
-                && tenant
-                    .end
-                    .is_none_or(|(_, end)| increment.is_own || increment.view() <= end.position)
-        };
-        let mut increments: Vec<_> = self.increments.iter().chain(&tenant.increments).filter(covers).collect();
-        increments.sort_by_key(|increment| increment.id);
+        let shared = self
+            .runs()
+            .map(|run| split(run, |increment| tenant.end.is_none_or(|(_, end)| increment.view() <= end.position)).0);
+        let runs = shared.chain(tenant.increments.chunk_by(Increment::is_continued_by));
+        let runs = runs.map(|run| split(run, |increment| start.is_none_or(|start| increment.id.to < start)).1);
+        let mut runs: Vec<_> = runs
+            .filter(|run| run.first().is_some_and(|first| !first.omitted.contains(&key.id)))
+            .collect();
+        runs.sort_by_key(|run| run.first().map(|first| first.id));
         Some(TenantHistory {
             index: self,
             key,
             tenant,
-            increments,
+            runs,
         })
     }
 
     pub fn histories(&self) -> impl Iterator<Item = TenantHistory<'_>> {
         self.tenants.keys().filter_map(|key| self.history(key))
     }
+}
+
+/// Splits a run where `is_before` stops being true.
+fn split(run: &[Increment], is_before: impl Fn(&Increment) -> bool) -> (&[Increment], &[Increment]) {
+    run.split_at(run.partition_point(is_before))
 }
 
 /// Whether `increment` is a recovery point for a full copy whose last page was read at `completed`.
@@ -120,7 +138,12 @@ impl<'a> TenantHistory<'a> {
 
     /// Iterates over the complete full copies, oldest first.
     fn fulls(&self) -> impl DoubleEndedIterator<Item = (FullId, Moment)> + 'a {
-        self.tenant.fulls.iter().filter_map(|(id, full)| Some((*id, full.completed?)))
+        let (from, nonce) = (self.index.floor, 0);
+        let fulls = self.tenant.fulls.range(FullId { from, nonce }..);
+        let mut fulls: Vec<_> = fulls.filter_map(|(id, full)| Some((*id, full.completed?))).collect();
+        // The copies of an idle shard have the same position.
+        fulls.sort_by_key(|(id, completed)| (id.from, *completed));
+        fulls.into_iter()
     }
 
     /// Returns the coverage of each complete full copy, oldest first.
@@ -130,14 +153,14 @@ impl<'a> TenantHistory<'a> {
 
     pub fn coverage(&self, full: FullId, completed: Moment) -> Coverage {
         let (mut reach, mut points) = (full.from, None::<(Moment, Moment)>);
-        for increment in &self.increments {
-            if increment.id.from > reach {
+        for run in &self.runs {
+            let Some((_, end)) = run.first().zip(run.last()).filter(|(start, _)| start.id.from <= reach) else {
                 break;
-            }
-            reach = reach.max(increment.id.to);
-            if completes(increment, completed) {
-                let point = increment.moment();
-                points = Some(points.map_or((point, point), |(first, last)| (first.min(point), last.max(point))));
+            };
+            reach = reach.max(end.id.to);
+            if let Some(start) = split(run, |increment| !completes(increment, completed)).1.first() {
+                let (start, end) = (start.moment(), end.moment());
+                points = Some(points.map_or((start, end), |(first, last)| (first.min(start), last.max(end))));
             }
         }
         Coverage {
@@ -148,10 +171,29 @@ impl<'a> TenantHistory<'a> {
         }
     }
 
+    /// Returns the first and last times of periods in which every time can be restored. They may overlap.
+    pub fn periods(&self) -> Vec<(u64, u64)> {
+        let mut spans: Vec<_> = self.coverages().into_iter().filter_map(|coverage| coverage.points).collect();
+        spans.sort();
+        spans.dedup_by_key(|(_, last)| *last);
+        let period = |run, (first, last): (Moment, Moment)| {
+            let run = split(split(run, |point| point.moment() < first).1, |point| {
+                point.is_point() && point.moment() <= last
+            })
+            .0;
+            Some((run.first()?.id.read_at_ms, run.last()?.id.read_at_ms))
+        };
+        spans
+            .into_iter()
+            .flat_map(|span| self.runs.iter().filter_map(move |run| period(*run, span)))
+            .collect()
+    }
+
     /// Returns the increments that claim to be recovery points of the tenant, newest first. [`Self::chain`] may still find a gap.
     pub fn points(&self) -> Vec<&'a Increment> {
-        let mut points = self.increments.clone();
-        points.retain(|increment| self.fulls().any(|(_, completed)| completes(increment, completed)));
+        let fulls: Vec<_> = self.fulls().collect();
+        let precedes_copies = |increment: &Increment| fulls.iter().all(|(_, completed)| !completes(increment, *completed));
+        let mut points: Vec<_> = self.runs.iter().flat_map(|run| split(run, precedes_copies).1).collect();
         points.sort_by_key(|point| std::cmp::Reverse((point.id.read_at_ms, point.id.to)));
         points
     }
@@ -166,8 +208,12 @@ impl<'a> TenantHistory<'a> {
         let Some((full, completed)) = self.fulls().rfind(|(_, completed)| completes(point, *completed)) else {
             return Ok(None);
         };
-        let usable = |increment: &&&Increment| increment.view() <= point.id.to && increment.id.to > full.from;
-        let mut candidates = self.increments.iter().filter(usable).peekable();
+        let runs = self.runs.iter().map(|run| split(run, |increment| increment.id.to <= full.from).1);
+        let mut usable: Vec<_> = runs
+            .flat_map(|run| split(run, |increment| increment.view() <= point.id.to).0)
+            .collect();
+        usable.sort_by_key(|increment| increment.id);
+        let mut candidates = usable.iter().peekable();
         let (mut increments, mut reach, mut started) = (Vec::new(), full.from, Vec::new());
         while !is_within(point.id.from, reach) {
             started.extend(std::iter::from_fn(|| candidates.next_if(|increment| increment.id.from.revision <= reach.revision)).copied());
@@ -211,7 +257,7 @@ impl<'a> TenantHistory<'a> {
         let (revision, time) = (position.revision, clock::format(position.time_ms));
         let message = format!(
             "the increment that follows revision {revision} ({time}) is missing from {}/{directory}, or was pruned; recover it from a \
-             copy of the repository, or choose another time",
+             copy of the repository, or choose a time that `kvbackup list` shows",
             self.index.timeline
         );
         Err(Error::new(Reason::Damaged, message))

@@ -1,6 +1,6 @@
 //! The objects of one timeline, grouped into increments and full copies. An increment takes about 100 bytes.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use futures::TryStreamExt;
 use kvfleet_api::backup::Position;
@@ -8,10 +8,13 @@ use kvfleet_api::backup::Position;
 use crate::{
     error::Result,
     repository::{
-        ObjectInfo, PartRef, Repository,
+        Note, ObjectInfo, PartRef, Repository,
         names::{EndCause, Ending, FullFile, FullId, IncrementFile, IncrementId, Moment, Object, TenantKey, Timeline},
     },
 };
+
+/// A recovery point serves a requested time that is at most this much later. An idle shard has a point every minute.
+pub const MAX_POINT_AGE_MS: u64 = 120_000;
 
 /// An increment whose last part exists. Reading it reveals whether an earlier part is missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +26,7 @@ pub struct Increment {
     /// Whether it is an increment of one tenant.
     pub is_own: bool,
     last_part: u32,
-    encrypted: bool,
+    pub encrypted: bool,
 }
 
 impl Increment {
@@ -44,6 +47,14 @@ impl Increment {
         Moment { position, time_ms }
     }
 
+    /// Whether both are recovery points of the same tenants, without a gap in positions or times.
+    pub(super) fn is_continued_by(&self, next: &Increment) -> bool {
+        let (own, other) = (self.id, next.id);
+        let is_adjacent = (other.from..=other.to).contains(&own.to)
+            && (own.read_at_ms..=own.read_at_ms.saturating_add(MAX_POINT_AGE_MS)).contains(&other.read_at_ms);
+        is_adjacent && self.is_point() && next.is_point() && self.omitted == next.omitted
+    }
+
     /// Returns its parts in order. `tenant` is ignored for an increment of the whole shard.
     pub fn parts(&self, timeline: &Timeline, tenant: &TenantKey) -> Vec<PartRef> {
         let part = |number| {
@@ -52,7 +63,7 @@ impl Increment {
             PartRef {
                 name: timeline.name(&Object::Increment(self.is_own.then(|| tenant.clone()), self.id, file)),
                 last: last.is_some(),
-                sha256: None,
+                checksum: None,
             }
         };
         (0..=self.last_part).map(part).collect()
@@ -83,14 +94,30 @@ pub struct TenantIndex {
     pub end: Option<(EndCause, Moment)>,
 }
 
+impl TenantIndex {
+    pub fn has_copy(&self) -> bool {
+        self.fulls.values().any(|full| full.completed.is_some())
+    }
+}
+
 #[derive(Clone, Debug)]
 pub struct TimelineIndex {
     pub timeline: Timeline,
     /// The increments of the whole shard, ordered by id.
     pub increments: Vec<Increment>,
     pub tenants: BTreeMap<TenantKey, TenantIndex>,
-    /// The size of all objects.
+    /// The size of the listed objects.
     pub bytes: u64,
+    /// The time of the newest one, by the clock of the store.
+    pub(super) modified_ms: u64,
+    /// Sorted.
+    pub notes: Vec<Note>,
+    /// The objects that are marked as damaged. A restore still tries them, because they may have been recovered.
+    pub damaged: Vec<Object>,
+    /// The shard's increments before this position may not be listed, so an older full copy has no recovery point here.
+    pub floor: Position,
+    /// Divides `increments` into sequences in which each continues the one before. A tenant's history is computed from these.
+    pub(super) runs: Vec<Range<usize>>,
 }
 
 impl TimelineIndex {
@@ -100,7 +127,7 @@ impl TimelineIndex {
         while let Some(object) = objects.try_next().await? {
             builder.add(&object);
         }
-        Ok(builder.finish())
+        Ok(builder.finish(Position::default()))
     }
 
     /// Returns the position up to which the shard's increments reach.
@@ -110,43 +137,129 @@ impl TimelineIndex {
 
     /// Returns the highest revision that any object has read.
     pub fn newest_revision(&self) -> u64 {
+        self.newest_view().revision
+    }
+
+    pub fn newest_view(&self) -> Position {
         let own = self.tenants.values().flat_map(|tenant| &tenant.increments);
         let views = self.increments.iter().chain(own).map(Increment::view);
         let fulls = self.tenants.values().flat_map(|tenant| tenant.fulls.values());
         let pages = fulls.filter_map(|full| Some(full.completed?.position));
-        views.chain(pages).map(|view| view.revision).max().unwrap_or_default()
+        views.chain(pages).max().unwrap_or_default()
+    }
+
+    /// Iterates over the shard's recovery points.
+    pub fn points(&self) -> impl Iterator<Item = &Increment> {
+        self.increments.iter().filter(|increment| increment.is_point())
+    }
+
+    pub(super) fn runs(&self) -> impl Iterator<Item = &[Increment]> {
+        self.runs.iter().filter_map(|run| self.increments.get(run.clone()))
+    }
+
+    /// Returns the time of the shard's last recovery point, or of the last one up to a time.
+    pub fn last_point_ms(&self, limit_ms: Option<u64>) -> Option<u64> {
+        let is_within = |point: &Increment| point.is_point() && limit_ms.is_none_or(|limit_ms| point.id.read_at_ms <= limit_ms);
+        self.runs()
+            .filter_map(|run| Some(run.get(..run.partition_point(is_within))?.last()?.id.read_at_ms))
+            .max()
+    }
+
+    /// Returns the time of the oldest complete full copy.
+    pub fn first_copy_ms(&self) -> Option<u64> {
+        let fulls = self.tenants.values().flat_map(|tenant| tenant.fulls.values());
+        fulls.filter_map(|full| Some(full.completed?.time_ms)).min()
+    }
+
+    /// Whether the writer of `earlier` has left it for this timeline, which it does only if the shard has lost data.
+    pub fn follows(&self, earlier: &TimelineIndex) -> bool {
+        let (own, other) = (&self.timeline, &earlier.timeline);
+        (own.shard, &own.writer) == (other.shard, &other.writer)
+            && other < own
+            && earlier.last_point_ms(None).is_some_and(|last_ms| last_ms <= own.started_ms)
+    }
+
+    /// Returns the lead of the agent's clock over the shard's at a time, or 0 if it was within an interval.
+    pub fn clock_offset_ms(&self, time_ms: u64) -> i64 {
+        let offset = |note: &Note| match *note {
+            Note::Clock { at_ms, offset_ms } if at_ms <= time_ms => Some(offset_ms),
+            _ => None,
+        };
+        self.notes.iter().rev().find_map(offset).unwrap_or_default()
+    }
+
+    /// Removes the objects that are marked as damaged, and with them the recovery points that need them.
+    pub fn remove_damaged(&mut self) {
+        for object in &self.damaged {
+            match object {
+                Object::Increment(None, id, _) => self.increments.retain(|increment| increment.id != *id),
+                Object::Increment(Some(key), id, _) => {
+                    self.tenants
+                        .entry(key.clone())
+                        .and_modify(|tenant| tenant.increments.retain(|increment| increment.id != *id));
+                }
+                Object::Full(key, id, _) => {
+                    if let Some(full) = self.tenants.get_mut(key).and_then(|tenant| tenant.fulls.get_mut(id)) {
+                        full.completed = None;
+                    }
+                }
+                _ => {}
+            }
+        }
+        self.find_runs();
+    }
+
+    fn find_runs(&mut self) {
+        self.runs.clear();
+        for run in self.increments.chunk_by(Increment::is_continued_by) {
+            let start = self.runs.last().map_or(0, |last| last.end);
+            self.runs.push(start..start + run.len());
+        }
     }
 }
 
-struct IndexBuilder {
+#[derive(Clone)]
+pub(super) struct IndexBuilder {
     index: TimelineIndex,
     prefix: String,
     omitted: BTreeMap<IncrementId, Vec<u32>>,
+    revoked: Vec<(TenantKey, Moment)>,
 }
 
 impl IndexBuilder {
-    fn new(timeline: &Timeline) -> Self {
+    pub(super) fn new(timeline: &Timeline) -> Self {
         IndexBuilder {
             index: TimelineIndex {
                 timeline: timeline.clone(),
                 increments: Vec::new(),
                 tenants: BTreeMap::new(),
                 bytes: 0,
+                modified_ms: 0,
+                notes: Vec::new(),
+                damaged: Vec::new(),
+                floor: Position::default(),
+                runs: Vec::new(),
             },
             prefix: format!("{timeline}/"),
             omitted: BTreeMap::new(),
+            revoked: Vec::new(),
         }
     }
 
-    fn add(&mut self, info: &ObjectInfo) {
-        let Some(object) = info.name.strip_prefix(&self.prefix).and_then(Object::parse) else {
-            return;
-        };
+    /// Returns the increment that the object belongs to.
+    pub(super) fn add(&mut self, info: &ObjectInfo) -> Option<IncrementId> {
+        let object = Object::parse(info.name.strip_prefix(&self.prefix)?)?;
+        let increment = if let Object::Increment(_, id, _) = object { Some(id) } else { None };
         self.index.bytes += info.bytes;
+        self.index.modified_ms = self.index.modified_ms.max(info.modified_ms);
         match object {
+            Object::Exists(tenant, moment) => self.revoked.push((tenant, moment)),
+            Object::Note(note) => self.index.notes.push(note),
+            Object::Damaged(object) => self.index.damaged.push(*object),
+            Object::Gap(_) => {}
             Object::Increment(_, id, IncrementFile::Without(omitted)) => self.omitted.entry(id).or_default().push(omitted),
             Object::Increment(tenant, id, IncrementFile::Part { number, last, encrypted }) => {
-                let Some(ending) = last else { return };
+                let Some(ending) = last else { return increment };
                 let increment = Increment {
                     id,
                     ending,
@@ -179,9 +292,15 @@ impl IndexBuilder {
                 }
             }
         }
+        increment
     }
 
-    fn finish(mut self) -> TimelineIndex {
+    pub(super) fn finish(mut self, floor: Position) -> TimelineIndex {
+        for (key, revoked) in self.revoked {
+            if let Some(tenant) = self.index.tenants.get_mut(&key) {
+                tenant.end.take_if(|(_, end)| *end <= revoked);
+            }
+        }
         let own = self.index.tenants.values_mut().map(|tenant| &mut tenant.increments);
         for increments in own.chain([&mut self.index.increments]) {
             increments.sort_unstable_by_key(|increment| increment.id);
@@ -190,6 +309,9 @@ impl IndexBuilder {
                 increment.omitted = self.omitted.remove(&increment.id).unwrap_or_default().into();
             }
         }
+        self.index.floor = floor;
+        self.index.notes.sort();
+        self.index.find_runs();
         self.index
     }
 }

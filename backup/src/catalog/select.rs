@@ -1,10 +1,13 @@
 //! Chooses a tenant's recovery point among all shards and timelines of a cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use kvfleet_api::backup::ClusterPeriod;
 
 use super::{
     chain::{Chain, TenantHistory},
-    index::TimelineIndex,
+    index::{MAX_POINT_AGE_MS, TimelineIndex},
+    listing::Scope,
 };
 use crate::{
     clock,
@@ -15,13 +18,12 @@ use crate::{
     },
 };
 
-/// A recovery point serves a requested time that is at most this much later. An idle shard has a point every minute.
-pub const MAX_POINT_AGE_MS: u64 = 120_000;
-
 /// The timelines of one cluster.
 #[derive(Clone, Debug)]
 pub struct Catalog {
     pub timelines: Vec<TimelineIndex>,
+    /// The highest revision of each shard, including that of a timeline which is not retained.
+    revisions: BTreeMap<u32, u64>,
 }
 
 impl Catalog {
@@ -30,7 +32,36 @@ impl Catalog {
         for timeline in timelines {
             indexes.push(TimelineIndex::load(repository, timeline).await?);
         }
-        Ok(Catalog { timelines: indexes })
+        Ok(Catalog::new(indexes))
+    }
+
+    pub async fn load_for(repository: &Repository, timelines: &[Timeline], scope: &Scope) -> Result<Self> {
+        let mut indexes = Vec::new();
+        for timeline in timelines {
+            indexes.push(Box::pin(TimelineIndex::load_for(repository, timeline, scope)).await?);
+        }
+        Ok(Catalog::new(indexes))
+    }
+
+    fn new(timelines: Vec<TimelineIndex>) -> Self {
+        let mut revisions = BTreeMap::new();
+        for index in &timelines {
+            let highest = revisions.entry(index.timeline.shard).or_default();
+            *highest = index.newest_revision().max(*highest);
+        }
+        Catalog { timelines, revisions }
+    }
+
+    pub fn retain(&mut self, filter: impl Fn(&Timeline) -> bool) {
+        self.timelines.retain(|index| filter(&index.timeline));
+    }
+
+    pub fn period(&self) -> Option<ClusterPeriod> {
+        Some(ClusterPeriod {
+            cluster_id: self.timelines.first()?.timeline.cluster.clone(),
+            from_ms: self.timelines.iter().filter_map(TimelineIndex::first_copy_ms).min()?,
+            to_ms: self.timelines.iter().filter_map(|index| index.last_point_ms(None)).max()?,
+        })
     }
 
     /// Returns the names of all tenants that have an object, including deleted ones.
@@ -51,13 +82,14 @@ impl Catalog {
     /// that is incomplete.
     pub fn names_at(&self, time_ms: Option<u64>) -> BTreeSet<&str> {
         let time_ms = time_ms.unwrap_or(u64::MAX);
-        let mut events = std::collections::BTreeMap::<&str, (u64, bool)>::new();
+        let mut events = BTreeMap::<&str, (u64, bool)>::new();
         for index in &self.timelines {
             for (key, tenant) in &index.tenants {
                 let started = |from_ms: u64| (from_ms.max(index.timeline.started_ms), true);
                 let copies = tenant
                     .fulls
                     .iter()
+                    .filter(|(_, full)| full.completed.is_some() || full.retired_ms.is_none_or(|retired_ms| time_ms < retired_ms))
                     .map(|(id, full)| started(full.completed.map_or(id.from.time_ms, |last| last.time_ms)));
                 let deleted = tenant.end.filter(|(cause, _)| *cause == EndCause::Deleted);
                 let known = copies.chain(deleted.map(|(_, end)| (end.time_ms, false)));
@@ -78,8 +110,7 @@ impl Catalog {
 
     /// Returns the highest revision of a shard in any of its timelines.
     pub fn newest_revision(&self, shard: u32) -> u64 {
-        let timelines = self.timelines.iter().filter(|index| index.timeline.shard == shard);
-        timelines.map(TimelineIndex::newest_revision).max().unwrap_or_default()
+        self.revisions.get(&shard).copied().unwrap_or_default()
     }
 
     /// Returns the chain of a tenant's newest recovery point, or of the newest one at or before a time.

@@ -3,7 +3,9 @@
 use kvfleet_api::backup::Position;
 
 use super::*;
+use crate::error::{Reason, Result};
 use crate::repository::{
+    Repository,
     names::*,
     tests::{CLUSTER, in_memory, tenant, timeline},
 };
@@ -228,4 +230,64 @@ async fn source_cluster_must_be_unambiguous() {
     repository.mark(&format!("{other}/0/object")).await.unwrap();
     assert_eq!(source_cluster(&repository, None).await.unwrap_err().reason, Reason::AmbiguousSource);
     assert_eq!(source_cluster(&repository, Some(&format!(" {other}\n"))).await.unwrap(), other);
+}
+
+#[tokio::test]
+async fn partial_listing_selects_the_same_chains_as_a_complete_one() {
+    let mut partial = 0;
+    for seed in 0..12 {
+        let (mut rng, names) = (fastrand::Rng::with_seed(seed), Names::new(&in_memory(), 0, 10));
+        let (tenants, mut from) = ([tenant("a", 1), tenant("b", 2)], 0);
+        for step in 0..60 {
+            let (to, key) = (from + rng.choice([1, 30, 300, 5_000]).unwrap(), &tenants[rng.usize(..2)]);
+            match rng.u8(..30) {
+                0 => names.point_without(from, to, key).await,
+                1 => drop(names.increment(None, from, to, to + 1).await),
+                2 if seed % 3 == 0 => {}
+                _ => drop(names.point(from, to).await),
+            }
+            if rng.u8(..5) == 0 {
+                names.full(key, rng.u64(from..to), to + rng.u64(..3)).await;
+            }
+            if step == 50 && seed % 4 == 0 {
+                names.end(key, EndCause::Deleted, to).await;
+            }
+            from = to;
+        }
+        let complete = load(&names.repository).await;
+        for time_ms in (0..8).map(|number| Some(rng.u64(..from * 10)).filter(|_| number > 0)) {
+            let scope = Scope::new(&["a".to_owned(), "b".to_owned()], time_ms);
+            let listed = Catalog::load_for(&names.repository, std::slice::from_ref(&names.timeline), &scope)
+                .await
+                .unwrap();
+            partial += usize::from(listed.timelines[0].increments.len() < complete.timelines[0].increments.len());
+            for name in &scope.tenants {
+                let [found, expected] =
+                    [&listed, &complete].map(|catalog| catalog.select(name, time_ms).map(|chain| (chain.full, chain.increments)));
+                assert_eq!(found, expected, "seed {seed}, {name} at {time_ms:?}");
+            }
+        }
+    }
+    assert!(partial > 20, "{partial}");
+}
+
+#[tokio::test]
+async fn idle_copy_conflicts_with_its_original_from_the_first_change_that_it_lacks() {
+    let names = Names::new(&in_memory(), 0, 60_000);
+    for from in 0..5 {
+        names.point(from, from + 1).await;
+    }
+    assert_eq!(load(&names.repository).await.timelines[0].conflicts(), []);
+    let (number, last, encrypted, read_at_ms) = (0, Some(Ending::Point), false, 190_000);
+    names
+        .put(Object::Increment(
+            None,
+            IncrementId {
+                read_at_ms,
+                ..names.id(1, 1)
+            },
+            IncrementFile::Part { number, last, encrypted },
+        ))
+        .await;
+    assert_eq!(load(&names.repository).await.timelines[0].conflicts()[0], 120_000..=190_000);
 }

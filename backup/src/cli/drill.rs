@@ -1,17 +1,20 @@
 //! `kvbackup drill`.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 use kvfleet_identity::Role;
 
 use super::{
     report::{self, ReportArguments},
     source::SourceArguments,
+    values,
 };
 use crate::{
+    catalog::Scope,
     drill::{self, DrillOptions, ScratchMember},
     error::Result,
     members::{MemberOptions, Members},
+    progress::Progress,
 };
 
 #[derive(clap::Args)]
@@ -19,6 +22,9 @@ pub(super) struct Arguments {
     /// Drill this tenant. Repeatable. Default: all existing ones
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     tenant: Vec<String>,
+    /// Fail if a tenant's newest recovery point is older than this
+    #[arg(long, value_name = "DURATION", value_parser = values::period)]
+    max_age: Option<Duration>,
     /// Start the scratch member with this program. Otherwise --member and --certs name an empty member and its operator's certificate
     #[arg(long, value_name = "PATH", required_unless_present = "member", conflicts_with_all = ["member", "certs"])]
     kvnode: Option<PathBuf>,
@@ -31,17 +37,22 @@ pub(super) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
-    let drill = async |progress: &_, stop| {
+    let drill = async |progress: &Progress, stop| {
         let options = DrillOptions {
             tenants: arguments.tenant.clone(),
+            max_age: arguments.max_age,
             member: match &arguments.kvnode {
                 Some(program) => ScratchMember::Program(program.clone()),
                 None => ScratchMember::Running(Members::new(&arguments.members, Role::Operator)?),
             },
             temp: arguments.source.temp_space()?,
         };
-        let backup = report::open(&arguments.source, &stop).await?;
-        drill::run(&backup, &options, progress, stop).await
+        let scope = Scope {
+            is_unlimited: true,
+            ..Scope::new(&arguments.tenant, None)
+        };
+        let backup = report::open(arguments.source.open(scope, progress.findings.clone()), &stop).await?;
+        backup.mark_damage(drill::run(&backup, &options, progress, stop).await).await
     };
     arguments.report.run("Drilled", drill).await
 }

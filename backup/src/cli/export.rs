@@ -1,7 +1,7 @@
 //! `kvbackup export`.
 
 use super::source::SourceArguments;
-use crate::{error::Result, export, recovery};
+use crate::{catalog::Scope, error::Result, export, findings::Findings, recovery};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -17,6 +17,10 @@ pub(super) struct Arguments {
 
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
     let (time_ms, temp) = (recovery::parse_time(arguments.time.as_deref())?, arguments.source.temp_space()?);
-    let backup = arguments.source.open().await?;
-    export::write(&backup, arguments.tenant.trim(), time_ms, &temp, &mut std::io::stdout()).await
+    let backup = arguments
+        .source
+        .open(Scope::new(std::slice::from_ref(&arguments.tenant), time_ms), Findings::default())
+        .await?;
+    let result = export::write(&backup, arguments.tenant.trim(), time_ms, &temp, &mut std::io::stdout()).await;
+    backup.mark_damage(result).await
 }

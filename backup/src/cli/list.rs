@@ -7,7 +7,7 @@ use serde::{Serialize, Serializer};
 
 use super::terminal;
 use crate::{
-    catalog::{self, Catalog, MAX_POINT_AGE_MS, TenantHistory},
+    catalog::{self, Catalog, MAX_POINT_AGE_MS, TimelineIndex},
     clock,
     error::{Error, Reason, Result},
     repository::{Access, Repository, RepositoryOptions},
@@ -60,6 +60,8 @@ struct ClusterListing {
 struct TenantListing {
     name: String,
     deleted: bool,
+    /// Whether its newest chain has an object that is marked as damaged.
+    damaged: bool,
     points: Vec<PointRange>,
     last_full: Option<Time>,
     /// The size of the last full copy.
@@ -69,10 +71,14 @@ struct TenantListing {
 }
 
 /// A period in which every time can be restored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct PointRange {
     from: Time,
     to: Time,
+    writer: String,
+    /// Whether the shard has lost data after this period.
+    before_loss: bool,
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
@@ -84,7 +90,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
     let mut clusters = Vec::new();
     for id in ids {
         let catalog = Catalog::load(&repository, &catalog::timelines(&repository, &id).await?).await?;
-        clusters.push(summarize(id, &catalog));
+        clusters.push(summarize(id, catalog));
     }
     match arguments.output {
         Output::Json => {
@@ -99,18 +105,46 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
     }
 }
 
-fn summarize(id: String, catalog: &Catalog) -> ClusterListing {
-    let existing = catalog.names_at(None);
-    let mut tenants = BTreeMap::<&str, TenantListing>::new();
-    for history in catalog.timelines.iter().flat_map(|index| index.histories()) {
-        let name = history.key().name.as_str();
-        let tenant = tenants.entry(name).or_default();
-        (tenant.name, tenant.deleted) = (name.to_owned(), !existing.contains(name));
-        tenant.points = merge(tenant.points.drain(..).chain(points(&history)).collect());
-        for full in history.tenant().fulls.values() {
-            let Some(completed) = full.completed else { continue };
-            tenant.last_verified = tenant.last_verified.max(full.verified.map(|point| Time(point.time_ms)));
-            (tenant.last_full, tenant.full_bytes) = (tenant.last_full, tenant.full_bytes).max((Some(Time(completed.time_ms)), full.bytes));
+fn summarize(id: String, mut catalog: Catalog) -> ClusterListing {
+    let (mut tenants, existing) = (BTreeMap::<String, TenantListing>::new(), catalog.names_at(None));
+    for index in &catalog.timelines {
+        for history in index.histories() {
+            let name = &history.key().name;
+            let tenant = tenants.entry(name.clone()).or_default();
+            (tenant.name, tenant.deleted) = (name.clone(), !existing.contains(name.as_str()));
+            let fulls = history
+                .tenant()
+                .fulls
+                .iter()
+                .filter_map(|(id, full)| Some((full.completed?, *id, full)));
+            let verified = fulls.clone().filter_map(|(_, _, full)| Some(Time(full.verified?.time_ms)));
+            tenant.last_verified = tenant.last_verified.max(verified.max());
+            let newest = fulls.max_by_key(|(completed, ..)| completed.time_ms);
+            if let Some((completed, id, full)) = newest.filter(|(completed, ..)| Some(Time(completed.time_ms)) > tenant.last_full) {
+                let copy = history.coverage(id, completed);
+                (tenant.last_full, tenant.full_bytes) = (Some(Time(completed.time_ms)), full.bytes);
+                tenant.damaged = index.damaged.iter().any(|object| copy.may_need(history.key(), object));
+            }
+        }
+    }
+    catalog.timelines.iter_mut().for_each(TimelineIndex::remove_damaged);
+    for index in &catalog.timelines {
+        let (mut periods, is_lost) = (
+            BTreeMap::<_, Vec<_>>::new(),
+            catalog.timelines.iter().any(|next| next.follows(index)),
+        );
+        for history in index.histories() {
+            periods.entry(&history.key().name).or_default().extend(merge(history.periods()));
+        }
+        for (name, periods) in periods {
+            let (points, periods) = (&mut tenants.entry(name.clone()).or_default().points, merge(periods));
+            points.extend(periods.iter().map(|period| PointRange {
+                from: Time(period.0),
+                to: Time(period.1),
+                writer: index.timeline.writer.clone(),
+                before_loss: is_lost && Some(period) == periods.last(),
+            }));
+            points.sort_by_key(|range| range.to);
         }
     }
     ClusterListing {
@@ -120,25 +154,14 @@ fn summarize(id: String, catalog: &Catalog) -> ClusterListing {
     }
 }
 
-/// Returns a range for each recovery point whose chain has no gap.
-fn points(history: &TenantHistory<'_>) -> impl Iterator<Item = PointRange> {
-    let spans: Vec<_> = history.coverages().into_iter().filter_map(|coverage| coverage.points).collect();
-    let moments = history.points().into_iter().map(|point| point.moment());
-    let covered = moments.filter(move |moment| spans.iter().any(|(first, last)| (first..=last).contains(&moment)));
-    covered.map(|moment| PointRange {
-        from: Time(moment.time_ms),
-        to: Time(moment.time_ms),
-    })
-}
-
-/// Joins the ranges between which a restore would refuse no time.
-fn merge(mut ranges: Vec<PointRange>) -> Vec<PointRange> {
-    ranges.sort();
-    let mut merged: Vec<PointRange> = Vec::new();
-    for range in ranges {
+/// Joins the periods between which a restore would refuse no time.
+fn merge(mut periods: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
+    periods.sort();
+    let mut merged: Vec<(u64, u64)> = Vec::new();
+    for (from, to) in periods {
         match merged.last_mut() {
-            Some(last) if range.from.0.saturating_sub(last.to.0) <= MAX_POINT_AGE_MS => last.to = last.to.max(range.to),
-            _ => merged.push(range),
+            Some((_, end)) if from.saturating_sub(*end) <= MAX_POINT_AGE_MS => *end = to.max(*end),
+            _ => merged.push((from, to)),
         }
     }
     merged
@@ -147,10 +170,18 @@ fn merge(mut ranges: Vec<PointRange>) -> Vec<PointRange> {
 /// A tenant has one row for each range, newest first.
 fn table(cluster: &ClusterListing) -> String {
     let time = |time: Option<Time>| time.map_or_else(|| "-".to_owned(), |time| clock::format(time.0));
-    let mut rows = vec![["TENANT", "FIRST POINT", "LAST POINT", "LAST FULL", "SIZE", "LAST VERIFIED"].map(str::to_owned)];
+    let mut rows = vec![["TENANT", "FIRST POINT", "LAST POINT", "LAST FULL", "SIZE", "LAST VERIFIED", ""].map(str::to_owned)];
     for tenant in &cluster.tenants {
         let mut ranges = tenant.points.iter().rev();
         let newest = ranges.next();
+        let has_several_writers = tenant
+            .points
+            .iter()
+            .any(|range| newest.is_some_and(|newest| newest.writer != range.writer));
+        let notes = |range: &PointRange| {
+            let writer = has_several_writers.then(|| format!("(writer {}) ", range.writer));
+            writer.unwrap_or_default() + if range.before_loss { "(then the shard lost data) " } else { "" }
+        };
         rows.push([
             format!("{}{}", tenant.name, if tenant.deleted { " (deleted)" } else { "" }),
             time(newest.map(|range| range.from)),
@@ -158,8 +189,9 @@ fn table(cluster: &ClusterListing) -> String {
             time(tenant.last_full),
             BinaryBytes(tenant.full_bytes).to_string(),
             time(tenant.last_verified),
+            newest.map(notes).unwrap_or_default() + if tenant.damaged { "(damaged: needs a new full copy)" } else { "" },
         ]);
-        rows.extend(ranges.map(|range| ["", &time(Some(range.from)), &time(Some(range.to)), "", "", ""].map(str::to_owned)));
+        rows.extend(ranges.map(|range| ["", &time(Some(range.from)), &time(Some(range.to)), "", "", "", &notes(range)].map(str::to_owned)));
     }
     let width = |column: usize| {
         rows.iter()
@@ -168,7 +200,7 @@ fn table(cluster: &ClusterListing) -> String {
             .max()
             .unwrap_or_default()
     };
-    let widths: [usize; 6] = std::array::from_fn(width);
+    let widths: [usize; 7] = std::array::from_fn(width);
     let mut text = format!("Cluster {}: {}", cluster.id, BinaryBytes(cluster.bytes));
     for row in &rows {
         let line: String = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  ")).collect();
@@ -184,11 +216,7 @@ mod tests {
 
     #[test]
     fn range_ends_where_a_restore_would_find_no_point() {
-        let range = |from, to| PointRange {
-            from: Time(from),
-            to: Time(to),
-        };
-        let points = [240_001, 0, 120_000, 250_000].map(|time| range(time, time));
-        assert_eq!(merge(points.into()), [range(0, 120_000), range(240_001, 250_000)]);
+        let points = [240_001, 0, 120_000, 250_000].map(|time| (time, time));
+        assert_eq!(merge(points.into()), [(0, 120_000), (240_001, 250_000)]);
     }
 }

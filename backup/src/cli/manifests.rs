@@ -2,7 +2,9 @@
 
 use super::{source::SourceArguments, terminal};
 use crate::{
+    catalog::Scope,
     error::Result,
+    findings::Findings,
     manifests::{self, ClusterRef},
     recovery,
 };
@@ -25,6 +27,9 @@ pub(super) struct Arguments {
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
     let (time_ms, temp) = (recovery::parse_time(arguments.time.as_deref())?, arguments.source.temp_space()?);
     let cluster = ClusterRef::parse(&arguments.cluster)?;
-    let backup = arguments.source.open().await?;
+    let backup = arguments
+        .source
+        .open(Scope::new(&arguments.tenant, time_ms), Findings::default())
+        .await?;
     manifests::write(&backup, &arguments.tenant, time_ms, &cluster, &temp, terminal::print).await
 }

@@ -20,6 +20,9 @@ pub(super) struct Arguments {
     /// Keep every recovery point of this period
     #[arg(long, default_value = "168h", value_name = "DURATION", value_parser = values::period)]
     retention: Duration,
+    /// Delete at once, and not a day later. A running restore of a pruned recovery point then fails
+    #[arg(long)]
+    now: bool,
     /// Only count what would be deleted
     #[arg(long)]
     dry_run: bool,
@@ -34,6 +37,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         retention: arguments.retention,
         now_ms: clock::now_ms(),
         dry_run: arguments.dry_run,
+        is_immediate: arguments.now,
     };
     let pruned = prune(&repository, &cluster, options).await?;
     let (retired, deleted) = match arguments.dry_run {
@@ -42,7 +46,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
     };
     let (fulls, objects, size) = (pruned.retired, pruned.objects, BinaryBytes(pruned.bytes));
     let earliest = pruned.earliest_point_ms.map_or_else(|| "none".to_owned(), clock::format);
+    let hint = if arguments.now {
+        ""
+    } else {
+        " Pruned data is deleted a day later, or with --now."
+    };
     terminal::print(format_args!(
-        "{retired} {fulls} full copies and {deleted} {objects} objects ({size}). Earliest recovery point: {earliest}."
+        "{retired} {fulls} full copies and {deleted} {objects} objects ({size}). Earliest recovery point: {earliest}.{hint}"
     ))
 }

@@ -6,7 +6,7 @@ use futures::{FutureExt, future::Shared};
 use indicatif::HumanCount;
 use kvfleet_api::backup::RestoreReport;
 
-use super::{signal, source::SourceArguments, terminal};
+use super::{signal, terminal};
 use crate::{
     clock,
     error::{Error, Result},
@@ -58,9 +58,9 @@ impl ReportArguments {
 }
 
 /// Opens the backup, unless a signal comes first.
-pub(super) async fn open(source: &SourceArguments, stop: &Stop) -> Result<Backup> {
+pub(super) async fn open(opening: impl Future<Output = Result<Backup>>, stop: &Stop) -> Result<Backup> {
     tokio::select! {
-        backup = source.open() => backup,
+        backup = opening => backup,
         () = stop.clone() => Err(progress::interrupted("nothing was changed")),
     }
 }

@@ -7,8 +7,10 @@ use super::{
     source::SourceArguments,
 };
 use crate::{
+    catalog::Scope,
     error::Result,
     members::{MemberOptions, Members},
+    progress::Progress,
     recovery,
     restore::{self, RestoreOptions, TenantMapping},
     transfer,
@@ -41,7 +43,7 @@ pub(super) struct Arguments {
 
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
     let verb = if arguments.dry_run { "Would restore" } else { "Restored" };
-    let restore = async |progress: &_, stop| {
+    let restore = async |progress: &Progress, stop| {
         let options = RestoreOptions {
             tenants: TenantMapping::parse_all(&arguments.tenant)?,
             time_ms: recovery::parse_time(arguments.time.as_deref())?,
@@ -51,12 +53,24 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
             temp: arguments.source.temp_space()?,
         };
         let members = Members::new(&arguments.members, Role::Transfer)?;
-        let backup = report::open(&arguments.source, &stop).await?;
+        let names: Vec<_> = options.tenants.iter().map(|mapping| mapping.source.clone()).collect();
+        let backup = report::open(
+            arguments
+                .source
+                .open(Scope::new(&names, options.time_ms), progress.findings.clone()),
+            &stop,
+        )
+        .await?;
         if !options.dry_run {
             let (source, target, transfer) = (&backup.cluster, members.cluster(), &options.transfer);
             tracing::info!(source, target, "starting the restore; --transfer {transfer} resumes it");
         }
-        restore::run(&backup, &members, &options, progress, stop).await
+        let result = restore::run(&backup, &members, &options, progress, stop).await;
+        if options.dry_run {
+            result
+        } else {
+            backup.mark_damage(result).await
+        }
     };
     arguments.report.run(verb, restore).await
 }

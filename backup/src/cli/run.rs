@@ -21,6 +21,12 @@ pub(super) struct Arguments {
     /// Exit when every tenant has a new recovery point with a fingerprint. Does not prune
     #[arg(long)]
     once: bool,
+    /// Start with a new full copy of each tenant
+    #[arg(long)]
+    full: bool,
+    /// Like --full, but only once for each value, however often the agent restarts
+    #[arg(long, value_name = "TEXT", conflicts_with = "full")]
+    full_request: Option<String>,
     /// The time between two increments, from 1s to 1m
     #[arg(long, default_value = "5s", value_name = "DURATION", value_parser = values::interval)]
     interval: Duration,
@@ -58,6 +64,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         retention: arguments.retention,
         bytes_per_second: arguments.bytes_per_second,
         once: arguments.once,
+        full: arguments.full,
+        full_request: arguments.full_request,
     };
     let members = Members::new(&arguments.members, Role::Backup)?;
     let cluster = members.cluster().to_owned();

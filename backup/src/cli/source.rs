@@ -3,18 +3,19 @@
 use std::path::PathBuf;
 
 use crate::{
+    catalog::Scope,
     error::Result,
+    findings::Findings,
     merge::{Source, TempSpace},
-    recovery::Backup,
+    recovery::{Backup, Selection},
     repository::{Access, Repository, RepositoryOptions, keys::Identities},
 };
 
 #[derive(clap::Args)]
 #[command(next_help_heading = "Source")]
 pub(super) struct SourceArguments {
-    /// The cluster whose backup is read. Required if the repository has several
-    #[arg(long, value_name = "ID")]
-    cluster_id: Option<String>,
+    #[command(flatten)]
+    selection: Selection,
     /// A file with age identities that decrypt the backup. Repeatable
     #[arg(long, value_name = "FILE")]
     identity: Vec<PathBuf>,
@@ -30,9 +31,18 @@ impl SourceArguments {
         TempSpace::new(self.temp_dir.as_deref())
     }
 
-    pub(super) async fn open(&self) -> Result<Backup> {
+    pub(super) async fn open(&self, scope: Scope, findings: Findings) -> Result<Backup> {
         let identities = Identities::read(&self.identity)?;
         let repository = Repository::open(&self.repository, Access::Existing)?;
-        Backup::open(Source { repository, identities }, self.cluster_id.as_deref()).await
+        Box::pin(Backup::open(
+            Source {
+                repository,
+                identities,
+                findings,
+            },
+            &self.selection,
+            &scope,
+        ))
+        .await
     }
 }

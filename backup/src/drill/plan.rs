@@ -3,6 +3,7 @@
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
+    time::Duration,
 };
 
 use crate::{
@@ -57,7 +58,7 @@ struct Planner<'a> {
 }
 
 /// The failures of single tenants go to `progress`.
-pub(super) async fn build(backup: &Backup, names: &[String], progress: &Progress) -> Result<DrillPlan> {
+pub(super) async fn build(backup: &Backup, names: &[String], max_age: Option<Duration>, progress: &Progress) -> Result<DrillPlan> {
     let mut planner = Planner {
         backup,
         progress,
@@ -74,6 +75,10 @@ pub(super) async fn build(backup: &Backup, names: &[String], progress: &Progress
     for name in tenants {
         match availability(backup, name) {
             Ok(Availability::Recoverable(chain)) => {
+                if let Err(error) = backup.check_conflicts(&chain).and_then(|()| check_age(&chain, max_age, progress)) {
+                    planner.fail(Some(name), error);
+                    continue;
+                }
                 let newest = Wanted::Recoverable(chain.tenant, chain.point, chain.full);
                 wanted.insert((&chain.index.timeline, chain.tenant.id), newest);
             }
@@ -114,6 +119,24 @@ pub(super) async fn build(backup: &Backup, names: &[String], progress: &Progress
         }
         _ => Ok(planner.plan),
     }
+}
+
+/// Without a limit, an old point causes only a warning, because the backup may be that of a cluster which no longer exists.
+fn check_age(chain: &Chain<'_>, max_age: Option<Duration>, progress: &Progress) -> Result<()> {
+    let (age, point) = (
+        Duration::from_millis(clock::now_ms().saturating_sub(chain.point_ms())),
+        clock::format(chain.point_ms()),
+    );
+    if max_age.is_some_and(|max_age| age > max_age) {
+        let message = format!("the newest recovery point, {point}, is older than --max-age; check that the agent runs");
+        return Err(Error::new(Reason::PointNotCovered, message));
+    }
+    if max_age.is_none() && age > Duration::from_hours(48) {
+        progress.findings.warn(format!(
+            "the newest recovery point, {point}, is more than two days old; --max-age makes this a failure"
+        ));
+    }
+    Ok(())
 }
 
 /// Accepts a chain that is replaced or behind its shard only while the tenant gets a new full copy.
@@ -219,7 +242,7 @@ impl<'a> Planner<'a> {
         let Wanted::Recoverable(key, newest, newest_full) = tenant else {
             let message = format!(
                 "the manifest of the full copy of the storage id {id} is missing from {}/tenants, although a recovery point follows that \
-                 copy; recover it from a copy of the repository, or restart the agent, which makes a new full copy",
+                 copy; recover it from a copy of the repository, or wait for the agent's new full copy",
                 index.timeline
             );
             return Err(Error::new(Reason::Damaged, message));
@@ -279,12 +302,14 @@ mod tests {
 
     async fn open(names: &Names) -> Backup {
         let (repository, identities) = (names.repository.clone(), Identities::default());
-        Backup::open(Source { repository, identities }, None).await.unwrap()
+        Backup::open(Source::new(repository, identities), &Default::default(), &Default::default())
+            .await
+            .unwrap()
     }
 
     async fn plan(names: &Names) -> Result<usize> {
         let progress = Progress::default();
-        let plan = build(&open(names).await, &["acme".to_owned()], &progress).await?;
+        let plan = build(&open(names).await, &["acme".to_owned()], None, &progress).await?;
         progress.finish().map(|()| plan.tenants.len())
     }
 

@@ -24,6 +24,8 @@ use crate::{
 
 /// Another process may take a port before the member binds it.
 const START_ATTEMPTS: u32 = 3;
+const DIRECTORY_PREFIX: &str = "kvbackup-drill-";
+const LOCK_FILE: &str = "lock";
 const PORT_FLAGS: [&str; 5] = ["admin-listen", "listen", "health-listen", "metrics-listen", "peer-listen"];
 /// The files of `kvnode certs`, with the names that `--certs` expects.
 const CLIENT_FILES: [(&str, &str); 3] = [("ca.crt", "ca.crt"), ("operator.crt", "tls.crt"), ("operator.key", "tls.key")];
@@ -31,16 +33,21 @@ const CLIENT_FILES: [(&str, &str); 3] = [("ca.crt", "ca.crt"), ("operator.crt", 
 pub(super) struct ScratchProcess {
     child: Option<Child>,
     directory: TempDir,
+    /// Tells other drills that the directory is in use.
+    _lock: File,
 }
 
 impl ScratchProcess {
     /// Waits until the member responds. `slot` owns the process from its start, so that the caller can stop it after any outcome.
     pub(super) async fn start(program: &Path, parent: &Path, slot: &mut Option<Self>) -> Result<Members> {
+        remove_abandoned(parent);
         let mut builder = tempfile::Builder::new();
-        let directory = builder.prefix("kvbackup-drill-").permissions(Permissions::from_mode(0o700));
+        let directory = builder.prefix(DIRECTORY_PREFIX).permissions(Permissions::from_mode(0o700));
+        let directory = directory.tempdir_in(parent).map_err(local_error)?;
         let process = slot.insert(ScratchProcess {
             child: None,
-            directory: directory.tempdir_in(parent).map_err(local_error)?,
+            _lock: lock(directory.path()).map_err(local_error)?,
+            directory,
         });
         let cluster = process.create_certificates(program).await?;
         for _ in 0..START_ATTEMPTS {
@@ -93,7 +100,8 @@ impl ScratchProcess {
 
     /// Returns the address of the admin port.
     fn spawn(&mut self, program: &Path, cluster: &str) -> Result<SocketAddr> {
-        let (directory, mut command) = (self.directory.path(), command(program));
+        let (directory, mut command) = (self.directory.path(), command(&std::env::current_exe().map_err(local_error)?));
+        command.args(["child", &std::process::id().to_string()]).arg(program).arg("--");
         let addresses = free_addresses().map_err(local_error)?;
         for (flag, address) in PORT_FLAGS.iter().zip(addresses) {
             command.arg(format!("--{flag}={address}"));
@@ -121,6 +129,28 @@ impl ScratchProcess {
         }
         self.kill().await;
         false
+    }
+}
+
+/// The file gets its name only when it is locked.
+fn lock(directory: &Path) -> io::Result<File> {
+    let file = tempfile::NamedTempFile::new_in(directory)?;
+    file.as_file().lock()?;
+    Ok(file.persist(directory.join(LOCK_FILE))?)
+}
+
+/// Removes the directories of drills that were killed, which hold unencrypted records.
+fn remove_abandoned(parent: &Path) {
+    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
+        let is_abandoned = entry.file_name().to_string_lossy().starts_with(DIRECTORY_PREFIX)
+            && File::options()
+                .read(true)
+                .write(true)
+                .open(entry.path().join(LOCK_FILE))
+                .is_ok_and(|file| file.try_lock().is_ok());
+        if is_abandoned && let Err(error) = fs::remove_dir_all(entry.path()) {
+            tracing::warn!("cannot remove {}, which a killed drill has left: {error}", entry.path().display());
+        }
     }
 }
 

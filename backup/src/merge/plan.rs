@@ -36,6 +36,7 @@ pub enum Keep {
 
 #[derive(Clone, Debug)]
 pub(super) struct PlannedChain {
+    pub(super) timeline: Timeline,
     pub(super) tenant: TenantKey,
     pub(super) keep: Keep,
     pub(super) manifest: String,
@@ -95,6 +96,7 @@ impl MergePlan {
         }
         let last_part = chain.point.parts(timeline, chain.tenant).pop();
         self.chains.push(PlannedChain {
+            timeline: timeline.clone(),
             tenant: chain.tenant.clone(),
             keep,
             manifest: chain.manifest_name(),

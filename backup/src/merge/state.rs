@@ -61,7 +61,17 @@ pub(super) struct Output<'a> {
     /// The fingerprint that the member would have computed at the point.
     at_point: Fingerprint,
     batch: Batch,
-    sender: mpsc::Sender<Batch>,
+    destination: &'a mut Destination,
+    /// The current key, and the last one in `batch`.
+    key: String,
+    batch_end: String,
+}
+
+/// The receiver of a merge. A second merge of the same recovery point continues where the first has failed.
+pub(super) struct Destination {
+    pub(super) sender: mpsc::Sender<Batch>,
+    /// The last key that was sent. No key is empty.
+    pub(super) sent: String,
 }
 
 impl<'a> Output<'a> {
@@ -70,7 +80,7 @@ impl<'a> Output<'a> {
         point: &'a PointState,
         options: MergeOptions,
         settings: TenantSettings,
-        sender: mpsc::Sender<Batch>,
+        destination: &'a mut Destination,
     ) -> Self {
         let summary = MergeSummary {
             settings,
@@ -86,7 +96,9 @@ impl<'a> Output<'a> {
             summary,
             at_point: Fingerprint::default(),
             batch: Batch::default(),
-            sender,
+            destination,
+            key: String::new(),
+            batch_end: String::new(),
         }
     }
 
@@ -121,9 +133,10 @@ impl<'a> Output<'a> {
     }
 
     fn add(&mut self, entry: &Entry, line: &[u8]) -> Result<()> {
-        if self.sender.is_closed() {
+        if self.destination.sender.is_closed() {
             return Err(cancelled());
         }
+        self.key.clone_from(&entry.key);
         match entry.state {
             KeyState::Record(record) => self.add_record(&entry.key, record, line),
             KeyState::Tombstone(tombstone) => {
@@ -158,9 +171,7 @@ impl<'a> Output<'a> {
         }
         self.summary.records += 1;
         self.summary.fingerprints.add(fingerprint, record.expires_at_ms);
-        self.write(line)?;
-        self.batch.records += 1;
-        Ok(())
+        self.write(line, 1)
     }
 
     /// Writes the tombstone that a member would leave when it removes a record with a client timestamp.
@@ -172,12 +183,15 @@ impl<'a> Output<'a> {
 
     fn write_tombstone(&mut self, line: &[u8]) -> Result<()> {
         match self.options.tombstones {
-            Tombstones::Include => self.write(line),
+            Tombstones::Include => self.write(line, 0),
             Tombstones::Omit => Ok(()),
         }
     }
 
-    fn write(&mut self, line: &[u8]) -> Result<()> {
+    fn write(&mut self, line: &[u8], records: u64) -> Result<()> {
+        if self.key <= self.destination.sent {
+            return Ok(());
+        }
         if self.batch.lines.len() + line.len() >= LOAD_BYTES {
             self.flush()?;
         }
@@ -185,6 +199,8 @@ impl<'a> Output<'a> {
         self.batch.lines.extend_from_slice(line);
         self.batch.lines.push(b'\n');
         self.batch.entries += 1;
+        self.batch.records += records;
+        self.batch_end.clone_from(&self.key);
         Ok(())
     }
 
@@ -192,7 +208,11 @@ impl<'a> Output<'a> {
         if self.batch.entries == 0 {
             return Ok(());
         }
-        self.sender.blocking_send(std::mem::take(&mut self.batch)).map_err(|_| cancelled())
+        self.destination.sent.clone_from(&self.batch_end);
+        self.destination
+            .sender
+            .blocking_send(std::mem::take(&mut self.batch))
+            .map_err(|_| cancelled())
     }
 }
 

@@ -12,6 +12,7 @@ use super::entry::Entry;
 use crate::{
     catalog::Increment,
     error::{Error, Reason, Result},
+    findings::Findings,
     repository::{LineReader, PartRef, Repository, keys::Identities},
 };
 
@@ -20,6 +21,7 @@ use crate::{
 pub struct Source {
     pub repository: Repository,
     pub identities: Identities,
+    pub findings: Findings,
 }
 
 /// An increment without its sections.
@@ -30,6 +32,14 @@ pub struct Outline {
 }
 
 impl Source {
+    pub fn new(repository: Repository, identities: Identities) -> Self {
+        Source {
+            repository,
+            identities,
+            findings: Findings::default(),
+        }
+    }
+
     pub(super) fn open(&self, parts: Vec<PartRef>) -> StreamReader {
         StreamReader {
             lines: LineReader::new(&self.repository, parts, &self.identities),

@@ -129,7 +129,7 @@ impl Shard {
     fn new() -> Self {
         let (repository, identities) = (in_memory(), Identities::default());
         let mut shard = Shard {
-            source: Source { repository, identities },
+            source: Source::new(repository, identities),
             revision: 1,
             copied: Position::default(),
             tenants: Default::default(),
@@ -274,7 +274,7 @@ fn tiny_runs() -> TempSpace {
 
 /// Returns the entries, with only the timestamp of each tombstone.
 async fn merged(merger: &Merger, id: ChainId, options: MergeOptions) -> Result<(Vec<Value>, MergeSummary)> {
-    let (mut stream, mut entries) = (merger.stream(id, options).await?, Vec::new());
+    let (mut stream, mut entries) = (merger.stream(id, options)?, Vec::new());
     while let Some(batch) = stream.next_batch().await {
         for line in String::from_utf8(batch.lines).unwrap().lines() {
             assert!(line.starts_with("{\"key\":"), "{line}");
@@ -433,7 +433,7 @@ async fn batch_exceeds_the_load_size_only_with_a_single_entry() {
     }
     shard.increment(|_| ()).await;
     let (merger, [_, globex]) = shard.merger().await;
-    let (mut stream, mut batches) = (merger.stream(globex, ALL).await.unwrap(), Vec::new());
+    let (mut stream, mut batches) = (merger.stream(globex, ALL).unwrap(), Vec::new());
     while let Some(batch) = stream.next_batch().await {
         batches.push((batch.entries, batch.lines.len() <= LOAD_BYTES));
     }

@@ -6,11 +6,15 @@ use kvfleet_api::backup::Position;
 
 use crate::{
     catalog::{Coverage, TenantHistory, TimelineIndex},
-    repository::names::{EndCause, FullId, IncrementId, Moment, Object, TenantKey, Timeline},
+    repository::Note,
+    repository::names::{EndCause, FullFile, FullId, IncrementId, Moment, Object, TenantKey, Timeline},
 };
 
 /// The time for which retired and incomplete data is kept.
-const GRACE_MS: u64 = 24 * 3_600_000;
+pub(super) const GRACE_MS: u64 = 24 * 3_600_000;
+/// Even an immediate run keeps an incomplete copy that has stored a part this recently.
+const ACTIVE_COPY_MS: u64 = 600_000;
+pub(super) const MAX_IMMEDIATE_DELETES: usize = 1_000_000;
 /// Bounds the memory of one run for one timeline. An hour has at most 3,600 increments, so the next runs catch up.
 pub(super) const MAX_DELETES: usize = 50_000;
 
@@ -20,6 +24,8 @@ struct RankedFull {
     point_ms: u64,
     timeline: Timeline,
     id: u32,
+    /// Orders the copies of an idle shard, which have the same position.
+    completed: Option<Moment>,
     full: FullId,
 }
 
@@ -27,9 +33,18 @@ struct RankedFull {
 struct ProtectedTenant {
     newest: Option<RankedFull>,
     verified: Option<RankedFull>,
+    /// The newest damaged copy, which is kept until an intact one follows it.
+    damaged: Option<RankedFull>,
     /// The last times at which the tenant was found to exist, and to be deleted.
     seen_ms: u64,
     deleted_ms: Option<u64>,
+}
+
+impl ProtectedTenant {
+    fn lacks_replacement(&self) -> bool {
+        let completed_ms = |copy: &Option<RankedFull>| Some(copy.as_ref()?.completed?.time_ms);
+        completed_ms(&self.newest) < completed_ms(&self.damaged)
+    }
 }
 
 /// The newest chain and the newest verified chain of each tenant name.
@@ -40,13 +55,21 @@ impl Protected {
     pub(super) fn add(&mut self, index: &TimelineIndex) {
         for history in index.histories() {
             let protected = self.0.entry(history.key().name.clone()).or_default();
-            let rank = |point: Moment, full| RankedFull {
+            let rank = |point: Moment, full: FullId| RankedFull {
                 point_ms: point.time_ms,
                 timeline: index.timeline.clone(),
                 id: history.key().id,
+                completed: history.tenant().fulls.get(&full).and_then(|full| full.completed),
                 full,
             };
             for coverage in history.coverages() {
+                // Another writer may lack a tenant that this one still backs up.
+                let last = coverage.points.filter(|_| history.tenant().end.is_none());
+                protected.seen_ms = protected.seen_ms.max(last.map_or(0, |(_, last)| last.time_ms));
+                if is_damaged(index, history.key(), &coverage) {
+                    protected.damaged = protected.damaged.take().max(Some(rank(coverage.completed, coverage.full)));
+                    continue;
+                }
                 let newest = coverage.points.map(|(_, last)| rank(last, coverage.full));
                 protected.newest = protected.newest.take().max(newest);
                 let verified = verified_point(&history, &coverage).map(|point| rank(point, coverage.full));
@@ -71,8 +94,18 @@ impl Protected {
                     .as_ref()
                     .is_some_and(|ranked| (&ranked.timeline, ranked.id, ranked.full) == (timeline, key.id, full))
         };
-        (is(&tenant.newest), is(&tenant.verified))
+        (
+            is(&tenant.newest) || (tenant.lacks_replacement() && is(&tenant.damaged)),
+            is(&tenant.verified),
+        )
     }
+}
+
+fn is_damaged(index: &TimelineIndex, key: &TenantKey, copy: &Coverage) -> bool {
+    index
+        .damaged
+        .iter()
+        .any(|object| matches!(object, Object::Full(..)) && copy.may_need(key, object))
 }
 
 fn verified_point(history: &TenantHistory<'_>, coverage: &Coverage) -> Option<Moment> {
@@ -95,8 +128,8 @@ impl Span {
 }
 
 pub(super) struct Plan {
-    /// The copies whose manifests to delete.
-    pub(super) retire: Vec<(TenantKey, FullId, Moment)>,
+    /// The copies whose manifests to delete, each with the time of an earlier attempt.
+    pub(super) retire: Vec<(TenantKey, FullId, Moment, Option<u64>)>,
     pub(super) earliest_point_ms: Option<u64>,
     expired_fulls: BTreeSet<(TenantKey, FullId)>,
     /// The spans of each tenant that still has a copy.
@@ -107,10 +140,12 @@ pub(super) struct Plan {
     position: Option<Position>,
     cutoff_ms: u64,
     now_ms: u64,
+    grace_ms: u64,
+    notes: Vec<Note>,
 }
 
 impl Plan {
-    pub(super) fn new(index: &TimelineIndex, protected: &Protected, cutoff_ms: u64, now_ms: u64) -> Self {
+    pub(super) fn new(index: &TimelineIndex, protected: &[&Protected], cutoff_ms: u64, now_ms: u64, grace_ms: u64) -> Self {
         let mut plan = Plan {
             retire: Vec::new(),
             earliest_point_ms: None,
@@ -120,9 +155,11 @@ impl Plan {
             position: index.position(),
             cutoff_ms,
             now_ms,
+            grace_ms,
+            notes: index.notes.clone(),
         };
         for history in index.histories() {
-            plan.add_tenant(&index.timeline, &history, protected);
+            plan.add_tenant(index, &history, protected);
         }
         let mut spans: Vec<Span> = plan.tenant_spans.values().flatten().copied().collect();
         spans.sort();
@@ -135,9 +172,10 @@ impl Plan {
         plan
     }
 
-    fn add_tenant(&mut self, timeline: &Timeline, history: &TenantHistory<'_>, protected: &Protected) {
+    fn add_tenant(&mut self, index: &TimelineIndex, history: &TenantHistory<'_>, protected: &[&Protected]) {
         let (key, coverages) = (history.key(), history.coverages());
-        let mut spans = Vec::new();
+        let (mut spans, mut intact) = (Vec::new(), coverages.clone());
+        intact.retain(|copy| !is_damaged(index, key, copy));
         for (id, full) in &history.tenant().fulls {
             let span = |to, until_ms| Span {
                 from: id.from,
@@ -146,7 +184,11 @@ impl Plan {
             };
             let Some(coverage) = coverages.iter().find(|coverage| coverage.full == *id) else {
                 // Incomplete or retired. A copy in progress needs all increments from its first page on.
-                if full.retired_ms.unwrap_or(full.modified_ms).saturating_add(GRACE_MS) > self.now_ms {
+                let kept_until_ms = match full.retired_ms {
+                    Some(retired_ms) => retired_ms.saturating_add(self.grace_ms),
+                    None => full.modified_ms.saturating_add(self.grace_ms.max(ACTIVE_COPY_MS)),
+                };
+                if kept_until_ms > self.now_ms {
                     let end = Position {
                         revision: u64::MAX,
                         time_ms: u64::MAX,
@@ -157,9 +199,12 @@ impl Plan {
                 }
                 continue;
             };
-            let (is_newest, is_verified) = protected.protects(timeline, key, *id, self.cutoff_ms);
+            let protections = protected
+                .iter()
+                .map(|protected| protected.protects(&index.timeline, key, *id, self.cutoff_ms));
+            let (is_newest, is_verified) = protections.fold((false, false), |any, one| (any.0 || one.0, any.1 || one.1));
             let verified = verified_point(history, coverage).filter(|_| is_verified);
-            let is_needed = is_newest || self.serves_retention(coverage, &coverages);
+            let is_needed = is_newest || self.serves_retention(coverage, &intact);
             match verified.filter(|_| !is_needed) {
                 Some(point) => spans.push(span(point.position, point.time_ms)),
                 None => spans.push(span(coverage.reach, u64::MAX)),
@@ -168,7 +213,11 @@ impl Plan {
                 let first = coverage.points.map(|(first, _)| first.time_ms);
                 self.earliest_point_ms = self.earliest_point_ms.into_iter().chain(first).min();
             } else {
-                self.retire.push((key.clone(), *id, coverage.completed));
+                self.retire.push((key.clone(), *id, coverage.completed, full.retired_ms));
+                if self.grace_ms == 0 {
+                    spans.pop();
+                    self.expired_fulls.insert((key.clone(), *id));
+                }
             }
         }
         if !spans.is_empty() {
@@ -181,18 +230,39 @@ impl Plan {
         let Some((_, last)) = coverage.points else {
             return coverage.completed.time_ms >= self.cutoff_ms.min(self.now_ms.saturating_sub(GRACE_MS));
         };
-        let newer = all.iter().filter(|other| other.full > coverage.full);
+        let newer = all
+            .iter()
+            .filter(|other| (other.full.from, other.completed) > (coverage.full.from, coverage.completed));
         let mut newer = newer.filter_map(|other| other.points);
         last.time_ms >= self.cutoff_ms && !newer.any(|(first, newer_last)| first.time_ms <= self.cutoff_ms && newer_last >= last)
+    }
+
+    /// Whether a later note of its kind applies to the whole retention.
+    fn is_superseded(&self, note: &Note) -> bool {
+        self.notes.iter().any(|later| {
+            let is_same_kind = matches!(
+                (note, later),
+                (Note::Clock { .. }, Note::Clock { .. }) | (Note::FullRequested { .. }, Note::FullRequested { .. })
+            );
+            is_same_kind && later > note && later.at_ms() < self.cutoff_ms
+        })
     }
 
     /// `modified_ms` is the object's time in the store.
     pub(super) fn deletes(&self, object: &Object, modified_ms: u64) -> bool {
         // A full copy that has stored no part yet needs the recent increments too.
-        let is_old = |time_ms: u64| time_ms < self.cutoff_ms && modified_ms.saturating_add(GRACE_MS) <= self.now_ms;
+        let is_old = |time_ms: u64| time_ms < self.cutoff_ms && modified_ms.saturating_add(self.grace_ms) <= self.now_ms;
         match object {
+            Object::Damaged(object) => match &**object {
+                Object::Full(tenant, id, _) => self.expired_fulls.contains(&(tenant.clone(), *id)),
+                other => self.deletes(other, modified_ms),
+            },
+            Object::Gap(time_ms) => is_old(*time_ms),
+            Object::Note(note) => is_old(note.at_ms()) && (self.tenant_spans.is_empty() || self.is_superseded(note)),
+            // The manifest is deleted before the other objects, and is not counted with them.
+            Object::Full(tenant, id, FullFile::Manifest(_)) if self.retire.iter().any(|copy| (&copy.0, &copy.1) == (tenant, id)) => false,
             Object::Full(tenant, id, _) => self.expired_fulls.contains(&(tenant.clone(), *id)),
-            Object::End(tenant, _, end) => !self.tenant_spans.contains_key(tenant) && is_old(end.time_ms),
+            Object::End(tenant, _, end) | Object::Exists(tenant, end) => !self.tenant_spans.contains_key(tenant) && is_old(end.time_ms),
             Object::Increment(tenant, id, _) => {
                 let spans = match tenant {
                     Some(tenant) => self.tenant_spans.get(tenant).map_or(&[][..], Vec::as_slice),

@@ -28,6 +28,7 @@ async fn prune_at(timeline: &Names, hour: u64, retention_hours: u64) -> Pruned {
         retention: Duration::from_millis(retention_hours * HOUR_MS),
         now_ms: timeline.moment(hour).time_ms,
         dry_run: false,
+        is_immediate: false,
     };
     prune(&timeline.repository, CLUSTER, options).await.unwrap()
 }
@@ -54,6 +55,7 @@ async fn manifest_goes_first_and_its_data_a_day_later() {
         retention: Duration::ZERO,
         now_ms: timeline.moment(60).time_ms,
         dry_run: true,
+        is_immediate: false,
     };
     assert_eq!(prune(&timeline.repository, CLUSTER, options).await.unwrap().retired, 1);
     assert_eq!(names(&timeline.repository).await, before);

@@ -1,85 +1,115 @@
 //! Opens the store that `--repository` names.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
+use std::{path::PathBuf, sync::Arc, time::Duration};
+
+use object_store::{ObjectStore, path::Path, prefix::PrefixStore};
+
+use super::{
+    azure,
+    bucket::{Bucket, BucketOptions, Environment},
+    directory::{self, Access},
+    gcs,
+    s3::{self, S3Options},
 };
+use crate::error::{Error, Result};
 
-use object_store::{ObjectStore, local::LocalFileSystem};
-
-use super::s3::{self, Environment, S3Options};
-use crate::error::{Error, Reason, Result};
+const FORMS: &str = "s3://BUCKET/PATH, az://CONTAINER/PATH or gs://BUCKET/PATH";
 
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "Repository")]
 pub struct RepositoryOptions {
-    /// A directory, or s3://BUCKET/PATH
+    /// A directory, s3://BUCKET/PATH, az://CONTAINER/PATH or gs://BUCKET/PATH
     #[arg(long, env = "KVBACKUP_REPOSITORY", value_name = "LOCATION")]
     pub repository: String,
     #[command(flatten)]
+    pub bucket: BucketOptions,
+    #[command(flatten)]
     pub s3: S3Options,
+    /// The storage account of an az:// repository [default: AZURE_STORAGE_ACCOUNT]
+    #[arg(long, value_name = "NAME")]
+    pub azure_account: Option<String>,
+    /// The time for which a request to a bucket is retried during an outage
+    #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = kvfleet_units::duration::parse)]
+    pub retry_timeout: Duration,
 }
 
-/// Decides whether a missing directory is created.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
-    Create,
-    Existing,
+#[derive(Debug)]
+pub(super) struct Backend {
+    pub(super) store: Arc<dyn ObjectStore>,
+    /// The same S3 bucket, with a checksum header in each PUT. Object Lock requires it, and some servers reject it.
+    pub(super) checksummed: Option<Arc<dyn ObjectStore>>,
+    /// The root of a repository in a directory.
+    pub(super) directory: Option<PathBuf>,
 }
 
-/// Returns the store, and its root if it is a directory.
-pub(super) fn open(
-    options: &RepositoryOptions,
-    access: Access,
-    environment: &Environment,
-) -> Result<(Arc<dyn ObjectStore>, Option<PathBuf>)> {
-    let location = options.repository.trim();
-    let directory = match location.split_once("://") {
-        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("s3") => return Ok((s3::open(rest, &options.s3, environment)?, None)),
-        Some(("file", path)) => path,
-        // The text is not quoted, because a URL may contain a password.
-        Some(_) => {
-            return Err(Error::invalid(
-                "--repository must be a directory or s3://BUCKET/PATH; give the server's URL as --s3-endpoint",
-            ));
+impl Backend {
+    pub(super) fn new(store: Arc<dyn ObjectStore>) -> Self {
+        Backend {
+            store,
+            checksummed: None,
+            directory: None,
         }
+    }
+}
+
+pub(super) fn open(options: &RepositoryOptions, access: Access, environment: &Environment) -> Result<Backend> {
+    let location = options.repository.trim();
+    let path = match location.split_once("://") {
+        Some(("file", path)) => path,
+        Some((scheme, rest)) => return open_bucket(&scheme.to_ascii_lowercase(), rest, options, environment),
         None => location,
     };
     // A mistyped URL would otherwise become a local directory, and the backup would seem to work.
-    if directory.is_empty() || directory.to_ascii_lowercase().starts_with("s3:") || options.s3 != S3Options::default() {
+    let is_url = ["s3:", "az:", "gs:"]
+        .iter()
+        .any(|scheme| path.to_ascii_lowercase().starts_with(scheme));
+    let has_bucket_flag =
+        options.bucket != BucketOptions::default() || options.s3 != S3Options::default() || options.azure_account.is_some();
+    if path.is_empty() || is_url || has_bucket_flag {
         return Err(Error::invalid(format!(
-            "--repository `{directory}` is not of the form s3://BUCKET/PATH; for a directory, give its path and no --s3-* flag"
+            "--repository `{path}` is not of the form {FORMS}; for a directory, give its path and no flag of a bucket, such as --s3-*"
         )));
     }
-    let directory = Path::new(directory);
-    Ok((open_directory(directory, access)?, Some(directory.to_owned())))
+    Ok(Backend {
+        directory: Some(path.into()),
+        ..Backend::new(Arc::new(directory::open(path.as_ref(), access)?))
+    })
 }
 
-fn open_directory(directory: &Path, access: Access) -> Result<Arc<dyn ObjectStore>> {
-    let failed = |reason, error: &dyn std::fmt::Display| {
-        let message = format!(
-            "cannot open the repository {}: {error}; check --repository, and its owner and mode",
-            directory.display()
-        );
-        Error::new(reason, message)
+fn open_bucket(scheme: &str, location: &str, options: &RepositoryOptions, environment: &Environment) -> Result<Backend> {
+    let (name, path) = location.split_once('/').unwrap_or((location, ""));
+    let is_name = !name.is_empty() && name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter));
+    // The text is not quoted, because a URL may contain a password or a signature.
+    if !is_name || !["s3", "az", "gs"].contains(&scheme) || (scheme != "s3" && path.contains('?')) {
+        return Err(Error::invalid(format!(
+            "--repository must be a directory, or {FORMS} with a name of letters, digits, `-` and `.`; give the server's URL as \
+             --endpoint (--s3-endpoint)"
+        )));
+    }
+    if (scheme != "s3" && options.s3 != S3Options::default()) || (scheme != "az" && options.azure_account.is_some()) {
+        return Err(Error::invalid(format!(
+            "a flag does not apply to {scheme}://: remove it. --azure-account is for az://, and the region, addressing and encryption for s3://"
+        )));
+    }
+    let path =
+        Path::parse(path.trim_matches('/')).map_err(|error| Error::invalid(format!("the path in --repository is invalid: {error}")))?;
+    let below = |store: Box<dyn ObjectStore>| -> Arc<dyn ObjectStore> { Arc::new(PrefixStore::new(store, path.clone())) };
+    let bucket = Bucket {
+        name,
+        options: &options.bucket,
+        environment,
     };
-    let listing = match access {
-        Access::Create => create_private(directory).and_then(|()| std::fs::read_dir(directory)),
-        Access::Existing => std::fs::read_dir(directory),
-    };
-    listing.map_err(|error| match error.kind() {
-        std::io::ErrorKind::PermissionDenied | std::io::ErrorKind::ReadOnlyFilesystem => failed(Reason::AccessDenied, &error),
-        std::io::ErrorKind::NotFound if access == Access::Existing => failed(Reason::NoBackup, &error),
-        _ => failed(Reason::RepositoryUnreachable, &error),
-    })?;
-    let store = LocalFileSystem::new_with_prefix(directory).map_err(|error| failed(Reason::RepositoryUnreachable, &error))?;
-    Ok(Arc::new(store.with_fsync(true).with_automatic_cleanup(true)))
-}
-
-/// A backup may be unencrypted, so other users get no access. The group does, for the `fsGroup` of a pod.
-fn create_private(directory: &Path) -> std::io::Result<()> {
-    let mut builder = std::fs::DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o770);
-    builder.recursive(true).create(directory)
+    // The clients use the process's default provider. An error means that it is already installed.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    Ok(match scheme {
+        "az" => Backend::new(below(Box::new(azure::open(&bucket, options.azure_account.as_deref())?))),
+        "gs" => Backend::new(below(Box::new(gcs::open(&bucket)?))),
+        _ => {
+            let (plain, checksummed) = s3::open(&bucket, &options.s3)?;
+            Backend {
+                checksummed: Some(below(Box::new(checksummed))),
+                ..Backend::new(below(Box::new(plain)))
+            }
+        }
+    })
 }

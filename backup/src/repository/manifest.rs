@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
+    names::extension,
     part::{FORMAT, PartRef, check_format},
     store::Repository,
 };
@@ -40,13 +41,16 @@ pub async fn parts(repository: &Repository, name: &str) -> Result<Vec<PartRef>> 
     let directory = name.rsplit_once('/').map_or("", |(directory, _)| directory);
     let count = manifest.parts.len();
     let parts = manifest.parts.into_iter().enumerate().map(|(number, part)| {
-        if !part.file.starts_with(&format!("{number:06}.")) || part.file.contains('/') {
+        if [false, true]
+            .iter()
+            .all(|encrypted| part.file != format!("{number:06}{}", extension(*encrypted)))
+        {
             return Err(Error::damaged(name, format_args!("does not list part {number}")));
         }
         Ok(PartRef {
             name: format!("{directory}/{}", part.file),
             last: number + 1 == count,
-            sha256: Some(part.sha256),
+            checksum: Some((part.sha256, name.to_owned())),
         })
     });
     parts.collect()

@@ -5,6 +5,10 @@ use std::fmt;
 
 use kvfleet_api::backup::{Begin, Position};
 
+use super::notes::Note;
+
+/// The directory of a timeline with the markers of damage.
+pub const DAMAGE_DIRECTORY: &str = "damaged";
 const EXTENSION: &str = ".ndjson.zst";
 const ENCRYPTED_EXTENSION: &str = ".ndjson.zst.age";
 
@@ -33,7 +37,17 @@ impl Timeline {
             started_ms: started_ms.parse().ok()?,
             writer: writer.to_owned(),
         };
-        (is_writer(writer) && timeline.to_string().ends_with(&format!("/{directory}"))).then_some(timeline)
+        (is_writer(writer) && timeline.directory() == directory).then_some(timeline)
+    }
+
+    /// Returns the name of its directory within the shard's.
+    pub fn directory(&self) -> String {
+        format!("{:013}-{}", self.started_ms, self.writer)
+    }
+
+    /// Parses a full name, if it is one of this timeline.
+    pub fn object(&self, name: &str) -> Option<Object> {
+        Object::parse(name.strip_prefix(&format!("{self}/"))?)
     }
 
     /// Returns the full name of an object of this timeline.
@@ -147,6 +161,13 @@ pub enum Object {
     /// The moment has the last position at which the storage id is known to have existed, and the time at which it was found missing.
     /// Must be written before any increment of the shard that lacks the id.
     End(TenantKey, EndCause, Moment),
+    /// Revokes the ends up to this moment.
+    Exists(TenantKey, Moment),
+    Note(Note),
+    /// A reader has found this object corrupt or missing.
+    Damaged(Box<Object>),
+    /// At this time, a reader has found damage that it cannot attribute to an object.
+    Gap(u64),
 }
 
 impl Object {
@@ -154,6 +175,9 @@ impl Object {
     pub fn parse(name: &str) -> Option<Self> {
         let segments: Vec<&str> = name.split('/').collect();
         let object = match segments.as_slice() {
+            ["notes", file] => Object::Note(Note::parse(file)?),
+            [DAMAGE_DIRECTORY, file] => Object::Gap(file.strip_prefix("gap_")?.parse().ok()?),
+            [DAMAGE_DIRECTORY, "changes" | "tenants", ..] => Object::Damaged(Box::new(Object::parse(name.split_once('/')?.1)?)),
             ["changes", file] => parse_increment(None, file)?,
             ["tenants", tenant, "changes", file] => parse_increment(Some(parse_tenant(tenant)?), file)?,
             ["tenants", tenant, "full", full, file] => {
@@ -162,12 +186,13 @@ impl Object {
                 Object::Full(parse_tenant(tenant)?, FullId { from, nonce }, parse_full_file(file)?)
             }
             ["tenants", tenant, file] => {
-                let (cause, moment) = match file.split_once('_')? {
-                    ("deleted", moment) => (EndCause::Deleted, moment),
-                    ("replaced", moment) => (EndCause::Replaced, moment),
+                let (tenant, (kind, moment)) = (parse_tenant(tenant)?, file.split_once('_')?);
+                match kind {
+                    "deleted" => Object::End(tenant, EndCause::Deleted, parse_moment(moment)?),
+                    "replaced" => Object::End(tenant, EndCause::Replaced, parse_moment(moment)?),
+                    "exists" => Object::Exists(tenant, parse_moment(moment)?),
                     _ => return None,
-                };
-                Object::End(parse_tenant(tenant)?, cause, parse_moment(moment)?)
+                }
             }
             _ => return None,
         };
@@ -249,7 +274,7 @@ fn position(position: Position) -> String {
     format!("{:016}-{:013}", position.revision, position.time_ms)
 }
 
-fn extension(encrypted: bool) -> &'static str {
+pub(super) fn extension(encrypted: bool) -> &'static str {
     if encrypted { ENCRYPTED_EXTENSION } else { EXTENSION }
 }
 
@@ -296,6 +321,10 @@ impl fmt::Display for Object {
                     FullFile::Retired(time_ms) => write!(out, "retired_{time_ms:013}"),
                 }
             }
+            Object::Exists(tenant, moment) => write!(out, "tenants/{tenant}/exists_{moment}"),
+            Object::Note(note) => write!(out, "notes/{note}"),
+            Object::Damaged(object) => write!(out, "{DAMAGE_DIRECTORY}/{object}"),
+            Object::Gap(time_ms) => write!(out, "{DAMAGE_DIRECTORY}/gap_{time_ms:013}"),
             Object::End(tenant, EndCause::Deleted, moment) => write!(out, "tenants/{tenant}/deleted_{moment}"),
             Object::End(tenant, EndCause::Replaced, moment) => write!(out, "tenants/{tenant}/replaced_{moment}"),
         }

@@ -36,11 +36,33 @@ pub struct PartRef {
     pub name: String,
     /// Whether it ends its increment or full copy.
     pub last: bool,
-    /// From the manifest of a full copy.
-    pub sha256: Option<String>,
+    /// For a full copy, the SHA-256 and the name of the manifest that states it.
+    pub checksum: Option<(String, String)>,
 }
 
-pub(super) fn sha256(content: &[u8]) -> String {
+impl PartRef {
+    /// Verifies the content without a key. An encrypted part needs a checksum. Blocks.
+    pub fn verify(self, content: Bytes) -> Result<()> {
+        if self.checksum.is_some() {
+            return self.verify_checksum(&content);
+        }
+        let (mut decoder, mut line) = (PartDecoder::new(self, content, &Identities::default())?, Vec::new());
+        while decoder.next_line(&mut line)? {}
+        Ok(())
+    }
+
+    fn verify_checksum(&self, content: &[u8]) -> Result<()> {
+        match &self.checksum {
+            Some((expected, manifest)) if *expected != sha256(content) => Err(Error::damaged(
+                &self.name,
+                format_args!("does not match the checksum in its manifest {manifest}"),
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+pub fn sha256(content: &[u8]) -> String {
     let digest = ring::digest::digest(&ring::digest::SHA256, content);
     digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -50,7 +72,7 @@ pub(super) fn check_format(name: &str, format: u32) -> Result<()> {
         return Ok(());
     }
     let message = format!("the object {name} has format {format}, and this version reads format {FORMAT}; use a newer kvbackup");
-    Err(Error::new(Reason::Damaged, message))
+    Err(Error::new(Reason::Damaged, message).about(name))
 }
 
 pub(super) struct PartEncoder {
@@ -104,9 +126,7 @@ pub(super) struct PartDecoder {
 impl PartDecoder {
     pub(super) fn new(part: PartRef, content: Bytes, identities: &Identities) -> Result<Self> {
         let name = part.name.as_str();
-        if part.sha256.as_ref().is_some_and(|expected| *expected != sha256(&content)) {
-            return Err(Error::damaged(name, "does not match the checksum in its manifest"));
-        }
+        part.verify_checksum(&content)?;
         let compressed = match names::is_encrypted(name) {
             true => decrypt(name, &content, identities)?,
             false => content,
@@ -161,7 +181,7 @@ fn unreadable(name: &str, error: &dyn std::fmt::Display) -> Error {
 fn decrypt(name: &str, content: &[u8], identities: &Identities) -> Result<Bytes> {
     let wrong_key = |problem: &str| {
         let remedy = "give the age identity of one of its recipients (--identity, or identitySecret)";
-        Error::new(Reason::WrongKey, format!("the object {name} {problem}; {remedy}"))
+        Error::new(Reason::WrongKey, format!("the object {name} {problem}; {remedy}")).about(name)
     };
     if identities.is_empty() {
         return Err(wrong_key("is encrypted"));

@@ -1,23 +1,9 @@
 //! Configures the S3 client.
-//!
-//! Without credentials, the client would request them from the cloud's instance metadata address. That happens only with
-//! `--s3-workload-identity`.
 
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 
-use object_store::{
-    BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig,
-    aws::{AmazonS3Builder, AmazonS3ConfigKey},
-    prefix::PrefixStore,
-};
-use reqwest::Url;
-
-use crate::error::{Error, Reason, Result, describe};
+use super::bucket::{Bucket, Server, invalid_settings, parse_endpoint, retries};
+use crate::error::{Error, Result};
 
 /// The variables with which a cloud passes a workload's identity.
 const IDENTITY_VARIABLES: [(&str, AmazonS3ConfigKey); 8] = [
@@ -37,26 +23,20 @@ const IDENTITY_VARIABLES: [(&str, AmazonS3ConfigKey); 8] = [
     ("AWS_EC2_METADATA_SERVICE_ENDPOINT", AmazonS3ConfigKey::MetadataEndpoint),
 ];
 
-/// Environment variables by name.
-pub type Environment = BTreeMap<String, String>;
-
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 pub struct S3Options {
-    /// The URL of the S3 server [default: AWS_ENDPOINT_URL, or Amazon S3]
-    #[arg(long = "s3-endpoint", value_name = "URL")]
-    pub endpoint: Option<String>,
     /// The bucket's region [default: AWS_REGION, or us-east-1]
     #[arg(long = "s3-region", value_name = "REGION")]
     pub region: Option<String>,
     /// Where requests name the bucket [default: path with an endpoint, otherwise virtual-hosted]
     #[arg(long = "s3-addressing", value_name = "STYLE", ignore_case = true)]
     pub addressing: Option<Addressing>,
-    /// The CAs of the server's certificate, in PEM [default: the public CAs]
-    #[arg(long = "s3-ca-file", value_name = "FILE")]
-    pub ca_file: Option<PathBuf>,
-    /// Get credentials from the cloud instead of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
-    #[arg(long = "s3-workload-identity")]
-    pub workload_identity: bool,
+    /// Request server-side encryption [default: aws:kms with a key, otherwise the bucket's setting]
+    #[arg(long = "s3-encryption", value_name = "TYPE", ignore_case = true, value_parser = ["AES256", "aws:kms"])]
+    pub encryption: Option<String>,
+    /// The id, alias or ARN of the KMS key for server-side encryption
+    #[arg(long = "s3-kms-key-id", value_name = "KEY")]
+    pub kms_key_id: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -65,33 +45,9 @@ pub enum Addressing {
     VirtualHosted,
 }
 
-pub(super) fn process_environment() -> Environment {
-    let variables = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    variables.filter(|(name, _)| name.starts_with("AWS_")).collect()
-}
-
-/// Opens `BUCKET/PATH`.
-pub(super) fn open(location: &str, options: &S3Options, environment: &Environment) -> Result<Arc<dyn ObjectStore>> {
-    let (bucket, path) = location.split_once('/').unwrap_or((location, ""));
-    if bucket.is_empty()
-        || !bucket
-            .chars()
-            .all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter))
-    {
-        return Err(Error::invalid(
-            "--repository must be s3://BUCKET/PATH, with a bucket name of letters, digits, `-` and `.`; give the server as --s3-endpoint",
-        ));
-    }
-    let path = object_store::path::Path::parse(path.trim_matches('/'))
-        .map_err(|error| Error::invalid(format!("the path in --repository is invalid: {error}")))?;
-    // A Secret that was created from a file often ends with a line break.
-    let variable = |name: &str| {
-        environment
-            .get(name)
-            .map(|value| value.trim_matches(is_padding))
-            .filter(|value| !value.is_empty())
-    };
-    let endpoint = options.endpoint.as_deref().map(str::trim);
+/// Returns a client that sends no checksum header, and one that does.
+pub(super) fn open(bucket: &Bucket, options: &S3Options) -> Result<(AmazonS3, AmazonS3)> {
+    let (variable, endpoint) = (|name| bucket.variable(name), bucket.options.endpoint.as_deref());
     let endpoint = endpoint
         .or_else(|| variable("AWS_ENDPOINT_URL_S3"))
         .or_else(|| variable("AWS_ENDPOINT_URL"));
@@ -110,121 +66,74 @@ pub(super) fn open(location: &str, options: &S3Options, environment: &Environmen
     let is_virtual_hosted = match options.addressing {
         Some(addressing) => addressing == Addressing::VirtualHosted,
         // Amazon's wildcard certificate does not cover a bucket name with a dot.
-        None => endpoint.is_none() && !bucket.contains('.'),
+        None => endpoint.is_none() && !bucket.name.contains('.'),
     };
     let mut builder = AmazonS3Builder::new()
-        .with_bucket_name(bucket)
+        .with_bucket_name(bucket.name)
         .with_region(region)
         .with_virtual_hosted_style_request(is_virtual_hosted)
         .with_disable_bulk_delete(true)
-        .with_client_options(client_options(options.ca_file.as_deref())?)
         .with_retry(retries());
     if let Some(endpoint) = endpoint {
-        builder = builder.with_endpoint(bucket_endpoint(endpoint, is_virtual_hosted.then_some(bucket))?);
+        builder = builder.with_endpoint(bucket_endpoint(endpoint, is_virtual_hosted.then_some(bucket.name))?);
     }
-    if options.workload_identity {
+    if bucket.options.workload_identity {
+        let mut identity = builder.clone().with_client_options(bucket.client_options(Server::Identity)?);
         for (name, key) in IDENTITY_VARIABLES {
             if let Some(value) = variable(name) {
-                builder = builder.with_config(key, value);
+                identity = identity.with_config(key, value);
             }
         }
+        builder = builder.with_credentials(identity.build().map_err(invalid_settings)?.credentials().clone());
     } else {
-        let credential = |name: &str| {
-            let value = variable(name).filter(|value| value.chars().all(|letter| letter.is_ascii_graphic()));
-            let message = format!("{name} is not set or not printable ASCII; set the bucket's credentials, or use --s3-workload-identity");
-            value.ok_or_else(|| Error::new(Reason::AccessDenied, message))
-        };
         builder = builder
-            .with_access_key_id(credential("AWS_ACCESS_KEY_ID")?)
-            .with_secret_access_key(credential("AWS_SECRET_ACCESS_KEY")?);
+            .with_access_key_id(bucket.credential("AWS_ACCESS_KEY_ID")?)
+            .with_secret_access_key(bucket.credential("AWS_SECRET_ACCESS_KEY")?);
         if variable("AWS_SESSION_TOKEN").is_some() {
-            builder = builder.with_token(credential("AWS_SESSION_TOKEN")?);
+            builder = builder.with_token(bucket.credential("AWS_SESSION_TOKEN")?);
         }
     }
-    // The client uses the process's default provider. An error means that it is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let store = builder.build();
-    let store = store.map_err(|error| Error::invalid(format!("the S3 settings are invalid: {}", describe(&error))))?;
-    Ok(Arc::new(PrefixStore::new(store, path)))
+    let builder = with_encryption(builder, options)?.with_client_options(bucket.client_options(Server::Store)?);
+    let checksummed = builder.clone().with_checksum_algorithm(Checksum::SHA256).build();
+    Ok((builder.build().map_err(invalid_settings)?, checksummed.map_err(invalid_settings)?))
 }
 
-fn is_padding(letter: char) -> bool {
-    letter.is_whitespace() || letter == '\u{feff}'
+fn with_encryption(builder: AmazonS3Builder, options: &S3Options) -> Result<AmazonS3Builder> {
+    let canonical = |name: &str| if name.eq_ignore_ascii_case("AES256") { "AES256" } else { "aws:kms" };
+    match (
+        options.encryption.as_deref().map(canonical),
+        options.kms_key_id.as_deref().map(str::trim),
+    ) {
+        (None, None) => Ok(builder),
+        (Some(name), None) => Ok(builder.with_config("server_side_encryption".parse().map_err(invalid_settings)?, name)),
+        (Some("AES256"), Some(_)) => Err(Error::invalid(
+            "--s3-kms-key-id needs --s3-encryption aws:kms; remove one of the flags",
+        )),
+        (_, Some("")) => Err(Error::invalid("--s3-kms-key-id is empty; give the id, alias or ARN of the key")),
+        (_, Some(key)) => Ok(builder.with_sse_kms_encryption(key)),
+    }
 }
 
 /// Validates the endpoint. For virtual-hosted addressing, the client expects the bucket in its host name.
 fn bucket_endpoint(endpoint: &str, host_bucket: Option<&str>) -> Result<String> {
-    let invalid = || Error::invalid("--s3-endpoint must be a URL such as https://s3.example.com, without credentials or a query");
-    let mut url = Url::parse(endpoint).map_err(|_| invalid())?;
-    if !matches!(url.scheme(), "http" | "https") || !url.username().is_empty() || url.password().is_some() || url.query().is_some() {
-        return Err(invalid());
-    }
+    let mut url = parse_endpoint(endpoint)?;
     if let Some(bucket) = host_bucket {
         let needs_name = || Error::invalid("--s3-addressing virtual-hosted needs a host name in --s3-endpoint; use path addressing");
         let host = url.domain().ok_or_else(needs_name)?;
         if !host.starts_with(&format!("{bucket}.")) {
-            url.set_host(Some(&format!("{bucket}.{host}"))).map_err(|_| invalid())?;
+            url.set_host(Some(&format!("{bucket}.{host}"))).map_err(|_| needs_name())?;
         }
     }
     Ok(url.as_str().trim_end_matches('/').to_owned())
 }
 
-fn client_options(ca_file: Option<&Path>) -> Result<ClientOptions> {
-    let roots = match ca_file {
-        Some(file) => read_roots(file)?,
-        None => {
-            let roots = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter();
-            roots.filter_map(|root| Certificate::from_der(root).ok()).collect()
-        }
-    };
-    let options = ClientOptions::new()
-        .with_allow_http(true)
-        .with_no_system_certificates(true)
-        .with_connect_timeout(Duration::from_secs(5))
-        .with_timeout(Duration::from_secs(60));
-    Ok(roots.into_iter().fold(options, ClientOptions::with_root_certificate))
-}
-
-fn read_roots(file: &Path) -> Result<Vec<Certificate>> {
-    let invalid = |problem: &dyn std::fmt::Display| Error::invalid(format!("--s3-ca-file {}: {problem}", file.display()));
-    let bytes = std::fs::read(file).map_err(|error| invalid(&error))?;
-    let text = kvfleet_units::encoding::decode(&bytes).map_err(|error| invalid(&error))?;
-    let lines: Vec<&str> = text.lines().map(str::trim).collect();
-    let roots = Certificate::from_pem_bundle(lines.join("\n").as_bytes()).ok();
-    roots
-        .filter(|roots| !roots.is_empty())
-        .ok_or_else(|| invalid(&"it must contain the CA's certificate in PEM form"))
-}
-
-/// Retries only briefly. The callers repeat the work, and report the error in the meantime.
-fn retries() -> RetryConfig {
-    RetryConfig {
-        backoff: BackoffConfig {
-            init_backoff: Duration::from_millis(100),
-            max_backoff: Duration::from_secs(2),
-            base: 2.0,
-        },
-        max_retries: 4,
-        retry_timeout: Duration::from_secs(15),
-    }
-}
-
-/// Shortens an error of the store. Of an S3 error document only the code and message remain, because the rest may quote the request's
-/// session token.
-pub(super) fn summarize(cause: &str) -> String {
-    let element = |name: &str| Some(cause.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    let summary = match element("Code") {
-        Some(code) => format!("{code} ({})", element("Message").unwrap_or("no message").replace("&#34;", "\"")),
-        // The client puts its URL and retry settings before the cause.
-        None => cause.split_once(" - HTTP error: ").map_or(cause, |(_, cause)| cause).to_owned(),
-    };
-    let letters = summary.chars().map(|letter| if letter.is_control() { ' ' } else { letter });
-    letters.take(600).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{
+        error::Reason,
+        repository::{BucketOptions, Environment},
+    };
 
     #[test]
     fn missing_credentials_are_refused_before_any_request() {
@@ -233,7 +142,16 @@ mod tests {
             ("AWS_SECRET_ACCESS_KEY".into(), " \n".into()),
         ]);
         for (environment, missing) in [(Environment::new(), "AWS_ACCESS_KEY_ID"), (only_id, "AWS_SECRET_ACCESS_KEY")] {
-            let error = open("backups/prod", &S3Options::default(), &environment).unwrap_err();
+            let (name, options, environment) = ("backups", &BucketOptions::default(), &environment);
+            let error = open(
+                &Bucket {
+                    name,
+                    options,
+                    environment,
+                },
+                &S3Options::default(),
+            )
+            .unwrap_err();
             assert_eq!(error.reason, Reason::AccessDenied);
             assert!(error.message.starts_with(missing), "{error}");
         }
@@ -250,11 +168,5 @@ mod tests {
             let error = bucket_endpoint(invalid, None).unwrap_err();
             assert!(error.message.contains("--s3-endpoint") && !error.message.contains("secret"));
         }
-    }
-
-    #[test]
-    fn error_document_is_reduced_to_its_code_and_message() {
-        let cause = "403: <Error><Code>SignatureDoesNotMatch</Code><Message>Check\nthe key</Message><CanonicalRequest>token</Cano";
-        assert_eq!(summarize(cause), "SignatureDoesNotMatch (Check the key)");
     }
 }

@@ -235,7 +235,7 @@ fn mistyped_location_never_becomes_a_directory() {
     let missing = directory.path().join("missing").display().to_string();
     let open = |repository: &str, endpoint: Option<&str>, access| {
         let mut options = RepositoryOptions::default();
-        (options.repository, options.s3.endpoint) = (repository.to_owned(), endpoint.map(str::to_owned));
+        (options.repository, options.bucket.endpoint) = (repository.to_owned(), endpoint.map(str::to_owned));
         Repository::open_with(&options, access, &Environment::new())
             .map(drop)
             .map_err(|error| error.reason)

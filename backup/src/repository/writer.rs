@@ -188,12 +188,37 @@ impl FullWriter {
     }
 
     /// Stores the last part, and then the manifest. `last` is the `begin` line of the last page.
-    pub async fn finish(mut self, last: &Begin) -> Result<()> {
+    pub async fn finish(&mut self, last: &Begin) -> Result<()> {
         self.parts.finish(Ending::Point).await?;
+        // `prune --now` deletes the parts of a copy that seems abandoned.
+        let count = self.parts.stored.len();
+        if count > 1 && self.parts.repository.list(&self.directory()).try_collect::<Vec<_>>().await?.len() < count {
+            return Err(Error::new(
+                Reason::Internal,
+                "parts of the full copy were deleted before it was complete",
+            ));
+        }
         let (position, time_ms) = (last.view, last.read_at_ms);
-        let manifest = Object::Full(self.tenant, self.id, FullFile::Manifest(Moment { position, time_ms }));
+        let manifest = Object::Full(self.tenant.clone(), self.id, FullFile::Manifest(Moment { position, time_ms }));
         let name = self.parts.timeline.name(&manifest);
-        let content = serde_json::to_vec(&Manifest::new(&name, self.parts.stored)).map_err(internal)?;
+        // A failed request may still store the manifest, so the parts are no longer discarded.
+        let content = serde_json::to_vec(&Manifest::new(&name, std::mem::take(&mut self.parts.stored))).map_err(internal)?;
         self.parts.repository.put(&name, content).await
+    }
+
+    /// Deletes the parts of a copy that has failed, so that repeated attempts do not fill the repository.
+    pub async fn discard(self) -> Result<()> {
+        for part in &self.parts.stored {
+            self.parts.repository.delete(&format!("{}/{}", self.directory(), part.file)).await?;
+        }
+        Ok(())
+    }
+
+    fn directory(&self) -> String {
+        self.parts
+            .name(None)
+            .rsplit_once('/')
+            .map_or("", |(directory, _)| directory)
+            .to_owned()
     }
 }

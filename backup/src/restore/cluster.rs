@@ -80,6 +80,9 @@ mod tests {
             owner: String::new(),
             bytes: 100,
             keys: 1,
+            quota_storage: None,
+            quota_keys: None,
+            restored_point_ms: None,
         };
         let staged = Transfer {
             id: "t".to_owned(),

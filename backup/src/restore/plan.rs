@@ -5,17 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::{StreamExt, stream};
 use kvfleet_api::backup::TenantSummary;
 
-use super::{
-    cluster::TargetCluster,
-    loss::{self, LossCheck},
-};
+use super::cluster::TargetCluster;
 use crate::{
     catalog::Chain,
     error::{Error, Reason, Result},
     members::Members,
     merge::{MergePlan, Merger, TempSpace},
     progress::Progress,
-    recovery::{Availability, Backup, Inventory, ListedTenant},
+    recovery::{Availability, Backup, Inventory, ListedTenant, replaced},
     transfer::RecoveryPoint,
 };
 
@@ -98,12 +95,12 @@ struct Planner<'a> {
     cluster: TargetCluster,
     /// The failures that do not prevent the restore of the other tenants. They are reported after any refusal.
     skipped: Vec<(Option<String>, Error)>,
-    loss_checks: Vec<LossCheck>,
     is_refused: bool,
 }
 
 /// Returns `None` if the restore is refused. The reasons are then in `progress`.
 pub(super) async fn build(backup: &Backup, members: &Members, options: &RestoreOptions, progress: &Progress) -> Result<Option<Plan>> {
+    backup.check_history()?;
     let mut planner = Planner {
         backup,
         options,
@@ -111,7 +108,6 @@ pub(super) async fn build(backup: &Backup, members: &Members, options: &RestoreO
         cluster_id: members.cluster(),
         cluster: TargetCluster::read(members, &options.transfer).await?,
         skipped: Vec::new(),
-        loss_checks: Vec::new(),
         is_refused: false,
     };
     let (mappings, mut merge_plan) = (planner.mappings().await?, MergePlan::default());
@@ -123,7 +119,6 @@ pub(super) async fn build(backup: &Backup, members: &Members, options: &RestoreO
         return Err(Error::invalid(planner.acknowledgement()));
     }
     let merger = Merger::read(&backup.source, merge_plan, &options.temp).await?;
-    loss::check(&planner.loss_checks, selected.len() + planner.committed().count(), &merger).await?;
     let intact = planner.check_owners(selected, &merger).await;
     if planner.is_refused {
         return Ok(None);
@@ -163,6 +158,9 @@ impl Planner<'_> {
         if names.is_empty() && self.skipped.is_empty() {
             return Err(backup.no_tenant(self.options.time_ms));
         }
+        if self.options.time_ms.is_none() {
+            backup.check_lost_tenants()?;
+        }
         Ok(names.into_iter().map(|source| TenantMapping { source, into: None }).collect())
     }
 
@@ -196,7 +194,9 @@ impl Planner<'_> {
             let is_empty = self.existing(name).is_none_or(|tenant| tenant.keys == 0);
             let is_kept = certain.contains(name) || self.cluster.transfers.contains_key(*name) || (is_possible && is_empty);
             if !is_kept {
-                tracing::warn!(tenant = name, "skipped, because it is newer than the first run of this transfer");
+                self.progress.findings.warn(format!(
+                    "the tenant {name:?} is skipped, because it is newer than the first run of this transfer"
+                ));
             }
             is_kept
         });
@@ -234,26 +234,35 @@ impl Planner<'_> {
             }
             let availability = match self.options.tenants.is_empty() {
                 true => backup.availability(&mapping.source, time_ms),
-                false => backup.catalog.select(&mapping.source, time_ms).map(Availability::Recoverable),
+                false => backup.named_chain(&mapping.source, time_ms).map(Availability::Recoverable),
             };
+            let availability = availability.and_then(|availability| match &availability {
+                Availability::Recoverable(chain) => self.check_chain(chain).map(|()| availability),
+                Availability::TooNew(_) => Ok(availability),
+            });
             match (availability, self.check_target(&mapping)) {
                 (Ok(Availability::TooNew(error)), _) => self.skipped.push((Some(target.to_owned()), error)),
                 (Err(error), _) | (_, Err(error)) => self.refuse(target, error),
-                (Ok(Availability::Recoverable(chain)), Ok(())) => selected.push((mapping, self.add_chain(&chain, merge_plan))),
+                (Ok(Availability::Recoverable(chain)), Ok(())) => selected.push((mapping, RecoveryPoint::plan(merge_plan, &chain))),
             }
         }
         selected
     }
 
-    fn add_chain(&mut self, chain: &Chain<'_>, merge_plan: &mut MergePlan) -> RecoveryPoint {
-        let point = RecoveryPoint::plan(merge_plan, chain);
-        if self.options.time_ms.is_none() {
-            if let Some(lag) = self.backup.describe_lag(chain) {
-                tracing::warn!("{lag}; the tenant's later writes are not restored");
+    fn check_chain(&self, chain: &Chain<'_>) -> Result<()> {
+        self.backup.check_point(chain, self.options.time_ms)?;
+        let (name, is_same_cluster) = (&chain.tenant.name, self.backup.cluster == self.cluster_id);
+        let successor = self.existing(name).filter(|tenant| is_same_cluster && tenant.id != chain.tenant.id);
+        if let Some(successor) = successor.filter(|_| self.options.time_ms.is_none()) {
+            // The agent has not noticed it yet. Repeating the same restore returns no discarded record.
+            if successor.restored_point_ms.is_some_and(|point_ms| point_ms != chain.point_ms()) {
+                return Err(replaced(name, chain.point_ms()));
             }
-            self.loss_checks.extend(LossCheck::plan(self.backup, merge_plan, chain, point));
+            let warning =
+                format!("the tenant {name:?} was restored or created again after its newest recovery point, which has its earlier records");
+            self.progress.findings.warn(warning);
         }
-        point
+        Ok(())
     }
 
     fn check_target(&self, mapping: &TenantMapping) -> Result<()> {

@@ -104,7 +104,7 @@ async fn merge(source: &Source, chains: &[Chain<'_>]) -> Vec<String> {
     let merger = Merger::read(source, plan, &TempSpace::new(None).unwrap()).await.unwrap();
     let (expiry_ms, tombstones, mut states) = (0, Tombstones::Include, Vec::new());
     for id in ids {
-        let (mut stream, mut lines) = (merger.stream(id, MergeOptions { expiry_ms, tombstones }).await.unwrap(), Vec::new());
+        let (mut stream, mut lines) = (merger.stream(id, MergeOptions { expiry_ms, tombstones }).unwrap(), Vec::new());
         while let Some(batch) = stream.next_batch().await {
             lines.extend(batch.lines);
         }
@@ -177,7 +177,7 @@ async fn every_recovery_point_equals_the_tenant_at_its_revision() {
     let (repository, identities) = (Repository::open(&options, Access::Existing).unwrap(), Identities::default());
     let timelines = catalog::timelines(&repository, &cluster.id).await.unwrap();
     let catalog = Catalog::load(&repository, &timelines).await.unwrap();
-    let (source, mut points) = (Source { repository, identities }, 0);
+    let (source, mut points) = (Source::new(repository, identities), 0);
     for group in histories.chunks(50) {
         let mut chains = Vec::new();
         for history in group {

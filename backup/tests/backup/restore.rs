@@ -384,8 +384,9 @@ async fn restore_after_a_loss_of_data_names_the_last_point_before_it() {
     backup.refused(restore(), FailureReason::PointNotCovered, point).await;
     put(&refilled, "key", "value").await;
     backup.take(&cluster).await;
-    let log = restore().arg(format!("--overwrite={}", cluster.id)).fail(0).await;
-    assert_eq!(log.matches(&format!("before that is {point}")).count(), 1, "{log}");
+    let overwrite = || restore().arg(format!("--overwrite={}", cluster.id));
+    backup.refused(overwrite(), FailureReason::PointNotCovered, point).await;
+    backup.report(overwrite().arg("--tenant=refilled"), 0).await;
     assert_eq!(records(&refilled).await.len(), 1);
     backup.report(restore().arg(&time), 0).await;
     assert_eq!(records(&acme).await.len(), 1);

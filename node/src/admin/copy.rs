@@ -40,6 +40,7 @@ const PAGE_BYTES: u64 = 4 << 20;
 
 pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<ShardTenants>, Failure> {
     let ReadPoint { view, now_ms, .. } = read_point(&member).await?;
+    let restored = view.restored_points();
     let tenants = view.all_tenants().map(|tenant| {
         let (bytes, keys) = view.stored_size(tenant.id);
         TenantSummary {
@@ -49,6 +50,9 @@ pub(super) async fn tenants(State(member): State<AdminContext>) -> Result<Json<S
             owner: tenant.config.owner.clone(),
             bytes,
             keys,
+            quota_storage: Some(tenant.config.limits.quota_storage),
+            quota_keys: Some(tenant.config.limits.quota_keys),
+            restored_point_ms: restored.get(&tenant.id.0).copied(),
         }
     });
     Ok(Json(ShardTenants {

@@ -85,26 +85,19 @@ async fn lag_grows_while_a_shard_is_down_and_the_other_shard_is_still_copied() {
 
 #[tokio::test]
 async fn lag_after_a_restart_counts_from_the_last_point_in_the_repository() {
-    let cluster = Cluster::start(1, 1).await;
+    let mut cluster = Cluster::start_with(1, 1, &["--history-bytes=0"]).await;
     let acme = cluster.create_tenant(0, "acme").await;
-    let timeline = repository(&cluster).join(run_once(&cluster).await.catalog.timelines[0].timeline.to_string());
-    let stored = Instant::now();
-    // The new full copy that this gap needs takes minutes at the lowest rate.
-    put(&acme, "a", &"x".repeat(500_000)).await;
-    let known: Vec<_> = fs::read_dir(timeline.join("changes"))
-        .unwrap()
-        .map(|file| file.unwrap().path())
-        .collect();
     run_once(&cluster).await;
-    let mut files: Vec<_> = fs::read_dir(timeline.join("changes"))
-        .unwrap()
-        .map(|file| file.unwrap().path())
-        .collect();
-    files.sort();
-    fs::remove_file(files.iter().find(|file| !known.contains(file)).unwrap()).unwrap();
+    let stored = Instant::now();
+    // The member loses its history, and the new full copy takes minutes at the lowest rate.
+    put(&acme, "a", &"x".repeat(500_000)).await;
+    cluster.stop_member(0);
+    cluster.start_member(0);
 
     let agent = run(&cluster).args(["--interval=1s", "--bytes-per-second=1Ki"]).spawn();
-    agent.wait_for(|status: &AgentStatus| status.bytes_written > 0).await;
+    agent
+        .wait_for(|status: &AgentStatus| status.bytes_written > 0 && status.lag_ms.is_some())
+        .await;
     let (elapsed, status) = (stored.elapsed(), agent.status::<AgentStatus>().await.unwrap());
     assert!(u128::from(status.lag_ms.unwrap()) >= elapsed.as_millis(), "{elapsed:?} {status:?}");
     assert_eq!((status.tenants_without_point, status.slowest_tenant.as_deref()), (0, Some("acme")));

@@ -34,10 +34,7 @@ impl Backup {
     /// Returns the keys and text values of a tenant at its newest recovery point, or at the newest one up to a time. Verifies the point's
     /// fingerprint if it has one.
     pub async fn records(&self, tenant: &str, time_ms: Option<u64>) -> Result<BTreeMap<String, String>> {
-        let source = Source {
-            repository: self.repository.clone(),
-            identities: Identities::default(),
-        };
+        let source = Source::new(self.repository.clone(), Identities::default());
         let chain = self.catalog.select(tenant, time_ms)?;
         let options = MergeOptions {
             expiry_ms: chain.point_ms(),

@@ -77,7 +77,9 @@ impl StoredBackup {
             ..RepositoryOptions::default()
         };
         let (repository, identities) = (Repository::open(&options, Access::Existing).unwrap(), Identities::default());
-        Backup::open(Source { repository, identities }, None).await.unwrap()
+        Backup::open(Source::new(repository, identities), &Default::default(), &Default::default())
+            .await
+            .unwrap()
     }
 
     /// Returns the objects of a tenant's newest chain: the manifest, the parts of the full copy, and those of the increments.

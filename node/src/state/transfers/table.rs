@@ -60,7 +60,7 @@ impl Transfers {
     /// Returns the committed and then the staged transfers with this id, or only the one to `tenant`.
     pub(crate) fn select(&self, id: &str, tenant: Option<&str>) -> Vec<Transfer> {
         let matches = |transfer: &Transfer| transfer.id == id && tenant.is_none_or(|tenant| transfer.tenant == tenant);
-        let committed = self.committed.values().map(|committed| &committed.transfer);
+        let committed = self.all_committed();
         let staged = self.staged.iter().map(|(storage_id, staged)| staged.describe(*storage_id));
         let committed = committed.filter(|transfer| matches(transfer)).cloned();
         committed.chain(staged.filter(matches)).collect()
@@ -68,8 +68,13 @@ impl Transfers {
 
     /// Returns the transfer if it is committed.
     pub(crate) fn find_committed(&self, name: &TransferName) -> Option<&Transfer> {
-        let mut committed = self.committed.values().map(|committed| &committed.transfer);
-        committed.find(|transfer| transfer.id == name.id && transfer.tenant == name.tenant)
+        self.all_committed()
+            .find(|transfer| transfer.id == name.id && transfer.tenant == name.tenant)
+    }
+
+    /// Iterates over the remembered commits.
+    pub(crate) fn all_committed(&self) -> impl Iterator<Item = &Transfer> {
+        self.committed.values().map(|committed| &committed.transfer)
     }
 
     /// Whether a remembered commit moved a tenant away from this storage id.

@@ -1,5 +1,7 @@
 //! Queries about staged and committed transfers. None needs I/O.
 
+use std::collections::BTreeMap;
+
 use kvfleet_api::backup::Transfer;
 
 use super::View;
@@ -9,6 +11,14 @@ impl View {
     /// Returns the committed and then the staged transfers with this id, or only the one to `tenant`.
     pub fn transfers(&self, id: &str, tenant: Option<&str>) -> Vec<Transfer> {
         self.tables.transfers.select(id, tenant)
+    }
+
+    /// Returns the time of the recovery point of each remembered commit, by storage id.
+    pub fn restored_points(&self) -> BTreeMap<u32, u64> {
+        let committed = self.tables.transfers.all_committed();
+        committed
+            .filter_map(|transfer| Some((transfer.storage_id, transfer.committed?.point_ms)))
+            .collect()
     }
 
     /// Whether the shard remembers a commit of this transfer.

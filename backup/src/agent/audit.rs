@@ -1,0 +1,93 @@
+//! Compares a session with the repository, and restarts the chains that can no longer be restored.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use futures::TryStreamExt;
+use kvfleet_api::backup::Position;
+
+use super::{
+    scrub,
+    session::Session,
+    summary::{self, last_point},
+    ticks::Tick,
+};
+use crate::{
+    error::Result,
+    repository::names::{DAMAGE_DIRECTORY, TenantKey},
+};
+
+const AUDIT_INTERVAL: Duration = Duration::from_secs(3_600);
+/// The markers of damage are listed after this many intervals, and at least every minute.
+const INTERVALS_PER_POLL: u32 = 4;
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Audits every hour, and when damage is reported.
+pub(super) async fn run(session: Arc<Session>) {
+    let context = &session.context;
+    let interval = AUDIT_INTERVAL.min(context.options.full_every / 2);
+    let (mut audited, mut known) = (Tick::now(), session.progress().damage_markers.clone());
+    let sample = std::mem::take(&mut session.progress().unscrubbed);
+    let mut is_due = Box::pin(scrub::run(&session, sample)).await;
+    loop {
+        let mut result = Ok(());
+        if is_due || session.progress().is_audited {
+            result = poll(&session, &mut known, is_due || audited.elapsed() >= interval)
+                .await
+                .map(|at| audited = at.unwrap_or(audited));
+        }
+        is_due &= result.is_err();
+        {
+            let (mut progress, task) = (session.progress(), format_args!("the audit of shard {}", session.timeline.shard));
+            progress.audit_problem.record(task, &result);
+            progress.is_audited |= result.is_ok();
+        }
+        if context.options.once && result.is_ok() {
+            return;
+        }
+        tokio::time::sleep((context.interval() * INTERVALS_PER_POLL).min(MAX_POLL_INTERVAL).min(interval)).await;
+    }
+}
+
+/// Audits if that is due or a marker is new, and then returns the time.
+async fn poll(session: &Session, known: &mut BTreeSet<String>, is_due: bool) -> Result<Option<Tick>> {
+    let markers = session.repository.list(&format!("{}/{DAMAGE_DIRECTORY}", session.timeline));
+    let markers: BTreeSet<_> = markers.map_ok(|marker| marker.name).try_collect().await?;
+    if !is_due && markers.is_subset(known) {
+        return Ok(None);
+    }
+    Box::pin(audit(session)).await?;
+    *known = markers;
+    Ok(Some(Tick::now()))
+}
+
+async fn audit(session: &Session) -> Result<()> {
+    let expected: Vec<(TenantKey, u64, Position)> = {
+        let progress = session.progress();
+        let copied = progress.tenants.values().filter(|tenant| tenant.last_full().is_some());
+        copied
+            .map(|tenant| (tenant.key.clone(), tenant.generation(), progress.reach(tenant)))
+            .collect()
+    };
+    let timelines = summary::timelines(&session.context, &session.repository, session.timeline.shard).await?;
+    let summary = summary::read(&session.context, &session.repository, &session.timeline, &timelines).await?;
+    for (key, generation, reach) in expected {
+        let coverages = summary.tenants.get(&key).map_or(&[][..], Vec::as_slice);
+        let cause = match summary.damage.get(&key.id) {
+            Some(cause) => cause,
+            None if coverages.iter().any(|coverage| coverage.reach >= reach) => continue,
+            // For example, through a lifecycle rule of the bucket.
+            None => "objects of its chain have disappeared from the repository",
+        };
+        let abandoned = session.with_tenant(key.id, |tenant| {
+            (tenant.generation() == generation).then(|| {
+                tenant.abandon_chain();
+                (tenant.point, tenant.first_seen) = (last_point(coverages), tenant.lag_start());
+                tenant.damage = Some(cause.to_owned());
+            })
+        });
+        if abandoned.flatten().is_some() {
+            session.record_restart(&key.name, cause);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,46 @@
+//! Detects timelines of one shard that hold different histories: a copy of a cluster's volumes has the same cluster id.
+
+use std::ops::RangeInclusive;
+
+use super::index::{Increment, TimelineIndex};
+use crate::repository::Note;
+
+/// The members' estimates of the shard's time differ, and a read takes time.
+const TOLERANCE_MS: u64 = 5_000;
+
+/// Returns the periods in which points lack a change that another point has. Within one history, positions only grow.
+fn contradictions<'a>(points: impl Iterator<Item = &'a Increment>) -> Vec<RangeInclusive<u64>> {
+    let mut points: Vec<_> = points.map(|point| (point.id.to, point.id.read_at_ms)).collect();
+    points.sort();
+    let (mut times, mut entry_ms, mut read_ms) = (Vec::new(), 0, 0_u64);
+    for (position, read_at_ms) in points {
+        if position.time_ms < entry_ms || read_at_ms.saturating_add(TOLERANCE_MS) < read_ms {
+            times.push(read_ms.min(read_at_ms)..=read_ms.max(read_at_ms));
+        }
+        (entry_ms, read_ms) = (entry_ms.max(position.time_ms), read_ms.max(read_at_ms));
+    }
+    times
+}
+
+impl TimelineIndex {
+    /// Returns the periods in which a second cluster wrote to this timeline, ordered by their ends.
+    pub fn conflicts(&self) -> Vec<RangeInclusive<u64>> {
+        contradictions(self.points())
+    }
+
+    pub fn has_diverged_from(&self, other: &TimelineIndex) -> bool {
+        let (own, others) = (&self.timeline, &other.timeline);
+        let are_rivals = own.shard == others.shard && own != others;
+        are_rivals
+            && (self.names_as_diverged(other)
+                || other.names_as_diverged(self)
+                || !contradictions(self.points().chain(other.points())).is_empty())
+    }
+
+    pub fn names_as_diverged(&self, other: &TimelineIndex) -> bool {
+        let directory = other.timeline.directory();
+        self.notes
+            .iter()
+            .any(|note| matches!(note, Note::Diverged { from, .. } if *from == directory))
+    }
+}

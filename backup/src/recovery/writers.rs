@@ -1,0 +1,132 @@
+//! Reduces a catalog to one history. Several writers may back up the same cluster, or each a different copy of it.
+
+use std::collections::BTreeSet;
+
+use super::backup::Backup;
+use crate::{
+    catalog::{Catalog, MAX_POINT_AGE_MS, Scope, TimelineIndex},
+    clock,
+    error::{Error, Reason, Result},
+    repository::names::Timeline,
+};
+
+/// Keeps the named writers. The name of a timeline applies only to its shard.
+pub(super) fn choose(catalog: &mut Catalog, chosen: &[String]) -> Result<()> {
+    let all: Vec<Timeline> = catalog.timelines.iter().map(|index| index.timeline.clone()).collect();
+    let (mut writers, mut timelines) = (Vec::new(), Vec::new());
+    for name in chosen.iter().map(|name| name.trim()) {
+        let named = timelines.len();
+        timelines.extend(all.iter().filter(|timeline| timeline.directory() == name));
+        if all.iter().any(|timeline| timeline.writer == name) {
+            writers.push(name);
+        } else if named == timelines.len() {
+            let known: BTreeSet<_> = all.iter().map(|timeline| timeline.writer.as_str()).collect();
+            let message = format!("the backup has no writer {name:?}; it has {}", Vec::from_iter(known).join(", "));
+            return Err(Error::new(Reason::NoBackup, message));
+        }
+    }
+    catalog.retain(|timeline| match timelines.iter().any(|named| named.shard == timeline.shard) {
+        true => timelines.contains(&timeline),
+        false => writers.is_empty() || writers.contains(&timeline.writer.as_str()),
+    });
+    Ok(())
+}
+
+/// Keeps a writer and the earlier ones whose history it continues, because a KvBackup that is created again is a new writer.
+pub(super) fn prefer(backup: &mut Backup, writer: Option<&str>, time_ms: Option<u64>) {
+    let all = &backup.catalog.timelines;
+    let is_own = |index: &&TimelineIndex| Some(index.timeline.writer.as_str()) == writer;
+    let serves = |own: &&TimelineIndex| {
+        own.first_copy_ms()
+            .is_some_and(|first_ms| time_ms.is_none_or(|time_ms| first_ms <= time_ms))
+    };
+    let mut dropped = Vec::new();
+    for other in all.iter().filter(|index| !is_own(index)) {
+        let of_shard = |own: &&TimelineIndex| own.timeline.shard == other.timeline.shard;
+        let Some(own) = all.iter().filter(is_own).filter(serves).rfind(of_shard) else {
+            continue;
+        };
+        let is_ahead = other.last_point_ms(time_ms) > own.last_point_ms(time_ms).map(|own_ms| own_ms + MAX_POINT_AGE_MS);
+        if other.timeline < own.timeline && !own.has_diverged_from(other) {
+            continue;
+        }
+        if is_ahead || own.has_diverged_from(other) {
+            warn(backup, own, other);
+        }
+        dropped.push(other.timeline.clone());
+    }
+    backup.catalog.retain(|timeline| !dropped.contains(timeline));
+}
+
+/// Fails if two histories of a shard serve the time. Otherwise keeps the one that does.
+pub(super) fn resolve(backup: &mut Backup, scope: &Scope) -> Result<()> {
+    let (all, time_ms) = (&backup.catalog.timelines, scope.time_ms);
+    let is_needed = |index: &TimelineIndex| scope.tenants.is_empty() || index.tenants.keys().any(|key| scope.tenants.contains(&key.name));
+    // After a loss of data, a writer continues in a new timeline.
+    let is_followed = |index: &TimelineIndex| all.iter().any(|next| next.follows(index) && next.last_point_ms(time_ms).is_some());
+    let is_superseded = |index: &TimelineIndex| {
+        let took_over = |next: &&TimelineIndex| {
+            next.timeline.shard == index.timeline.shard
+                && index.last_point_ms(None) <= Some(next.timeline.started_ms)
+                && !next.has_diverged_from(index)
+        };
+        is_followed(index) || all.iter().filter(took_over).any(is_followed)
+    };
+    let current = all.iter().filter(|index| !is_superseded(index));
+    let current: Vec<_> = current.filter_map(|index| Some((index.last_point_ms(time_ms)?, index))).collect();
+    let (mut dropped, mut ambiguity) = (Vec::new(), None);
+    for (other_ms, other) in &current {
+        let of_shard = current.iter().filter(|(_, index)| index.timeline.shard == other.timeline.shard);
+        let Some((newest_ms, newest)) = of_shard.max_by_key(|(point_ms, _)| *point_ms) else {
+            continue;
+        };
+        if other.first_copy_ms().is_none() || !(is_needed(other) || is_needed(newest)) {
+            continue;
+        }
+        if !newest.has_diverged_from(other) {
+            // A copy that was made after the other writer's last point looks like the same cluster.
+            if time_ms.is_none() && other.timeline.writer != newest.timeline.writer && *other_ms <= newest.timeline.started_ms {
+                warn(backup, newest, other);
+            }
+            continue;
+        }
+        let (shard, choices) = (
+            other.timeline.shard,
+            [describe(other, newest), describe(newest, other)].join(" or "),
+        );
+        let message = format!(
+            "the backup has two histories of shard {shard}, for example of a cluster and of a copy of its volumes; choose one with --writer \
+             (from.writer in a KvRestore): {choices}"
+        );
+        if other_ms + MAX_POINT_AGE_MS >= time_ms.unwrap_or(*newest_ms) {
+            return Err(Error::new(Reason::AmbiguousSource, message));
+        }
+        // The copy may have outlived the original.
+        if time_ms.is_none() && other.timeline < newest.timeline {
+            ambiguity = Some(Error::new(Reason::AmbiguousSource, message));
+        }
+        warn(backup, newest, other);
+        dropped.push(other.timeline.clone());
+    }
+    backup.ambiguity = ambiguity;
+    backup.catalog.retain(|timeline| !dropped.contains(timeline));
+    Ok(())
+}
+
+fn warn(backup: &Backup, used: &TimelineIndex, other: &TimelineIndex) {
+    let (shard, used, other) = (used.timeline.shard, describe(used, other), describe(other, used));
+    let message = format!("the backup of shard {shard} is read from the writer {used}, and not from {other}");
+    backup.source.findings.warn(message);
+}
+
+/// Returns the value of `--writer` that distinguishes a timeline from `other`, and its period.
+fn describe(index: &TimelineIndex, other: &TimelineIndex) -> String {
+    let timeline = &index.timeline;
+    let name = if timeline.writer == other.timeline.writer {
+        timeline.directory()
+    } else {
+        timeline.writer.clone()
+    };
+    let [from, to] = [timeline.started_ms, index.last_point_ms(None).unwrap_or(timeline.started_ms)].map(clock::format);
+    format!("{name} ({from} to {to})")
+}

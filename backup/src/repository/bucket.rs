@@ -1,0 +1,154 @@
+//! The settings that the clients of all object stores share.
+//!
+//! Without credentials, a client would request them from the cloud's instance metadata address. That happens only with
+//! `--workload-identity`.
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use object_store::{BackoffConfig, Certificate, ClientOptions, RetryConfig};
+use reqwest::Url;
+
+use crate::error::{Error, Reason, Result, describe};
+
+/// Environment variables by name.
+pub type Environment = BTreeMap<String, String>;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
+pub struct BucketOptions {
+    /// The URL of the server [default: AWS_ENDPOINT_URL for S3, or that of the cloud]
+    #[arg(long = "s3-endpoint", visible_alias = "endpoint", value_name = "URL")]
+    pub endpoint: Option<String>,
+    /// The CAs of the server's certificate, in PEM [default: the public CAs]
+    #[arg(long = "s3-ca-file", visible_alias = "ca-file", value_name = "FILE")]
+    pub ca_file: Option<PathBuf>,
+    /// Get credentials from the cloud instead of a key in the environment
+    #[arg(long = "s3-workload-identity", visible_alias = "workload-identity")]
+    pub workload_identity: bool,
+}
+
+/// The server that a client connects to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Server {
+    Store,
+    /// The service that issues tokens, such as STS. It keeps its public certificate if the store has a private one.
+    Identity,
+}
+
+/// A bucket or container, and the way to reach it.
+pub(super) struct Bucket<'a> {
+    pub(super) name: &'a str,
+    pub(super) options: &'a BucketOptions,
+    pub(super) environment: &'a Environment,
+}
+
+impl Bucket<'_> {
+    /// Trims the value, because a Secret that was created from a file often ends with a line break.
+    pub(super) fn variable(&self, name: &str) -> Option<&str> {
+        let is_padding = |letter: char| letter.is_whitespace() || letter == '\u{feff}';
+        Some(self.environment.get(name)?.trim_matches(is_padding)).filter(|value| !value.is_empty())
+    }
+
+    pub(super) fn credential(&self, name: &str) -> Result<&str> {
+        let value = self
+            .variable(name)
+            .filter(|value| value.chars().all(|letter| letter.is_ascii_graphic()));
+        value.ok_or_else(|| no_credentials(&format!("{name} is not set or not printable ASCII")))
+    }
+
+    /// Returns the validated `--endpoint`, without a trailing slash.
+    pub(super) fn endpoint(&self) -> Result<Option<String>> {
+        let url = self.options.endpoint.as_deref().map(parse_endpoint).transpose()?;
+        Ok(url.map(|url| url.as_str().trim_end_matches('/').to_owned()))
+    }
+
+    pub(super) fn client_options(&self, server: Server) -> Result<ClientOptions> {
+        let options = ClientOptions::new()
+            .with_allow_http(true)
+            .with_no_system_certificates(true)
+            .with_connect_timeout(Duration::from_secs(5))
+            .with_timeout(Duration::from_secs(60));
+        let roots = roots(self.options.ca_file.as_deref(), server)?;
+        Ok(roots.into_iter().fold(options, ClientOptions::with_root_certificate))
+    }
+}
+
+pub(super) fn process_environment() -> Environment {
+    let variables = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+    variables.collect()
+}
+
+pub(super) fn no_credentials(problem: &str) -> Error {
+    Error::new(
+        Reason::AccessDenied,
+        format!("{problem}; set the bucket's credentials, or use --workload-identity"),
+    )
+}
+
+pub(super) fn invalid_settings(error: object_store::Error) -> Error {
+    Error::invalid(format!("the settings of the repository are invalid: {}", describe(&error)))
+}
+
+pub(super) fn parse_endpoint(endpoint: &str) -> Result<Url> {
+    let is_plain = |url: &Url| {
+        matches!(url.scheme(), "http" | "https") && url.username().is_empty() && url.password().is_none() && url.query().is_none()
+    };
+    let invalid =
+        || Error::invalid("--endpoint (--s3-endpoint) must be a URL such as https://s3.example.com, without credentials or a query");
+    Url::parse(endpoint.trim()).ok().filter(is_plain).ok_or_else(invalid)
+}
+
+fn roots(ca_file: Option<&Path>, server: Server) -> Result<Vec<Certificate>> {
+    let mut roots = ca_file.map(read_roots).transpose()?.unwrap_or_default();
+    if ca_file.is_none() || server == Server::Identity {
+        let public = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter();
+        roots.extend(public.filter_map(|root| Certificate::from_der(root).ok()));
+    }
+    Ok(roots)
+}
+
+fn read_roots(file: &Path) -> Result<Vec<Certificate>> {
+    let invalid = |problem: &dyn std::fmt::Display| Error::invalid(format!("--s3-ca-file {}: {problem}", file.display()));
+    let bytes = std::fs::read(file).map_err(|error| invalid(&error))?;
+    let text = kvfleet_units::encoding::decode(&bytes).map_err(|error| invalid(&error))?;
+    let lines: Vec<&str> = text.lines().map(str::trim).collect();
+    let roots = Certificate::from_pem_bundle(lines.join("\n").as_bytes()).ok();
+    roots
+        .filter(|roots| !roots.is_empty())
+        .ok_or_else(|| invalid(&"it must contain the CA's certificate in PEM form"))
+}
+
+/// Retries only briefly. [`super::retry`] continues, and reports the error in the meantime.
+pub(super) fn retries() -> RetryConfig {
+    RetryConfig {
+        backoff: BackoffConfig {
+            init_backoff: Duration::from_millis(100),
+            max_backoff: Duration::from_secs(2),
+            base: 2.0,
+        },
+        max_retries: 2,
+        retry_timeout: Duration::from_secs(15),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::{Engine, engine::general_purpose::STANDARD};
+
+    use super::*;
+
+    #[test]
+    fn bundle_replaces_the_public_cas_only_for_the_store() {
+        let (public, file) = (webpki_root_certs::TLS_SERVER_ROOT_CERTS, tempfile::NamedTempFile::new().unwrap());
+        let pem = format!(
+            "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+            STANDARD.encode(&public[0])
+        );
+        std::fs::write(&file, pem).unwrap();
+        let counts = [Server::Store, Server::Identity].map(|server| roots(Some(file.path()), server).unwrap().len());
+        assert_eq!(counts, [1, 1 + public.len()]);
+    }
+}

@@ -1,0 +1,41 @@
+//! The names in a timeline's `notes` directory: facts about the whole timeline. Times are Unix milliseconds, by the shard's clock.
+
+use std::fmt;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Note {
+    /// From this time on, the agent's clock was `offset_ms` ahead of the shard's.
+    Clock { at_ms: u64, offset_ms: i64 },
+    /// At this time, the shard lacked changes of the timeline with this directory name.
+    Diverged { at_ms: u64, from: String },
+    /// A user has requested new full copies. `request` is a hash of the request's value.
+    FullRequested { at_ms: u64, request: String },
+}
+
+impl Note {
+    pub(super) fn parse(name: &str) -> Option<Self> {
+        let [kind, at_ms, value] = name.split('_').collect::<Vec<_>>().try_into().ok()?;
+        let (at_ms, text) = (at_ms.parse().ok()?, value.to_owned());
+        match kind {
+            "clock" => value.parse().ok().map(|offset_ms| Note::Clock { at_ms, offset_ms }),
+            "diverged" => Some(Note::Diverged { at_ms, from: text }),
+            "full" => Some(Note::FullRequested { at_ms, request: text }),
+            _ => None,
+        }
+    }
+
+    pub fn at_ms(&self) -> u64 {
+        let (Note::Clock { at_ms, .. } | Note::Diverged { at_ms, .. } | Note::FullRequested { at_ms, .. }) = self;
+        *at_ms
+    }
+}
+
+impl fmt::Display for Note {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Note::Clock { at_ms, offset_ms } => write!(out, "clock_{at_ms:013}_{offset_ms}"),
+            Note::Diverged { at_ms, from } => write!(out, "diverged_{at_ms:013}_{from}"),
+            Note::FullRequested { at_ms, request } => write!(out, "full_{at_ms:013}_{request}"),
+        }
+    }
+}

@@ -1689,7 +1689,10 @@ spec:
                   limits:
                     additionalProperties:
                       x-kubernetes-int-or-string: true
-                    description: 'Maximum resources, such as `memory: 1Gi`. Default: no limit.'
+                    description: |-
+                      Maximum resources, such as `memory: 1Gi`. Default: no limit.
+
+                      Write a fraction as `500m` or `"0.5"`. Unlike a Pod, a custom resource cannot take the number `0.5`.
                     maxProperties: 16
                     type: object
                     x-kubernetes-validations:
@@ -1711,7 +1714,10 @@ spec:
                   requests:
                     additionalProperties:
                       x-kubernetes-int-or-string: true
-                    description: 'Guaranteed resources, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit if set, otherwise 20m and 64Mi.'
+                    description: |-
+                      Guaranteed resources, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit if set, otherwise 20m and 64Mi.
+
+                      Write a fraction as `500m` or `"0.5"`. Unlike a Pod, a custom resource cannot take the number `0.5`.
                     maxProperties: 16
                     type: object
                     x-kubernetes-validations:

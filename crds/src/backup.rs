@@ -5,6 +5,8 @@
     reason = "the lint mistakes the arguments of two printer columns for a duplicated attribute"
 )]
 
+mod clouds;
+mod location;
 mod pod;
 mod repository;
 mod status;
@@ -13,9 +15,11 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use clouds::{AzureRepository, GcsRepository};
+pub use location::{CaBundle, Proxy};
 pub use pod::PodSettings;
-pub use repository::{Addressing, CaBundle, Repository, S3Repository, VolumeRepository};
-pub use status::{DrillFailure, DrillProgress, DrillResult, KvBackupStatus};
+pub use repository::{Addressing, Repository, S3Repository, ServerSideEncryption, VolumeRepository};
+pub use status::{DrillFailure, DrillProgress, DrillResult, EarlierCluster, KvBackupStatus};
 
 use crate::{
     duration::Duration,

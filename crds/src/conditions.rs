@@ -27,6 +27,8 @@ impl ConditionType {
     pub const CURRENT: Self = Self("Current");
     /// KvBackup: the last drill passed, and the next is not overdue.
     pub const VERIFIED: Self = Self("Verified");
+    /// KvBackup: no task of the agent keeps failing, such as pruning or a periodic full copy.
+    pub const HEALTHY: Self = Self("Healthy");
     /// All kinds: not Ready, but expected to recover without user action. Present only while true, as kstatus expects.
     pub const RECONCILING: Self = Self("Reconciling");
     /// All kinds: not Ready until the user acts. Present only while true, as kstatus expects.
@@ -187,6 +189,12 @@ impl Reason {
     pub const FIRST_FULL: Self = Self("FirstFull");
     /// Not Current: a tenant's newest recovery point is older than `maxLag`.
     pub const BEHIND: Self = Self("Behind");
+    /// Not Current: a tenant's newest chain cannot be restored, and its new full copy is not complete.
+    pub const CHAIN_DAMAGED: Self = Self("ChainDamaged");
+    /// Healthy: the agent reports no lasting problem.
+    pub const NO_TASK_FAILING: Self = Self("NoTaskFailing");
+    /// Not Healthy: a task of the agent keeps failing.
+    pub const TASK_FAILING: Self = Self("TaskFailing");
     /// Not Current: the repository does not respond, or does not exist.
     pub const REPOSITORY_UNREACHABLE: Self = Self("RepositoryUnreachable");
     /// Not Current: the repository rejects the credentials.
@@ -241,6 +249,8 @@ impl Reason {
     pub const DAMAGED: Self = Self("Damaged");
     /// Stalled: a member or the Job lacks disk space.
     pub const INSUFFICIENT_SPACE: Self = Self("InsufficientSpace");
+    /// Stalled: too many attempts were evicted or killed.
+    pub const TOO_MANY_ATTEMPTS: Self = Self("TooManyAttempts");
     /// Stalled: kvbackup cannot use an argument or a mounted file.
     pub const INVALID_ARGUMENT: Self = Self("InvalidArgument");
 }
@@ -287,6 +297,7 @@ pub(crate) const RESTORE_REFUSALS: &[Reason] = &[
     Reason::POINT_NOT_COVERED,
     Reason::TARGET_NOT_FOUND,
     Reason::TENANT_NOT_EMPTY,
+    Reason::TOO_MANY_ATTEMPTS,
     Reason::WRONG_CLUSTER,
     Reason::WRONG_KEY,
 ];
@@ -313,6 +324,7 @@ const STALLING_AFTER_DEADLINE: &[Reason] = &[
     Reason::QUORUM_LOST,
     Reason::REPOSITORY_UNREACHABLE,
     Reason::STORAGE_LOW,
+    Reason::TASK_FAILING,
 ];
 /// Equal to a Deployment's default.
 const PROGRESS_DEADLINE_SECONDS: i64 = 600;

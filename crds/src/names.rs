@@ -42,6 +42,8 @@ pub const ANNOTATION_INHERITED_ANNOTATIONS: &str = "kvfleet.dev/inherited-annota
 
 /// The annotation of a KvBackup that starts a drill each time its value changes.
 pub const ANNOTATION_DRILL_REQUESTED: &str = "kvfleet.dev/drill-requested-at";
+/// The annotation of a KvBackup that starts a full copy of each tenant each time its value changes.
+pub const ANNOTATION_FULL_REQUESTED: &str = "kvfleet.dev/full-requested-at";
 
 /// The finalizer of a Tenant whose data is to be destroyed with it.
 pub const FINALIZER_TENANT_DATA: &str = "kvfleet.dev/tenant-data";

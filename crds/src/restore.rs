@@ -130,6 +130,14 @@ pub struct RestoreSource {
     #[schemars(length(max = 64), extend("x-kubernetes-validations" = id_rules("from.clusterId", "the cluster that was backed up")))]
     pub cluster_id: Option<String>,
 
+    /// The writer to read, if copies of the cluster have written different histories. Default: that of the KvBackup, which is its uid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024), extend("x-kubernetes-validations" = rules::rule(
+        r"self.matches(r'^\s*[-,a-zA-Z0-9]+\s*$')",
+        "from.writer must be the name of a writer: copy it from the message of the refused restore, or from `kvbackup list`",
+    )))]
+    pub writer: Option<String>,
+
     /// A Secret whose key `identity` holds the age identities of an encrypted backup. Default: that of the KvBackup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), extend("x-kubernetes-validations" = rules::object_name("from.identitySecret", "Secret")))]

@@ -75,6 +75,7 @@ tests:
   - {series: 'kvfleet_backup_drill_failed{namespace="a", name="suspended"}', values: 1+0x20}
   - {series: 'kvfleet_backup_suspended{namespace="a", name="unknown"}', values: 0+0x20}
   - {series: 'kvfleet_backup_drill_failed{namespace="a", name="failed"}', values: 1+0x20}
+  - {series: 'kvfleet_backup_task_failing{namespace="a", name="failed"}', values: 1+0x20}
   - {series: 'kvfleet_backup_suspended{namespace="a", name="replaced"}', values: 0 stale}
   - {series: 'kvfleet_backup_suspended{namespace="b", name="deleted"}', values: 0 stale}
   - {series: 'kvfleet_cluster_condition{namespace="b", name="prod", type="Ready", status="True"}', values: 1+0x20}
@@ -90,6 +91,7 @@ tests:
     - {labels: '{alertname="KvfleetBackupBehind", name="behind"}', value: 1}
     - {labels: '{alertname="KvfleetBackupUnknown", name="unknown"}', value: 1}
     - {labels: '{alertname="KvfleetBackupDrillFailed", name="failed"}', value: 1}
+    - {labels: '{alertname="KvfleetBackupTaskFailing", name="failed"}', value: 1}
     - {labels: '{alertname="KvfleetBackupAbsent", name="deleted"}', value: 1}
     - {labels: '{alertname="KvfleetRestoreStalled", name="stalled"}', value: 1}
 - name: a drill is overdue after two intervals, or a day after the first full copy

@@ -101,6 +101,7 @@ impl Reconciler for BackupReconciler {
             let cluster = cluster.as_deref().filter(|_| matches!(activity, Activity::Running { .. }));
             observations.push(Box::pin(drill::reconcile(context, validated, cluster, &mut status, now)).await);
         }
+        observations.extend(state.progress.health().filter(|_| matches!(activity, Activity::Running { .. })));
         status::set_conditions(&mut status, observations, backup.metadata.generation, now);
         Box::pin(report(context, backup, &status, &mut state.progress)).await?;
         Ok(Some(POLL_INTERVAL))

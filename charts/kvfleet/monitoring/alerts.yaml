@@ -81,6 +81,13 @@ groups:
     annotations:
       summary: KvBackup {{ $labels.namespace }}/{{ $labels.name }} was deleted, and the namespace has a KvCluster but no other KvBackup.
       description: Create it again, unless the cluster needs no backup. The alert ends six hours after the deletion.
+  - alert: KvfleetBackupTaskFailing
+    expr: max by (namespace, name) (kvfleet_backup_task_failing) == 1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: A task of KvBackup {{ $labels.namespace }}/{{ $labels.name }} keeps failing.
+      description: The repository may fill up, or restores become slower. Its Healthy condition names the task and the cause.
   - alert: KvfleetBackupDrillFailed
     expr: max by (namespace, name) (kvfleet_backup_drill_failed) == 1 unless on (namespace, name) kvfleet_backup_suspended == 1
     for: 15m

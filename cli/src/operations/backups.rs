@@ -100,6 +100,14 @@ pub async fn of_cluster(kubernetes: &Kubernetes, cluster: &KvCluster) -> Result<
     Ok(backups)
 }
 
+/// Describes the backups of the clusters that this one may have replaced.
+pub fn earlier_clusters(status: &KvBackupStatus) -> impl Iterator<Item = String> {
+    status.earlier_clusters.iter().map(|earlier| {
+        let (id, from, to) = (escape(&earlier.cluster_id), earlier.from.0, earlier.to.0);
+        format!("the repository also has an earlier cluster, from {from} to {to}; to restore from it, use --cluster-id {id}")
+    })
+}
+
 impl BackupSummary {
     fn new(backup: KvBackup) -> Self {
         let status = backup.status.clone().unwrap_or_default();
@@ -149,9 +157,9 @@ impl BackupSummary {
 
     fn problems(&self) -> Vec<String> {
         let stale = self.stale.then(|| "the operator has not reconciled the current spec".to_owned());
-        let conditions = [ConditionType::CURRENT, ConditionType::VERIFIED].map(|type_| self.condition(type_));
+        let conditions = [ConditionType::CURRENT, ConditionType::VERIFIED, ConditionType::HEALTHY].map(|type_| self.condition(type_));
         let failed = conditions.into_iter().flatten().filter(|condition| condition.status == "False");
         let failed = failed.map(|condition| format!("{}: {}", condition.reason, condition.message));
-        stale.into_iter().chain(failed).collect()
+        stale.into_iter().chain(failed).chain(earlier_clusters(&self.status)).collect()
     }
 }

@@ -9,7 +9,11 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt, api::PostParams, core::Request};
-use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant, conditions::ConditionType, restore::RestoredTenant};
+use kvfleet_crds::{
+    KvCluster, KvRestore, Tenant,
+    conditions::ConditionType,
+    restore::{RestoreSource, RestoredTenant},
+};
 use ring::rand::{SystemRandom, generate};
 use serde_json::{Value, json};
 
@@ -25,7 +29,7 @@ use crate::{
     connect::ApiCall,
     context::Context,
     error::{Error, ErrorKind, Result},
-    output::{Confirmation, count},
+    output::{Confirmation, count, escape},
 };
 
 #[derive(Debug, clap::Args)]
@@ -48,6 +52,12 @@ pub struct Args {
     /// The KvBackup, which may be that of another cluster in the namespace. Default: the cluster's only one
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
+    /// Read the backup of the cluster with this id, such as a lost one. Default: that of the KvBackup's cluster
+    #[arg(long, value_name = "ID")]
+    cluster_id: Option<String>,
+    /// Read the backup of this writer, if copies of the cluster share the repository. Default: the KvBackup's own
+    #[arg(long, value_name = "ID")]
+    writer: Option<String>,
     /// Print the KvRestore instead of creating it
     #[arg(long)]
     dry_run: bool,
@@ -76,13 +86,20 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     let now = api.server_time().await?;
     let time = args.time.map(|time| time.resolve(now)).transpose()?;
     let backup = source::select(kubernetes, &cluster, args.backup.as_deref()).await?;
-    source::check_time(&backup, time)?;
+    let from = RestoreSource {
+        backup_ref: Some(backup.name_any()),
+        repository: None,
+        cluster_id: args.cluster_id.as_ref().map(|id| id.trim().to_ascii_lowercase()),
+        writer: args.writer.as_ref().map(|writer| writer.trim().to_owned()),
+        identity_secret: None,
+    };
+    source::check_time(&backup, &from, time)?;
     if !args.dry_run {
         check_serving(&cluster)?;
     }
     let targets = Box::pin(Targets::find(context, &cluster, selection.as_deref(), tenant)).await?;
-    let manifest = manifest(&cluster, &backup, time, selection.as_deref(), &targets)?;
-    let preview = format!("{}\n{}", source::describe(&backup, time, now), targets.describe());
+    let manifest = manifest(&cluster, &from, time, selection.as_deref(), &targets)?;
+    let preview = format!("{}\n{}", source::describe(&backup, &from, time, now), targets.describe());
     if args.dry_run {
         output.note(preview);
         return output.result(&manifest, serde_yaml::to_string(&manifest).map_err(Error::other)?.trim_end());
@@ -104,6 +121,9 @@ pub async fn run(args: Args, context: &Context) -> Result<()> {
     }
     output.note(format_args!("{announcement}; it continues if you stop this command"));
     let completed = follow::follow(kubernetes, &created, args.timeout, output).await?;
+    for warning in completed.status.iter().flat_map(|status| &status.warnings) {
+        output.note(format_args!("warning: {}", escape(warning)));
+    }
     output.result(&completed, describe_result(&completed))
 }
 
@@ -146,7 +166,7 @@ fn check_serving(cluster: &KvCluster) -> Result<()> {
 /// Builds the KvRestore as JSON, because the typed `time` would lose its milliseconds.
 fn manifest(
     cluster: &KvCluster,
-    backup: &KvBackup,
+    from: &RestoreSource,
     time: Option<Timestamp>,
     selection: Option<&[RestoredTenant]>,
     targets: &Targets,
@@ -158,7 +178,7 @@ fn manifest(
     let name = format!("{}-{:08x}", cluster.name_any(), u32::from_le_bytes(suffix.expose()));
     let mut spec = json!({
         "clusterRef": {"name": cluster.name_any()},
-        "from": {"backupRef": backup.name_any()},
+        "from": from,
         "time": time,
         "tenants": selection,
         "acknowledgeDataLoss": (!targets.are_empty()).then_some(cluster_id),

@@ -79,6 +79,18 @@ def test_dry_run_needs_only_view_and_prints_a_valid_manifest(viewer, prod, names
     assert (spec["time"], spec["from"], spec["acknowledgeDataLoss"]) == ("2026-01-03T09:30:00.25Z", {"backupRef": "nightly"}, CLUSTER_ID)
 
 
+def test_earlier_cluster_is_named_and_can_be_selected(kv, prod, api, namespace):
+    lost = {"clusterId": "00000000-0000-4000-8000-00000000000a", "from": "2025-12-01T00:00:00Z", "to": "2026-01-01T12:00:00Z"}
+    api.apply(namespace, backup(earlierClusters=[lost]))
+    hint = f"from {lost['from']} to {lost['to']}; to restore from it, use --cluster-id {lost['clusterId']}"
+    early = ["restore", "--all", "--yes", "--no-wait", "--time", "2026-01-01T00:00Z"]
+    assert hint in kv("backups").text
+    assert hint in kv("restore", "--all", "--dry-run").stderr
+    assert hint in kv(*early, code=4).stderr
+    kv(*early, "--cluster-id", f" {lost['clusterId'].upper()}", "--writer", "old")
+    assert restores(prod)[0]["spec"]["from"] == {"backupRef": "nightly", "clusterId": lost["clusterId"], "writer": "old"}
+
+
 def test_question_follows_the_list_of_what_is_replaced(kv, prod, api, namespace):
     prod.report(tenants=4)
     with api.namespace() as team:
@@ -126,6 +138,7 @@ def test_bad_request_creates_nothing(kv, prod, api, namespace):
     ("reason", "restored", "code", "message"),
     [
         ("Completed", 2, 0, "2 tenants; 9 records"),
+        ("Completed", 1, 0, "warning: above its quota"),
         ("PointNotCovered", 0, 4, "PointNotCovered: the cause"),
         ("NoBackup", 1, 1, "1 of 2 tenants restored"),
         (None, 0, 7, "was deleted"),
@@ -137,6 +150,7 @@ def test_exit_code_is_the_result_of_the_kvrestore(kv, prod, reason, restored, co
         target = ["-n", prod.namespace, "kvrestore", created["metadata"]["name"]]
         if reason:
             status = {"conditions": [condition("Ready", code == 0, reason, "the cause")], "total": 2, "restored": restored, "records": 9}
+            status["warnings"] = ["above its quota"]
             prod.api.kubectl("patch", *target, "--subresource=status", "--type=merge", "-p", json.dumps({"status": status}))
         else:
             prod.api.kubectl("delete", *target)

@@ -1,18 +1,22 @@
-//! The location of a backup: an S3 bucket or a volume.
+//! The location of a backup: a bucket or a volume.
 
 use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::{
+    clouds::{AzureRepository, GcsRepository},
+    location::{CaBundle, Proxy, credential_rules, name_rules, path_rules, trimmed, url},
+};
 use crate::rules::{self, Rules};
 
 /// The location of a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules::rule(
-    "has(self.s3) != has(self.volume)",
-    "repository needs exactly one of s3 and volume: set one, and remove the other",
+    "[has(self.s3), has(self.azure), has(self.gcs), has(self.volume)].exists_one(set, set)",
+    "repository needs exactly one of s3, azure, gcs and volume: set one, and remove the others",
 )))]
 pub struct Repository {
     /// A bucket of an S3-compatible service.
@@ -20,25 +24,34 @@ pub struct Repository {
     #[schemars(with = "S3Repository")]
     pub s3: Option<S3Repository>,
 
+    /// A container of Azure Blob Storage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "AzureRepository")]
+    pub azure: Option<AzureRepository>,
+
+    /// A bucket of Google Cloud Storage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "GcsRepository")]
+    pub gcs: Option<GcsRepository>,
+
     /// A directory on a PersistentVolumeClaim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "VolumeRepository")]
     pub volume: Option<VolumeRepository>,
+
+    /// The proxy for the object store and its token service. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Proxy")]
+    pub proxy: Option<Proxy>,
 }
 
 /// A bucket of an S3-compatible service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = rules::rule(
-    "has(self.credentialsSecret) != (has(self.workloadIdentity) && self.workloadIdentity)",
-    "repository.s3 needs exactly one of credentialsSecret and `workloadIdentity: true`: set one, and remove the other",
-)))]
+#[schemars(extend("x-kubernetes-validations" = credential_rules("s3")))]
 pub struct S3Repository {
     /// The name of an existing bucket.
-    #[schemars(length(max = 255), extend("x-kubernetes-validations" = rules::rule(
-        r"self.matches(r'^[a-zA-Z0-9][-.\w]*$')",
-        "repository.s3.bucket must be a bucket's name alone, such as backups: leave out s3://, and put a prefix into path",
-    )))]
+    #[schemars(length(max = 255), extend("x-kubernetes-validations" = name_rules("s3", "bucket", "s3")))]
     pub bucket: String,
 
     /// The prefix of the objects in the bucket. Default: none.
@@ -72,12 +85,17 @@ pub struct S3Repository {
     #[schemars(with = "CaBundle")]
     pub ca_bundle: Option<CaBundle>,
 
+    /// The encryption that each write requests. Default: the bucket's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "ServerSideEncryption")]
+    pub server_side_encryption: Option<ServerSideEncryption>,
+
     /// A Secret with the keys `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), extend("x-kubernetes-validations" = rules::object_name("repository.s3.credentialsSecret", "Secret")))]
     pub credentials_secret: Option<String>,
 
-    /// Whether to use the credentials that the platform gives to `pod.serviceAccountName` or to the node. Default false.
+    /// Whether to use the credentials that AWS gives to `pod.serviceAccountName` or to the node. Default false.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub workload_identity: bool,
 }
@@ -91,21 +109,22 @@ pub enum Addressing {
     VirtualHosted,
 }
 
-/// CA certificates in a ConfigMap.
+/// Encryption by the S3 service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct CaBundle {
-    /// The ConfigMap's name.
-    #[schemars(length(max = 253), extend("x-kubernetes-validations" = rules::object_name("repository.s3.caBundle.configMap", "ConfigMap")))]
-    pub config_map: String,
+#[schemars(extend("x-kubernetes-validations" = rules::rule(
+    "!has(self.kmsKeyId) || self.algorithm == 'aws:kms'",
+    "repository.s3.serverSideEncryption.kmsKeyId needs the algorithm aws:kms: change it, or remove the key",
+)))]
+pub struct ServerSideEncryption {
+    /// `AES256` for SSE-S3, or `aws:kms` for SSE-KMS.
+    #[schemars(length(max = 16), extend("enum" = ["AES256", "aws:kms"]))]
+    pub algorithm: String,
 
-    /// The key that holds the certificates, as PEM. Default ca.crt.
-    #[serde(default = "default_ca_key")]
-    #[schemars(length(max = 253), extend("x-kubernetes-validations" = rules::rule(
-        r"self.matches(r'^[-.\w]+$')",
-        "repository.s3.caBundle.key must be a key of the ConfigMap, such as ca.crt: letters, digits, `-`, `_` and `.`",
-    )))]
-    pub key: String,
+    /// The id, alias or ARN of the KMS key. Default: the account's key for S3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 2048))]
+    pub kms_key_id: Option<String>,
 }
 
 /// A directory on a PersistentVolumeClaim.
@@ -125,10 +144,7 @@ pub struct VolumeRepository {
 impl S3Repository {
     /// Returns `s3://BUCKET` or `s3://BUCKET/PATH`.
     pub fn url(&self) -> String {
-        match trimmed(self.path.as_deref()) {
-            Some(path) => format!("s3://{}/{path}", self.bucket),
-            None => format!("s3://{}", self.bucket),
-        }
+        url("s3", &self.bucket, self.path.as_deref())
     }
 }
 
@@ -142,9 +158,14 @@ impl VolumeRepository {
 /// Identifies the location. Credentials and other connection settings are not part of it.
 impl fmt::Display for Repository {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(s3) = &self.s3 {
-            formatter.write_str(&s3.url())?;
-            if let Some(endpoint) = &s3.endpoint {
+        let s3 = self.s3.as_ref().map(|s3| (s3.url(), s3.endpoint.as_ref()));
+        let azure = self
+            .azure
+            .as_ref()
+            .map(|azure| (azure.url(), azure.endpoint.as_ref().or(Some(&azure.account))));
+        if let Some((url, endpoint)) = s3.or(azure).or(self.gcs.as_ref().map(|gcs| (gcs.url(), gcs.endpoint.as_ref()))) {
+            formatter.write_str(&url)?;
+            if let Some(endpoint) = endpoint {
                 write!(formatter, " at {}", endpoint.trim_end_matches('/'))?;
             }
         }
@@ -153,23 +174,6 @@ impl fmt::Display for Repository {
         }
         Ok(())
     }
-}
-
-fn trimmed(path: Option<&str>) -> Option<&str> {
-    path.map(|path| path.trim_matches('/')).filter(|path| !path.is_empty())
-}
-
-fn default_ca_key() -> String {
-    "ca.crt".to_owned()
-}
-
-fn path_rules(field: &str) -> Rules {
-    rules::rule(
-        r"self.matches(r'^/?(\w[-.\w]*(/|$))*$')",
-        &format!(
-            "{field} must be names separated by `/`, such as kvfleet/prod: letters, digits, `_`, and after the first also `-` and `.`"
-        ),
-    )
 }
 
 fn claim_rules() -> Rules {

@@ -12,7 +12,7 @@ pub struct KvBackupStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Current, Verified and Ready; Reconciling or Stalled while it is not Ready.
+    /// Current, Verified, Healthy and Ready; Reconciling or Stalled while it is not Ready.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -24,6 +24,10 @@ pub struct KvBackupStatus {
     /// The id of the cluster that is backed up, which names its folder in the repository.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
+
+    /// Up to 10 clusters of the repository whose backups ended before this one started, newest first. A lost cluster is among them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub earlier_clusters: Vec<EarlierCluster>,
 
     /// The earliest recovery point in the repository, updated about once an hour.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,6 +49,20 @@ pub struct KvBackupStatus {
     /// The state of the drill schedule.
     #[serde(skip_serializing_if = "crate::is_default")]
     pub drills: DrillProgress,
+}
+
+/// The backup of another cluster.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EarlierCluster {
+    /// The value for `from.clusterId` of a KvRestore.
+    pub cluster_id: String,
+
+    /// The time of its oldest full copy.
+    pub from: Time,
+
+    /// The time of its newest recovery point.
+    pub to: Time,
 }
 
 /// A drill that passed.

@@ -45,6 +45,10 @@ pub struct KvRestoreStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<RestoreFailure>,
 
+    /// Up to 20 warnings, such as a tenant that exceeds its quota.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+
     /// The attempts that have failed. Absent if none has.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "FailedAttempts")]
@@ -71,6 +75,10 @@ pub struct RestoreFailure {
 pub struct FailedAttempts {
     /// The number of Jobs that have failed.
     pub count: u32,
+
+    /// The number of those whose pod was evicted or killed, or failed with `Internal`. The restore stalls at 5.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub interrupted: u32,
 
     /// The time at which the last failure was recorded.
     pub last_time: Time,

@@ -5,13 +5,17 @@ use k8s_openapi::api::{
     core::v1::Pod,
 };
 use kube::{Api, ResourceExt, api::DeleteParams};
-use kvfleet_crds::{KvBackup, KvCluster, names::ClusterNames};
+use kvfleet_crds::{
+    KvBackup, KvCluster,
+    names::{ANNOTATION_FULL_REQUESTED, ClusterNames},
+};
 
 use super::{progress::Response, validate::Validated};
 use crate::{
     cluster::objects::metadata::matching,
     config::Config,
     error::Error,
+    hash,
     kvbackup::{
         diagnose, network_policy, outcome, pod, poll,
         workload::{Component, Workload, is_selected},
@@ -40,6 +44,8 @@ impl<'a> Agent<'a> {
         ];
         let recipients = spec.encryption.iter().flat_map(|encryption| &encryption.recipients);
         flags.extend(recipients.map(|recipient| format!("--recipient={}", recipient.trim())));
+        let request = validated.backup.annotations().get(ANNOTATION_FULL_REQUESTED);
+        flags.extend(request.map(|value| format!("--full-request={}", hash::short(value.as_bytes()))));
         let deployment = Deployment {
             metadata: workload.metadata(deployment_name(validated.backup)),
             spec: Some(DeploymentSpec {
@@ -158,6 +164,18 @@ mod tests {
         cluster::fixtures::config,
         kvbackup::fixtures::{BUCKET, backup, cluster},
     };
+
+    #[test]
+    fn each_request_for_a_full_copy_gives_the_agent_another_argument() {
+        let [first, second] = ["first", "second"].map(|request| {
+            let (mut backup, cluster, config) = (backup(BUCKET), cluster(""), config());
+            backup
+                .annotations_mut()
+                .insert(ANNOTATION_FULL_REQUESTED.to_owned(), request.to_owned());
+            serde_yaml::to_string(&Agent::build(&validate(&backup).unwrap(), &cluster, &config).unwrap().deployment).unwrap()
+        });
+        assert!(first != second && first.contains("--full-request="));
+    }
 
     #[test]
     fn encrypted_backup_builds_expected_deployment_without_the_identity() {

@@ -4,11 +4,7 @@ use std::{collections::HashMap, fmt, sync::Arc};
 
 use k8s_openapi::jiff::Timestamp;
 use kube::{ResourceExt, runtime::reflector::Store};
-use kvfleet_crds::{
-    KvBackup,
-    conditions::{ConditionType, Reason, find},
-    duration::Duration,
-};
+use kvfleet_crds::{KvBackup, conditions::Reason, duration::Duration};
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, metrics::MetricType};
 
 use crate::runtime::{
@@ -49,7 +45,7 @@ impl RecoveryPoints {
 /// Name, help, and the value for a KvBackup and its lag in seconds.
 type Gauge = (&'static str, &'static str, fn(&KvBackup, Option<f64>) -> Option<f64>);
 
-const GAUGES: [Gauge; 7] = [
+const GAUGES: [Gauge; 8] = [
     (
         "kvfleet_backup_lag_seconds",
         "The age of the newest recovery point of the tenant that is furthest behind. It keeps growing while the agent is silent.",
@@ -71,15 +67,20 @@ const GAUGES: [Gauge; 7] = [
     (
         "kvfleet_backup_drill_failed",
         "1 if the last drill failed: see the Verified condition.",
-        |backup, _| Some(f64::from(has_verified_reason(backup, Reason::DRILL_FAILED))),
+        |backup, _| Some(f64::from(has_reason(backup, Reason::DRILL_FAILED))),
     ),
     (
         "kvfleet_backup_drill_interval_seconds",
         "The value of spec.drill.every, or 0 if no drills run because there is no identity.",
-        |backup, _| match has_verified_reason(backup, Reason::NO_IDENTITY) {
+        |backup, _| match has_reason(backup, Reason::NO_IDENTITY) {
             true => Some(0.0),
             false => seconds(&backup.spec.drill.every),
         },
+    ),
+    (
+        "kvfleet_backup_task_failing",
+        "1 if a task of the agent keeps failing: see the Healthy condition.",
+        |backup, _| Some(f64::from(has_reason(backup, Reason::TASK_FAILING))),
     ),
     ("kvfleet_backup_suspended", "1 if spec.suspend is true.", |backup, _| {
         Some(f64::from(backup.spec.suspend))
@@ -118,10 +119,10 @@ fn seconds(duration: &Duration) -> Option<f64> {
     Some(duration.get().ok()?.as_secs_f64())
 }
 
-fn has_verified_reason(backup: &KvBackup, reason: Reason) -> bool {
-    let verified = backup
+fn has_reason(backup: &KvBackup, reason: Reason) -> bool {
+    backup
         .status
-        .as_ref()
-        .and_then(|status| find(&status.conditions, ConditionType::VERIFIED));
-    verified.is_some_and(|verified| verified.reason == reason.as_str())
+        .iter()
+        .flat_map(|status| &status.conditions)
+        .any(|condition| condition.reason == reason.as_str())
 }

@@ -4,8 +4,11 @@
 use std::time::Duration;
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kvfleet_api::backup::{AgentStatus, FailureReason, MAX_LISTED};
-use kvfleet_crds::conditions::{ConditionType, Observation, Reason};
+use kvfleet_api::backup::{AgentStatus, ClusterPeriod, Failure, FailureReason, MAX_LISTED};
+use kvfleet_crds::{
+    backup::EarlierCluster,
+    conditions::{ConditionType, Observation, Reason},
+};
 
 use crate::kvbackup::outcome::{describe, truncated};
 
@@ -34,6 +37,10 @@ pub struct Progress {
     point: Option<Timestamp>,
     /// The last process that reported a point for every tenant.
     complete: Option<Process>,
+    /// The damage that an agent has reported, until one reports a lag again.
+    damage: Option<Failure>,
+    /// The first report of the current lasting problem. Later ones differ in details, and would each cause a write.
+    lasting_problem: Option<Failure>,
     earliest_point: Throttled,
     last_full: Throttled,
     /// The time of the newest chain restart that needs no further event.
@@ -66,6 +73,12 @@ impl Progress {
                     true => Some(reported),
                     false => self.point.map(|point| point.min(reported)),
                 };
+            }
+            let damage = status.problem.clone().filter(|problem| problem.reason == FailureReason::Damaged);
+            self.damage = self.damage.take().or(damage).filter(|_| status.lag_ms.is_none());
+            let task = |problem: &Failure| (problem.reason, problem.message.split(':').next().map(str::to_owned));
+            if self.lasting_problem.as_ref().map(task) != status.lasting_problem.as_ref().map(task) {
+                self.lasting_problem.clone_from(&status.lasting_problem);
             }
             // Rounded up, so that a restore to the displayed time finds the point.
             let earliest = status
@@ -101,12 +114,41 @@ impl Progress {
         self.last_full.value.map(Time)
     }
 
+    pub fn earlier_clusters(&self) -> Option<Vec<EarlierCluster>> {
+        let periods = self.last_poll.as_ref()?.1.as_ref().ok()?.earlier_clusters.as_ref()?;
+        let entry = |period: &ClusterPeriod| {
+            Some(EarlierCluster {
+                cluster_id: truncated(&period.cluster_id),
+                from: Time(whole_seconds(period.from_ms)?),
+                to: Time(whole_seconds(period.to_ms)?),
+            })
+        };
+        Some(periods.iter().take(MAX_LISTED).filter_map(entry).collect())
+    }
+
+    /// Returns the Healthy condition, once the agent has responded.
+    pub fn health(&self) -> Option<Observation> {
+        self.reported_restart_ms?;
+        Some(match &self.lasting_problem {
+            Some(problem) => Observation::new(ConditionType::HEALTHY, false, Reason::TASK_FAILING, describe(problem)),
+            None => Observation::new(
+                ConditionType::HEALTHY,
+                true,
+                Reason::NO_TASK_FAILING,
+                "the agent reported no lasting problem",
+            ),
+        })
+    }
+
     /// Returns the Current condition as of the last poll. The messages contain no values that change with each poll.
     pub fn condition(&self, max_lag: Duration) -> Observation {
         let observe = |reason, message: String| Observation::new(ConditionType::CURRENT, reason == Reason::UP_TO_DATE, reason, message);
         let Some((at, status)) = &self.last_poll else {
             return observe(Reason::AGENT_SILENT, "the agent has not been polled yet".to_owned());
         };
+        if let Some(damage) = &self.damage {
+            return observe(Reason::CHAIN_DAMAGED, describe(damage));
+        }
         if self.point.is_some_and(|point| distance(point, *at) <= max_lag) {
             return observe(Reason::UP_TO_DATE, "every tenant has a recovery point within maxLag".to_owned());
         }
@@ -222,6 +264,16 @@ mod tests {
             "a response without a lag proves nothing"
         );
         assert_eq!(progress.point().unwrap().as_second(), START);
+    }
+
+    #[test]
+    fn damaged_chain_is_not_current_until_an_agent_reports_a_lag() {
+        let progress = &mut Progress::default();
+        assert_eq!(poll(progress, 0, 0, json!({ "lagMs": 0 })), "UpToDate");
+        for status in [json!({ "problem": { "reason": "Damaged", "message": "m" } }), SILENT, json!({})] {
+            assert_eq!(poll(progress, 5, 0, status), "ChainDamaged");
+        }
+        assert_eq!(poll(progress, 10, 1, json!({ "lagMs": 0 })), "UpToDate");
     }
 
     #[test]

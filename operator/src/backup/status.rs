@@ -77,6 +77,9 @@ pub fn update(status: &mut KvBackupStatus, activity: &Activity, progress: &Progr
         .or(assumed);
     status.behind_since = (current.status != ConditionStatus::True).then(|| time(since.unwrap_or(now)));
     status.earliest_point = progress.earliest_point().or(status.earliest_point.take());
+    if let Some(clusters) = progress.earlier_clusters() {
+        status.earlier_clusters = clusters;
+    }
     status.last_full = progress.last_full().or(status.last_full.take());
     current
 }

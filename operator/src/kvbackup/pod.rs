@@ -7,20 +7,22 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::{
     api::core::v1::{
-        Affinity, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction, KeyToPath,
-        LocalObjectReference, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec, Probe, SecretKeySelector, SecretVolumeSource,
-        Volume, VolumeMount,
+        Affinity, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, HTTPGetAction, KeyToPath,
+        LocalObjectReference, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec, Probe, SecretVolumeSource, Volume, VolumeMount,
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
 };
 use kvfleet_api::backup::{STATUS_PATH, STATUS_PORT};
 use kvfleet_crds::{
-    backup::{Addressing, IDENTITY_KEY, S3Repository},
+    backup::IDENTITY_KEY,
     cluster::Resources,
     names::{ANNOTATION_SPEC_HASH, BACKUP_APPLICATION, LABEL_CLUSTER_ID, PORT_ADMIN},
 };
 
-use super::workload::{Component, Workload};
+use super::{
+    bucket::{self, Bucket},
+    workload::{Component, Workload},
+};
 use crate::{
     cluster::objects::{placement, security},
     error::Error,
@@ -92,6 +94,10 @@ pub fn template(workload: &Workload, flags: Vec<String>) -> Result<PodTemplateSp
         ..PodSpec::default()
     };
     let mut labels = cluster.inherited_metadata.labels.clone();
+    if workload.repository.azure.as_ref().is_some_and(|azure| azure.workload_identity) {
+        // Azure's webhook injects the token only into pods with this label.
+        labels.insert("azure.workload.identity/use".to_owned(), "true".to_owned());
+    }
     labels.extend(settings.labels.clone());
     labels.extend(workload.own_labels());
     let mut annotations = cluster.inherited_metadata.annotations.clone();
@@ -111,6 +117,13 @@ pub fn template(workload: &Workload, flags: Vec<String>) -> Result<PodTemplateSp
     })
 }
 
+/// Passes a setting as a variable, which the image of an earlier release ignores. The hash does not cover it.
+pub fn set_variable(template: &mut PodTemplateSpec, name: &str, value: &str) {
+    for container in template.spec.iter_mut().flat_map(|spec| &mut spec.containers) {
+        container.env.get_or_insert_default().push(bucket::variable(name, value));
+    }
+}
+
 /// Returns the hash that [`template`] put into the metadata of a template, and so of its pods.
 pub fn spec_hash(metadata: &ObjectMeta) -> Option<&str> {
     metadata.annotations.as_ref()?.get(ANNOTATION_SPEC_HASH).map(String::as_str)
@@ -127,8 +140,11 @@ impl Inputs {
         inputs.args.push(command.to_owned());
         inputs.flag("log-format", "json");
         inputs.flag("status-address", &format!("[::]:{STATUS_PORT}"));
-        if let Some(s3) = &workload.repository.s3 {
-            inputs.add_bucket(s3);
+        if let Some(bucket) = bucket::of(workload.repository) {
+            inputs.add_bucket(bucket);
+            inputs
+                .env
+                .extend(workload.repository.proxy.iter().flat_map(bucket::proxy_variables));
         }
         if let Some(volume) = &workload.repository.volume {
             inputs.flag("repository", REPOSITORY_DIR);
@@ -168,21 +184,12 @@ impl Inputs {
         inputs
     }
 
-    fn add_bucket(&mut self, s3: &S3Repository) {
-        self.flag("repository", &s3.url());
-        let addressing = s3.addressing.map(|addressing| match addressing {
-            Addressing::Path => "path",
-            Addressing::VirtualHosted => "virtual-hosted",
-        });
-        let options = [
-            ("s3-endpoint", s3.endpoint.as_deref()),
-            ("s3-region", s3.region.as_deref()),
-            ("s3-addressing", addressing),
-        ];
-        for (name, value) in options {
+    fn add_bucket(&mut self, bucket: Bucket) {
+        self.flag("repository", &bucket.url);
+        for (name, value) in bucket.flags {
             value.into_iter().for_each(|value| self.flag(name, value));
         }
-        if let Some(bundle) = &s3.ca_bundle {
+        if let Some(bundle) = bucket.ca_bundle {
             self.flag("s3-ca-file", &format!("{CA_DIR}/{CA_FILE}"));
             let source = Volume {
                 config_map: Some(ConfigMapVolumeSource {
@@ -194,28 +201,10 @@ impl Inputs {
             };
             self.mount("s3-ca", CA_DIR, source, None);
         }
-        if s3.workload_identity {
+        if bucket.workload_identity {
             self.args.push("--s3-workload-identity".to_owned());
         }
-        let Some(secret) = &s3.credentials_secret else { return };
-        for (key, optional) in [
-            ("AWS_ACCESS_KEY_ID", None),
-            ("AWS_SECRET_ACCESS_KEY", None),
-            ("AWS_SESSION_TOKEN", Some(true)),
-        ] {
-            self.env.push(EnvVar {
-                name: key.to_owned(),
-                value: None,
-                value_from: Some(EnvVarSource {
-                    secret_key_ref: Some(SecretKeySelector {
-                        name: secret.clone(),
-                        key: key.to_owned(),
-                        optional,
-                    }),
-                    ..EnvVarSource::default()
-                }),
-            });
-        }
+        self.env.extend(bucket.credentials);
     }
 
     fn flag(&mut self, name: &str, value: &str) {

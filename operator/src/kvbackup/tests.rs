@@ -152,3 +152,39 @@ fn job_follows_the_live_agent_until_its_pod_starts() {
     let is_misplaced = |pod: &Pod| [Some("c"), Some("d"), None].map(|node| job::is_misplaced(&job, Some(pod), node));
     assert_eq!((is_misplaced(&pending), is_misplaced(&running)), ([false, true, true], [false; 3]));
 }
+
+#[test]
+fn each_store_gets_its_flags_credentials_and_proxy() {
+    for (repository, expected) in [
+        (
+            "azure: {account: acme, container: c, path: /p/, workloadIdentity: true}, proxy: {urlSecret: proxy}",
+            &[
+                "--repository=az://c/p",
+                "--azure-account=acme",
+                "workload-identity",
+                "azure.workload.identity/use",
+                r#""key":"HTTPS_PROXY""#,
+            ][..],
+        ),
+        (
+            "azure: {account: acme, container: c, credentialsSecret: s}",
+            &["AZURE_STORAGE_KEY", "AZURE_STORAGE_SAS_TOKEN"],
+        ),
+        (
+            "gcs: {bucket: b, credentialsSecret: s}",
+            &["--repository=gs://b", "GOOGLE_SERVICE_ACCOUNT_KEY"],
+        ),
+        (
+            "s3: {bucket: b, serverSideEncryption: {algorithm: 'aws:kms', kmsKeyId: k}}, proxy: {url: 'http://p:3128', noProxy: $(KEY)}",
+            &[
+                "--s3-encryption=aws:kms",
+                "--s3-kms-key-id=k",
+                r#""name":"HTTPS_PROXY","value":"http://p:3128""#,
+                "internal,$$(KEY)",
+            ],
+        ),
+    ] {
+        let pod = template(&format!("repository: {{{repository}}}"), &[]).unwrap().to_string();
+        assert!(expected.iter().all(|text| pod.contains(text)), "{expected:?}: {pod}");
+    }
+}

@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
+use kvfleet_api::backup::{IMPLIED_CLUSTER_VARIABLE, PREFERRED_WRITER_VARIABLE};
 use kvfleet_crds::KvRestore;
 use serde_json::json;
 
@@ -20,7 +21,13 @@ use crate::{
 
 /// Builds a Job that runs once, on `node` if that is set. The operator does the retries, so that status shows each failure.
 pub fn build(restore: &KvRestore, validated: &Validated, node: Option<String>) -> Result<Job, Error> {
-    let template = pod::template(&validated.workload, flags(restore, validated))?;
+    let mut template = pod::template(&validated.workload, flags(restore, validated))?;
+    if let Some(writer) = &validated.preferred_writer {
+        pod::set_variable(&mut template, PREFERRED_WRITER_VARIABLE, writer);
+    }
+    if validated.source_id.is_some() && restore.spec.from.cluster_id.is_none() {
+        pod::set_variable(&mut template, IMPLIED_CLUSTER_VARIABLE, "true");
+    }
     let options = JobOptions {
         backoff_limit: 0,
         deadline_seconds: None,
@@ -38,6 +45,7 @@ fn flags(restore: &KvRestore, validated: &Validated) -> Vec<String> {
     let spec = &restore.spec;
     let mut flags = vec![format!("--transfer={}", transfer_id(restore))];
     flags.extend(validated.source_id.iter().map(|id| format!("--cluster-id={id}")));
+    flags.extend(spec.from.writer.iter().map(|writer| format!("--writer={}", writer.trim())));
     flags.extend(spec.time.iter().map(|time| format!("--time={}", time.0)));
     // Validation has compared the acknowledgement with this id.
     flags.extend(
@@ -64,7 +72,10 @@ fn transfer_id(restore: &KvRestore) -> String {
     let tenants: Vec<_> = spec.tenants.iter().flatten().map(|tenant| (&tenant.name, &tenant.into)).collect();
     let time = spec.time.as_ref().map(|time| time.0.as_millisecond());
     let fields = json!([restore.name_any(), source, time, tenants, spec.acknowledge_data_loss]);
-    format!("kvrestore-{}", hash::short(fields.to_string().as_bytes()))
+    format!(
+        "kvrestore-{}",
+        hash::short(format!("{fields}{}", from.writer.as_deref().unwrap_or_default()).as_bytes())
+    )
 }
 
 #[cfg(test)]
@@ -88,6 +99,20 @@ mod tests {
             flags_of(&spec)[2..].join(" "),
             format!("--time=2026-12-01T09:30:00.25Z --overwrite={ID} --tenant=a --tenant=b=c")
         );
+    }
+
+    #[test]
+    fn backup_ref_prefers_its_writer_and_only_implies_its_cluster() {
+        let job = |spec: &str| {
+            let observed = observed(spec);
+            json!(build(&observed.restore, &validate(&observed, &config()).unwrap(), None).unwrap()).to_string()
+        };
+        let (implied, chosen) = (
+            job(FROM_BACKUP),
+            job(&format!("from: {{backupRef: daily, clusterId: {ID}, writer: w}}")),
+        );
+        assert!(implied.contains(IMPLIED_CLUSTER_VARIABLE) && implied.contains(r#"PREFERRED_WRITER","value":"backup-uid""#));
+        assert!(!chosen.contains(IMPLIED_CLUSTER_VARIABLE) && chosen.contains("--writer=w"));
     }
 
     #[test]

@@ -22,6 +22,8 @@ use crate::kvbackup::{
 
 /// The delay after the first failed attempt, and its limit. It doubles with each attempt.
 const RETRY_DELAY: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(300));
+/// A pod that fills the disk or the memory of its node does so in every attempt.
+pub const MAX_INTERRUPTED_ATTEMPTS: u32 = 5;
 /// Interval between checks for a corrected input. The operator does not watch the users' Secrets.
 const INPUT_POLL_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -66,6 +68,7 @@ pub fn plan<'a>(observed: &'a Observed, validated: Result<Validated<'a>, Blocker
     let status = observed.status();
     if let (Some(failure), Some(failed)) = (decisive(&status.failures), &status.failed_attempts) {
         match reason_of(failure) {
+            _ if failed.interrupted >= MAX_INTERRUPTED_ATTEMPTS => return Step::Hold(None),
             reason if reason.is_transient() => {
                 let elapsed = observed.now.duration_since(failed.last_time.0).max(SignedDuration::ZERO);
                 let remaining = retry_delay(failed.count).saturating_sub(elapsed.unsigned_abs());

@@ -19,7 +19,7 @@ use serde_json::json;
 
 use super::{
     observe::{Observed, job_name},
-    plan::{decisive, reason_of},
+    plan::{MAX_INTERRUPTED_ATTEMPTS, decisive, reason_of},
     validate::Blocker,
 };
 use crate::{
@@ -73,7 +73,7 @@ pub async fn report(context: &Context, observed: &Observed, outcome: Outcome) ->
     let [before, after] = [&old, &new].map(|status| find(&status.conditions, ConditionType::READY));
     let is = |reason: Reason| after.is_some_and(|after| after.reason == reason.as_str());
     if let Some(after) = after.filter(|after| !is(Reason::WAITING) && before.is_none_or(|before| before.reason != after.reason)) {
-        let type_ = match is(Reason::LOADING) || is(Reason::COMPLETED) {
+        let type_ = match is(Reason::LOADING) || (is(Reason::COMPLETED) && new.warnings.is_empty()) {
             true => EventType::Normal,
             false => EventType::Warning,
         };
@@ -120,9 +120,11 @@ fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
             inputs_hash,
         } => {
             set_result(&mut status, *result);
-            if !status.failures.is_empty() {
+            if let Some(failure) = decisive(&status.failures) {
+                let interrupted = status.failed_attempts.as_ref().map_or(0, |failed| failed.interrupted);
                 status.failed_attempts = Some(FailedAttempts {
                     count: attempt.saturating_add(1),
+                    interrupted: interrupted.saturating_add(u32::from(reason_of(failure) == FailureReason::Internal)),
                     last_time: now.clone(),
                     inputs_hash,
                 });
@@ -139,6 +141,12 @@ fn compose(observed: &Observed, outcome: Outcome) -> KvRestoreStatus {
 
 /// Ignores the report of an attempt that has not found its tenants yet, which would hide those that earlier attempts restored.
 fn set_progress(status: &mut KvRestoreStatus, report: &RestoreReport) {
+    // The warnings of earlier attempts stay, because their tenants do.
+    for warning in report.warnings.iter().map(|warning| truncated(warning)) {
+        if !status.warnings.contains(&warning) && status.warnings.len() < MAX_LISTED {
+            status.warnings.push(warning);
+        }
+    }
     if report.total == 0 && !(report.finished && report.failures.is_empty()) {
         return;
     }
@@ -173,12 +181,27 @@ fn describe_result(status: &KvRestoreStatus, is_awaited: bool) -> (Reason, Strin
     let Some(failure) = decisive(&status.failures) else {
         let counts = status.restored.zip(status.records);
         let counts = counts.map(|(tenants, records)| format!(" (tenants: {tenants}, records: {records})"));
+        let warning = status
+            .warnings
+            .first()
+            .map(|first| format!("; see status.warnings, of which the first is: {first}"));
         return (
             Reason::COMPLETED,
-            format!("the restore has completed{}", counts.unwrap_or_default()),
+            format!(
+                "the restore has completed{}{}",
+                counts.unwrap_or_default(),
+                warning.unwrap_or_default()
+            ),
         );
     };
-    let (reason, remedy) = remedy(reason_of(failure));
+    let exhausted = format!(
+        "The restore has stopped after {MAX_INTERRUPTED_ATTEMPTS} such attempts: raise pod.resources or free disk space on the node, then \
+         delete this KvRestore and create it again"
+    );
+    let (reason, remedy) = match &status.failed_attempts {
+        Some(failed) if failed.interrupted >= MAX_INTERRUPTED_ATTEMPTS => (Reason::TOO_MANY_ATTEMPTS, exhausted.as_str()),
+        _ => remedy(reason_of(failure)),
+    };
     let tenant = failure
         .tenant
         .as_ref()
@@ -209,7 +232,7 @@ fn remedy(reason: FailureReason) -> (Reason, &'static str) {
         FailureReason::ClusterUnavailable => (Reason::CLUSTER_UNAVAILABLE, RETRIED),
         FailureReason::LevelTooLow => (Reason::LEVEL_TOO_LOW, RETRIED),
         FailureReason::NoBackup => (Reason::NO_BACKUP, "Check from and tenants, and create another KvRestore"),
-        FailureReason::AmbiguousSource => (Reason::AMBIGUOUS_SOURCE, "Create a KvRestore with from.clusterId"),
+        FailureReason::AmbiguousSource => (Reason::AMBIGUOUS_SOURCE, "Create a KvRestore with from.clusterId or from.writer"),
         FailureReason::PointNotCovered => (Reason::POINT_NOT_COVERED, "Create a KvRestore with another time"),
         FailureReason::TenantNotEmpty => (
             Reason::TENANT_NOT_EMPTY,
@@ -242,7 +265,10 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::restore::fixtures::{FROM_BACKUP, await_restore, observed};
+    use crate::restore::{
+        fixtures::{FROM_BACKUP, await_restore, observed},
+        plan::{Step, plan},
+    };
 
     fn ended(report: Option<RestoreReport>) -> Outcome {
         let failure = report.as_ref().and_then(|report| report.failures.first().cloned());
@@ -277,6 +303,25 @@ mod tests {
             );
             assert_eq!(restore.is_pending(), is_transient, "{reason}");
         }
+    }
+
+    #[test]
+    fn restore_stalls_at_its_fifth_interruption() {
+        let mut observed = observed(FROM_BACKUP);
+        for reason in ["Internal", "Internal", "AccessDenied", "Internal", "Internal", "Internal"] {
+            assert!(observed.restore.is_pending());
+            let report = serde_json::from_value(json!({"failures": [{"reason": reason, "message": "m"}]})).unwrap();
+            Arc::make_mut(&mut observed.restore).status = Some(compose(&observed, ended(report)));
+        }
+        assert!(!observed.restore.is_pending() && observed.status().conditions[0].reason == "TooManyAttempts");
+        assert!(matches!(plan(&observed, Err(Blocker::waiting(""))), Step::Hold(None)));
+    }
+
+    #[test]
+    fn warnings_reach_the_status_and_the_condition() {
+        let report = serde_json::from_value(json!({"finished": true, "warnings": ["above its quota"]})).unwrap();
+        let status = compose(&observed(FROM_BACKUP), ended(report));
+        assert!(status.warnings == ["above its quota"] && status.conditions[0].message.ends_with("above its quota"));
     }
 
     #[test]

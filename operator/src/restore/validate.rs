@@ -30,6 +30,8 @@ pub struct Validated<'a> {
     pub cluster_id: &'a str,
     /// The id of the cluster that was backed up. `None` selects the only one in the repository.
     pub source_id: Option<String>,
+    /// The writer of the KvBackup.
+    pub preferred_writer: Option<String>,
     /// Changes with each input that a user can correct without a new KvRestore.
     pub inputs_hash: String,
 }
@@ -99,6 +101,7 @@ pub fn validate<'a>(observed: &'a Observed, config: &'a Config) -> Result<Valida
         workload,
         cluster_id,
         source_id,
+        preferred_writer: observed.backup.as_ref().and_then(|backup| backup.uid()),
         inputs_hash: hash::short(inputs.to_string().as_bytes()),
     })
 }

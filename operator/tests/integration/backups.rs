@@ -451,3 +451,26 @@ async fn clusters_and_tenants_are_reconciled_without_permissions_for_backups() -
     env.wait_for_deployment(1).await?;
     operator.stop().await
 }
+
+#[tokio::test]
+async fn lasting_problem_and_earlier_clusters_are_reported_while_the_lag_is_low() -> Result<()> {
+    let env = TestEnv::new("backups").await?;
+    let config = with_metrics(&env, 20);
+    let (metrics, _operator) = (config.metrics_listen, env.start_operator_with(config));
+    env.create_cluster(json!({})).await?;
+    env.create_backup(json!({ "drill": { "every": "0s" } })).await?;
+    let mut status = healthy();
+    status["lastingProblem"] = json!({ "reason": "AccessDenied", "message": "pruning fails: denied" });
+    status["earlierClusters"] = json!([{ "clusterId": "lost", "fromMs": 1_000, "toMs": 2_000 }]);
+    let server = AgentServer::start(20, status).await?;
+    env.create_agent_pod(running(&server)).await?;
+    let backup = env.wait_for_backup(READY, "TaskFailing", &["pruning fails"]).await?;
+    assert_eq!(backup.status.unwrap().earlier_clusters[0].cluster_id, "lost");
+    env.wait_for_event("TaskFailing").await?;
+    eventually("the metric", async || {
+        Ok(metric(metrics, "task_failing").await?.filter(|value| *value > 0.0))
+    })
+    .await?;
+    server.status.send_replace(healthy());
+    env.wait_for_backup(READY, "Ready", &[]).await.map(drop)
+}

@@ -300,7 +300,10 @@ spec:
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
-                        description: 'Maximum resources, such as `memory: 1Gi`. Default: no limit.'
+                        description: |-
+                          Maximum resources, such as `memory: 1Gi`. Default: no limit.
+
+                          Write a fraction as `500m` or `"0.5"`. Unlike a Pod, a custom resource cannot take the number `0.5`.
                         maxProperties: 16
                         type: object
                         x-kubernetes-validations:
@@ -322,7 +325,10 @@ spec:
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
-                        description: 'Guaranteed resources, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit if set, otherwise 20m and 64Mi.'
+                        description: |-
+                          Guaranteed resources, such as `cpu: 500m` and `memory: 512Mi`. Default: the limit if set, otherwise 20m and 64Mi.
+
+                          Write a fraction as `500m` or `"0.5"`. Unlike a Pod, a custom resource cannot take the number `0.5`.
                         maxProperties: 16
                         type: object
                         x-kubernetes-validations:
@@ -386,6 +392,161 @@ spec:
               repository:
                 description: The location of the backup. After a change, the backup starts again there, and the previous location is left as it is.
                 properties:
+                  azure:
+                    description: A container of Azure Blob Storage.
+                    properties:
+                      account:
+                        description: The name of the storage account.
+                        maxLength: 64
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'repository.azure.account must be the name of a storage account alone, such as acmebackups: lower-case letters and digits'
+                          rule: self.matches('^[a-z0-9]+$')
+                      caBundle:
+                        description: 'The CA certificates to trust for the endpoint. Default: the public CAs.'
+                        properties:
+                          configMap:
+                            description: The ConfigMap's name.
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'caBundle.configMap must be the name of a ConfigMap: lower-case letters, digits, `-` and `.`'
+                              rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                          key:
+                            default: ca.crt
+                            description: The key that holds the certificates, as PEM. Default ca.crt.
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'caBundle.key must be a key of the ConfigMap, such as ca.crt: letters, digits, `-`, `_` and `.`'
+                              rule: self.matches(r'^[-.\w]+$')
+                        required:
+                        - configMap
+                        type: object
+                      container:
+                        description: The name of an existing container.
+                        maxLength: 63
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'repository.azure.container must be a container''s name alone, such as backups: leave out az://, and put a prefix into path'
+                          rule: self.matches(r'^[a-zA-Z0-9][-.\w]*$')
+                      credentialsSecret:
+                        description: A Secret with the key `AZURE_STORAGE_KEY` or `AZURE_STORAGE_SAS_TOKEN`.
+                        maxLength: 253
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'repository.azure.credentialsSecret must be the name of a Secret: lower-case letters, digits, `-` and `.`'
+                          rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                      endpoint:
+                        description: 'The URL of the account, without the container. Default: that in the public Azure cloud.'
+                        maxLength: 512
+                        type: string
+                        x-kubernetes-validations:
+                        - message: repository.azure.endpoint must be an http or https URL without credentials or a query, such as https://storage.example.org
+                          rule: self.matches(r'^https?://[-.:\w\[\]]+(/[-.\w]*)*$')
+                      path:
+                        description: 'The prefix of the blobs in the container. Default: none.'
+                        maxLength: 256
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'repository.azure.path must be names separated by `/`, such as kvfleet/prod: letters, digits, `_`, and after the first also `-` and `.`'
+                          rule: self.matches(r'^/?(\w[-.\w]*(/|$))*$')
+                      workloadIdentity:
+                        description: Whether to use the Microsoft Entra identity of `pod.serviceAccountName`, or else that of the node. Default false.
+                        type: boolean
+                    required:
+                    - account
+                    - container
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'repository.azure needs exactly one of credentialsSecret and `workloadIdentity: true`: set one, and remove the other'
+                      rule: has(self.credentialsSecret) != (has(self.workloadIdentity) && self.workloadIdentity)
+                  gcs:
+                    description: A bucket of Google Cloud Storage.
+                    properties:
+                      bucket:
+                        description: The name of an existing bucket.
+                        maxLength: 255
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'repository.gcs.bucket must be a bucket''s name alone, such as backups: leave out gs://, and put a prefix into path'
+                          rule: self.matches(r'^[a-zA-Z0-9][-.\w]*$')
+                      caBundle:
+                        description: 'The CA certificates to trust for the endpoint. Default: the public CAs.'
+                        properties:
+                          configMap:
+                            description: The ConfigMap's name.
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'caBundle.configMap must be the name of a ConfigMap: lower-case letters, digits, `-` and `.`'
+                              rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                          key:
+                            default: ca.crt
+                            description: The key that holds the certificates, as PEM. Default ca.crt.
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'caBundle.key must be a key of the ConfigMap, such as ca.crt: letters, digits, `-`, `_` and `.`'
+                              rule: self.matches(r'^[-.\w]+$')
+                        required:
+                        - configMap
+                        type: object
+                      credentialsSecret:
+                        description: A Secret whose key `GOOGLE_SERVICE_ACCOUNT_KEY` holds the JSON key of a service account.
+                        maxLength: 253
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'repository.gcs.credentialsSecret must be the name of a Secret: lower-case letters, digits, `-` and `.`'
+                          rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                      endpoint:
+                        description: 'The URL of the service, without the bucket. Default: Google''s public endpoint.'
+                        maxLength: 512
+                        type: string
+                        x-kubernetes-validations:
+                        - message: repository.gcs.endpoint must be an http or https URL without credentials or a query, such as https://storage.example.org
+                          rule: self.matches(r'^https?://[-.:\w\[\]]+(/[-.\w]*)*$')
+                      path:
+                        description: 'The prefix of the objects in the bucket. Default: none.'
+                        maxLength: 256
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'repository.gcs.path must be names separated by `/`, such as kvfleet/prod: letters, digits, `_`, and after the first also `-` and `.`'
+                          rule: self.matches(r'^/?(\w[-.\w]*(/|$))*$')
+                      workloadIdentity:
+                        description: Whether to use the identity that GKE gives to `pod.serviceAccountName` or to the node. Default false.
+                        type: boolean
+                    required:
+                    - bucket
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'repository.gcs needs exactly one of credentialsSecret and `workloadIdentity: true`: set one, and remove the other'
+                      rule: has(self.credentialsSecret) != (has(self.workloadIdentity) && self.workloadIdentity)
+                  proxy:
+                    description: 'The proxy for the object store and its token service. Default: none.'
+                    properties:
+                      noProxy:
+                        description: 'Hosts to reach directly, as in `NO_PROXY`, besides the members and the clouds'' metadata services. Default: none.'
+                        maxLength: 4096
+                        type: string
+                      url:
+                        description: The URL of the proxy.
+                        maxLength: 512
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'repository.proxy.url must be an http or https URL, such as http://proxy.example.org:3128: put one with a password into urlSecret'
+                          rule: self.matches(r'^https?://[-.:\w\[\]]+/?$')
+                      urlSecret:
+                        description: A Secret whose key `HTTPS_PROXY` holds the URL, with its user and password.
+                        maxLength: 253
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'repository.proxy.urlSecret must be the name of a Secret: lower-case letters, digits, `-` and `.`'
+                          rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                    type: object
+                    x-kubernetes-validations:
+                    - message: 'repository.proxy needs exactly one of url and urlSecret: set one, and remove the other'
+                      rule: has(self.url) != has(self.urlSecret)
                   s3:
                     description: A bucket of an S3-compatible service.
                     properties:
@@ -410,7 +571,7 @@ spec:
                             maxLength: 253
                             type: string
                             x-kubernetes-validations:
-                            - message: 'repository.s3.caBundle.configMap must be the name of a ConfigMap: lower-case letters, digits, `-` and `.`'
+                            - message: 'caBundle.configMap must be the name of a ConfigMap: lower-case letters, digits, `-` and `.`'
                               rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                           key:
                             default: ca.crt
@@ -418,7 +579,7 @@ spec:
                             maxLength: 253
                             type: string
                             x-kubernetes-validations:
-                            - message: 'repository.s3.caBundle.key must be a key of the ConfigMap, such as ca.crt: letters, digits, `-`, `_` and `.`'
+                            - message: 'caBundle.key must be a key of the ConfigMap, such as ca.crt: letters, digits, `-`, `_` and `.`'
                               rule: self.matches(r'^[-.\w]+$')
                         required:
                         - configMap
@@ -451,8 +612,29 @@ spec:
                         x-kubernetes-validations:
                         - message: 'repository.s3.region must be a region''s name, such as eu-west-1: letters, digits, `-` and `_`'
                           rule: self.matches(r'^\w[-\w]*$')
+                      serverSideEncryption:
+                        description: 'The encryption that each write requests. Default: the bucket''s own.'
+                        properties:
+                          algorithm:
+                            description: '`AES256` for SSE-S3, or `aws:kms` for SSE-KMS.'
+                            enum:
+                            - AES256
+                            - aws:kms
+                            maxLength: 16
+                            type: string
+                          kmsKeyId:
+                            description: 'The id, alias or ARN of the KMS key. Default: the account''s key for S3.'
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
+                        required:
+                        - algorithm
+                        type: object
+                        x-kubernetes-validations:
+                        - message: 'repository.s3.serverSideEncryption.kmsKeyId needs the algorithm aws:kms: change it, or remove the key'
+                          rule: '!has(self.kmsKeyId) || self.algorithm == ''aws:kms'''
                       workloadIdentity:
-                        description: Whether to use the credentials that the platform gives to `pod.serviceAccountName` or to the node. Default false.
+                        description: Whether to use the credentials that AWS gives to `pod.serviceAccountName` or to the node. Default false.
                         type: boolean
                     required:
                     - bucket
@@ -484,8 +666,8 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: 'repository needs exactly one of s3 and volume: set one, and remove the other'
-                  rule: has(self.s3) != has(self.volume)
+                - message: 'repository needs exactly one of s3, azure, gcs and volume: set one, and remove the others'
+                  rule: '[has(self.s3), has(self.azure), has(self.gcs), has(self.volume)].exists_one(set, set)'
               retention:
                 default: 168h
                 description: The time for which recovery points stay restorable, from 1h to 87600h. Default 168h.
@@ -519,7 +701,7 @@ spec:
                 description: The id of the cluster that is backed up, which names its folder in the repository.
                 type: string
               conditions:
-                description: Current, Verified and Ready; Reconciling or Stalled while it is not Ready.
+                description: Current, Verified, Healthy and Ready; Reconciling or Stalled while it is not Ready.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -590,6 +772,28 @@ spec:
                     description: The value of the annotation `kvfleet.dev/drill-requested-at` when the last finished drill started.
                     type: string
                 type: object
+              earlierClusters:
+                description: Up to 10 clusters of the repository whose backups ended before this one started, newest first. A lost cluster is among them.
+                items:
+                  description: The backup of another cluster.
+                  properties:
+                    clusterId:
+                      description: The value for `from.clusterId` of a KvRestore.
+                      type: string
+                    from:
+                      description: The time of its oldest full copy.
+                      format: date-time
+                      type: string
+                    to:
+                      description: The time of its newest recovery point.
+                      format: date-time
+                      type: string
+                  required:
+                  - clusterId
+                  - from
+                  - to
+                  type: object
+                type: array
               earliestPoint:
                 description: The earliest recovery point in the repository, updated about once an hour.
                 format: date-time

@@ -81,6 +81,7 @@ fn assess(restore: KvRestore) -> Result<Progress<KvRestore>> {
     let lines: Vec<_> = [format!("KvRestore {name} has stalled: {state}")]
         .into_iter()
         .chain(others)
+        .chain(status.warnings.iter().map(|warning| format!("  warning: {warning}")))
         .chain([removal])
         .collect();
     Err(Error::new(kind, lines.join("\n")))

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use kvfleet_crds::{KvBackup, KvCluster};
+use kvfleet_crds::{KvBackup, KvBackupStatus, KvCluster, restore::RestoreSource};
 
 use crate::{
     connect::Kubernetes,
@@ -34,15 +34,24 @@ pub(super) async fn select(kubernetes: &Kubernetes, cluster: &KvCluster, name: O
         .ok_or_else(|| Error::not_found(format!("{label} has no KvBackup; {remedy}")))
 }
 
+/// Returns the KvBackup's status, if it describes the selected backup.
+fn status_of<'a>(backup: &'a KvBackup, from: &RestoreSource) -> Option<&'a KvBackupStatus> {
+    let is_selected =
+        |status: &&KvBackupStatus| from.writer.is_none() && (from.cluster_id.is_none() || from.cluster_id == status.cluster_id);
+    backup.status.as_ref().filter(is_selected)
+}
+
 /// Rejects a time before the first recovery point. Only the restore itself finds a gap between points.
-pub(super) fn check_time(backup: &KvBackup, time: Option<Timestamp>) -> Result<()> {
-    let status = backup
-        .status
-        .as_ref()
-        .filter(|status| status.observed_generation == backup.metadata.generation);
+pub(super) fn check_time(backup: &KvBackup, from: &RestoreSource, time: Option<Timestamp>) -> Result<()> {
+    let status = status_of(backup, from).filter(|status| status.observed_generation == backup.metadata.generation);
+    let earlier: String = status
+        .into_iter()
+        .flat_map(backups::earlier_clusters)
+        .map(|line| format!("\n{line}"))
+        .collect();
     match (time, status.and_then(|status| status.earliest_point.as_ref())) {
         (Some(time), Some(earliest)) if time < earliest.0 => Err(refusal(format!(
-            "--time {time} is before the earliest recovery point of KvBackup {}, {}",
+            "--time {time} is before the earliest recovery point of KvBackup {}, {}{earlier}",
             backup.name_any(),
             earliest.0
         ))),
@@ -50,7 +59,7 @@ pub(super) fn check_time(backup: &KvBackup, time: Option<Timestamp>) -> Result<(
     }
 }
 
-pub(super) fn describe(backup: &KvBackup, time: Option<Timestamp>, now: Timestamp) -> String {
+pub(super) fn describe(backup: &KvBackup, from: &RestoreSource, time: Option<Timestamp>, now: Timestamp) -> String {
     let dated = |time: Timestamp| {
         format!(
             "{time} ({} ago)",
@@ -61,11 +70,23 @@ pub(super) fn describe(backup: &KvBackup, time: Option<Timestamp>, now: Timestam
         Some(time) => format!("the newest at or before {}", dated(time)),
         None => "the newest, which includes recent deletes; choose another with --time".to_owned(),
     };
-    let behind = backup.status.as_ref().and_then(|status| status.behind_since.as_ref());
+    let earlier = backup
+        .status
+        .iter()
+        .filter(|_| from.cluster_id.is_none())
+        .flat_map(backups::earlier_clusters);
+    let chosen = [("Cluster id:", &from.cluster_id), ("Writer:", &from.writer)]
+        .map(|(label, value)| Some(format!("{label:17}{}\n", value.as_ref()?)));
+    let details: String = chosen
+        .into_iter()
+        .flatten()
+        .chain(earlier.map(|line| format!("Note:            {line}\n")))
+        .collect();
+    let behind = status_of(backup, from).and_then(|status| status.behind_since.as_ref());
     let behind = behind.filter(|since| time.is_none_or(|time| time > since.0));
     let warning = behind.map(|since| format!("Warning:         the backup is complete only up to {}\n", dated(since.0)));
     format!(
-        "Backup:          KvBackup {} of KvCluster {}, in {}\nRecovery point:  {point}\n{}",
+        "Backup:          KvBackup {} of KvCluster {}, in {}\n{details}Recovery point:  {point}\n{}",
         backup.name_any(),
         backup.spec.cluster_ref.name,
         backup.spec.repository,

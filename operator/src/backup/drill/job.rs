@@ -8,6 +8,7 @@ use k8s_openapi::api::{
     core::v1::{Container, EmptyDirVolumeSource, PodSpec, Volume, VolumeMount},
 };
 use kube::ResourceExt;
+use kvfleet_api::backup::PREFERRED_WRITER_VARIABLE;
 use kvfleet_crds::{
     KvCluster,
     names::{ANNOTATION_DRILL_REQUESTED, ANNOTATION_SPEC_HASH, NODE_APPLICATION, PORT_ADMIN},
@@ -53,6 +54,7 @@ pub fn build(workload: &Workload, name: String, request: Option<&String>, timeou
         format!("--certs={CLIENT_CERTS_DIR}"),
     ];
     let mut template = pod::template(workload, flags)?;
+    pod::set_variable(&mut template, PREFERRED_WRITER_VARIABLE, &workload.owner.uid);
     add_scratch_member(template.spec.get_or_insert_default(), workload, image);
     let hash = template.metadata.as_ref().and_then(pod::spec_hash).map(str::to_owned);
     let options = JobOptions {

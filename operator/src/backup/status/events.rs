@@ -16,7 +16,7 @@ pub struct BackupEvent {
 /// Reasons that need no attention.
 const NORMAL: [Reason; 4] = [Reason::UP_TO_DATE, Reason::FIRST_FULL, Reason::SUSPENDED, Reason::DRILL_PASSED];
 
-/// Returns an event for a new reason of Current, for a drill that has ended, and for one that has become overdue.
+/// Returns an event for a new reason of Current, for a task that keeps failing, for a drill that has ended, and for an overdue one.
 pub fn changes(old: &KvBackupStatus, new: &KvBackupStatus) -> Vec<BackupEvent> {
     let changed =
         |type_| find(&new.conditions, type_).filter(|now| find(&old.conditions, type_).is_none_or(|was| was.reason != now.reason));
@@ -25,6 +25,8 @@ pub fn changes(old: &KvBackupStatus, new: &KvBackupStatus) -> Vec<BackupEvent> {
     let is_first = find(&old.conditions, ConditionType::CURRENT).is_none();
     let current = changed(ConditionType::CURRENT).filter(|current| !is_first || current.reason != Reason::AGENT_SILENT.as_str());
     events.extend(current.map(|current| event(&current.reason, "Backup", current.message.clone())));
+    let failing = changed(ConditionType::HEALTHY).filter(|healthy| healthy.reason == Reason::TASK_FAILING.as_str());
+    events.extend(failing.map(|failing| event(&failing.reason, "Backup", failing.message.clone())));
     let overdue = changed(ConditionType::VERIFIED).filter(|verified| verified.reason == Reason::DRILL_OVERDUE.as_str());
     events.extend(overdue.map(|overdue| event(&overdue.reason, "Drill", overdue.message.clone())));
     if new.drills.finished > old.drills.finished {

@@ -11,7 +11,7 @@ CLUSTER ?= kvfleet
 KIND_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/kvfleet-kind
 FULL ?= no
 OPTIMIZE ?= no
-$(foreach name,FULL OPTIMIZE,$(if $(filter yes no,$($(name))),,$(error $(name) is "$($(name))": use $(name)=yes or $(name)=no)))
+$(foreach name,FULL OPTIMIZE,$(if $(filter _yes_ _no_,_$($(name))_),,$(error $(name) is "$($(name))": use $(name)=yes or $(name)=no)))
 export CLUSTER KIND_CACHE FULL OPTIMIZE
 bench-%: OPTIMIZE = yes
 test-upgrade-cluster test-nodes: OPTIMIZE = yes
@@ -49,10 +49,10 @@ demo-local: ## run three members without Kubernetes or root: write a key, kill t
 	@dev/preflight rust curl disk=3
 	dev/cargo build --bin kvnode
 	@dev/demo-local
-test: ## run the script, unit, process, client and command-line tests; needs no root or cluster
+test: ## run the script, unit, process, model, backup, client and command-line tests; needs no root or cluster
 	@dev/preflight rust python disk=10
 	@dev/steps python-packages+build-tests
-	@dev/steps --keep-going test-libraries,test-doc,test-scripts+test-processes+test-cli,test-clients
+	@dev/steps --keep-going test-libraries,test-doc,test-scripts+test-processes,test-model+test-cli,test-clients+test-backups
 test-all: FULL = yes
 test-all: ## run the tests of CI with all their cases, and the image, installation and e2e tests
 	@dev/preflight rust python interop fuzz faults api browser cluster disk=25
@@ -108,7 +108,7 @@ install: ## install the chart on the cluster of $KUBECONFIG, and wait until the 
 uninstall: ## uninstall the chart from the cluster of $KUBECONFIG; CRDs and data are kept
 	@dev/cluster/uninstall
 
-.PHONY: backup-tools unit test-libraries test-processes test-doc t test-scripts test-interop interop-rust interop-clients interop-cli
+.PHONY: backup-tools unit test-libraries test-processes test-doc t test-scripts test-interop interop-rust interop-clients interop-cli interop-clouds
 .PHONY: fuzz integration test-api test-fleet test-manifests
 backup-tools:
 	@for tool in versitygw age age-keygen; do dev/tool $$tool > /dev/null; done
@@ -128,17 +128,19 @@ t: ## run the library tests whose names contain T, for example make t T=log::
 	@dev/expect-tests 1 $(TEST) --quiet --lib -- $(T)
 test-scripts: ## test the scripts in dev, with bad input and missing tools
 	clients/tests/run "$(CURDIR)/dev/tests"
-test-interop: programs ## test with other projects' programs: nginx, an S3 server, age, curl, a generated client and random requests
+test-interop: programs ## test with other projects' programs: nginx, an S3 server, Azurite, age, curl, a generated client and random requests
 	@dev/preflight python interop
 	@dev/nginx > /dev/null
 	@dev/steps backup-tools
-	@dev/steps --keep-going interop-rust interop-clients interop-cli
+	@dev/steps --keep-going interop-rust interop-clients interop-cli interop-clouds
 interop-rust:
 	@dev/expect-tests 7 $(TEST) --no-fail-fast --quiet --test backup --test conformance --test process -- $(INTEROP_RUST)
 interop-clients:
 	$(call unless_full,KVFLEET_FUZZ_SECONDS=15) clients/tests/run $(INTEROP_CLIENTS)
 interop-cli:
 	cli/tests/run $(INTEROP_CLI)
+interop-clouds:
+	$(PROOF)/backups/test_clouds.py
 fuzz: ## fuzz each parser for SECONDS=2, or 5 with FULL=yes (PARSERS='patch cursor': only those)
 	@dev/preflight rust fuzz
 	@fuzz/run $(or $(SECONDS),$(call unless_full,2),5) $(PARSERS)
@@ -148,13 +150,13 @@ integration: ## test the operator against a temporary Kubernetes API server
 	$(TEST) --quiet $(call select,$(INTEGRATION_PROGRAMS)) --no-run
 	@dev/steps --keep-going test-fleet+test-api,test-manifests
 test-api:
-	@dev/cluster/api-server run $(TEST) --no-fail-fast $(call select,$(filter-out fleet,$(INTEGRATION_PROGRAMS))) -- --test-threads=6
+	@dev/cluster/api-server run $(TEST) --no-fail-fast $(call select,$(filter-out fleet,$(INTEGRATION_PROGRAMS))) -- --test-threads=6 $(call skip_slow,api)
 test-fleet:
 	@$(HELM) $(TIERED_TEST) --test fleet -- --test-threads=4 $(call skip_slow,fleet)
 test-manifests:
 	@dev/cluster/api-server run clients/tests/run "$(CURDIR)/compat/tests/api"
 
-.PHONY: smoke smoke-cluster smoke-e2e smoke-cli smoke-uninstall e2e
+.PHONY: smoke smoke-suites smoke-cluster smoke-e2e smoke-cli smoke-uninstall e2e
 SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforced_and_editable \
 	failover::killed_primary_loses_no_writes rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
 	access::pod_uses_tls_and_its_service_account_until_the_grant_is_removed \
@@ -162,6 +164,9 @@ SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforce
 	backups::drill_passes_and_a_stopped_backup_is_not_current
 smoke: programs ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, access, backup, restore, uninstall
 	@dev/steps smoke-cluster smoke-e2e smoke-uninstall
+smoke-suites:
+	@dev/steps smoke-cluster
+	@dev/steps --keep-going smoke-e2e+smoke-cli smoke-uninstall
 smoke-cluster:
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe s3
 smoke-e2e:
@@ -185,6 +190,15 @@ test-operator: fleet-programs ## test the operator under crashes at every write,
 	KVFLEET_CRASH_ONE_IN=1 KVFLEET_RUNS=$(or $(RUNS),200) KVFLEET_OUTAGE_SECONDS=$(or $(OUTAGE),600) KVFLEET_EDITS=$(or $(EDITS),300) $(FLEET) --skip scale:: $(ONLY)
 test-scale: fleet-programs ## measure the operator's memory, CPU, writes and latency (CLUSTERS=500 TENANTS=10000 FOREIGN=5000; REST=60 s idle)
 	ulimit -n "$$(ulimit -Hn)"; KVFLEET_CLUSTERS=$(or $(CLUSTERS),500) KVFLEET_TENANTS=$(or $(TENANTS),10000) KVFLEET_FOREIGN=$(or $(FOREIGN),5000) KVFLEET_REST_SECONDS=$(or $(REST),60) $(FLEET) scale::
+
+PROOF := cli/tests/run ../../proof/tests
+if_full = $(if $(filter yes,$(FULL)),$(1))
+.PHONY: test-model test-backups
+test-model: programs ## compare every read of three members with a model (KVFLEET_SEED=0, KVFLEET_SEEDS=1; FULL=yes: for 10 min)
+	dev/cargo build --bin model-client
+	$(call if_full,KVFLEET_SECONDS=600) $(PROOF)/model --capture=no
+test-backups: programs ## test ambiguous restores, damaged objects and failing buckets
+	$(call if_full,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) $(PROOF)/backups -k 'not test_clouds'
 
 .PHONY: test-clients
 test-clients: programs ## test the REST API, the Python client, and the surface, accounts and backups of each release
@@ -240,7 +254,9 @@ test-faults: ## run the full fault tests: 100 histories, 100 frozen leaders, 50 
 
 # Two versions in one group: the last release of compat/releases and this one. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
-.PHONY: previous-release upgrade test-upgrade test-upgrade-cluster
+.PHONY: faults-and-upgrade previous-release upgrade test-upgrade test-upgrade-cluster
+faults-and-upgrade:
+	@dev/steps --keep-going faults+previous-release,upgrade
 previous-release:
 	@dev/before "$$(awk 'END {print $$2}' compat/releases)"
 upgrade: ## test one upgrade round from the previous release (needs root; FULL=yes: also from 0.2.0, and the migration of 0.1.0 data)

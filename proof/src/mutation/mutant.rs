@@ -41,7 +41,7 @@ pub struct Mutant {
 /// A command that passes on the unmodified code and must fail on the mutant.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub struct Check {
-    /// Arguments of the command, starting with `cargo test`.
+    /// Arguments of the command, starting with `cargo test` or `cli/tests/run`.
     pub check: Vec<String>,
     /// Commands that run first. They must succeed on the mutant too.
     #[serde(default)]
@@ -58,13 +58,20 @@ fn default_minutes() -> u64 {
     5
 }
 
+impl Check {
+    /// Whether the check runs Python tests, whose programs `prepare` builds.
+    pub fn is_pytest(&self) -> bool {
+        self.check.first().is_some_and(|program| program == "cli/tests/run")
+    }
+}
+
 impl Mutant {
     /// Parses and validates a mutant.
     pub fn parse(name: &str, text: &str) -> Result<Mutant> {
         let mut mutant: Mutant = serde_yaml::from_str(text)?;
         name.clone_into(&mut mutant.name);
-        if !matches!(mutant.check.check.as_slice(), [cargo, test, ..] if cargo == "cargo" && test == "test") {
-            bail!("check: use `[cargo, test, …]`: only tests report how many of them ran");
+        if !mutant.check.is_pytest() && !matches!(mutant.check.check.as_slice(), [cargo, test, ..] if cargo == "cargo" && test == "test") {
+            bail!("check: use `[cargo, test, …]` or `[cli/tests/run, …]`: only tests report how many of them ran");
         }
         if mutant.find.is_empty() || mutant.find == mutant.replace {
             bail!("find and replace: the mutant changes nothing");

@@ -67,7 +67,7 @@ impl Sandbox {
     fn build(&self, check: &Check) -> Result<()> {
         let mut commands = check.prepare.clone();
         let program = check.check.iter().take_while(|word| *word != "--").cloned();
-        commands.push(program.chain(["--no-run".to_owned()]).collect());
+        commands.extend((!check.is_pytest()).then(|| program.chain(["--no-run".to_owned()]).collect()));
         for command in commands {
             let result = self.run(&command, check, BUILD_TIMEOUT)?;
             if !result.success {
@@ -151,7 +151,10 @@ pub fn work_dir(root: &Path) -> PathBuf {
 fn tests_run(output: &str) -> u64 {
     output
         .lines()
-        .filter_map(|line| line.strip_prefix("running ")?.split_whitespace().next()?.parse::<u64>().ok())
+        .filter_map(|line| {
+            let count = line.strip_prefix("running ").or_else(|| Some(line.split_once(" passed")?.0))?;
+            count.split_whitespace().next()?.parse::<u64>().ok()
+        })
         .sum()
 }
 
@@ -161,7 +164,7 @@ fn first_failure(output: &str) -> Option<String> {
         // With --quiet a failed test has no result line, only a heading above its output.
         let plain = line.strip_prefix("test ").and_then(|line| line.strip_suffix(" ... FAILED"));
         let heading = line.strip_prefix("---- ").and_then(|line| line.strip_suffix(" stdout ----"));
-        names.extend(plain.or(heading).map(str::to_owned));
+        names.extend(plain.or(heading).or(line.strip_prefix("FAILED ")).map(str::to_owned));
     }
     let more = names.len().saturating_sub(1);
     let first = names.into_iter().next()?;
@@ -190,6 +193,7 @@ mod tests {
     fn parses_test_count_and_first_failure() {
         let output = "running 2 tests\ntest a::b ... ok\ntest a::d ... FAILED\ntest a::c ... FAILED\n\nrunning 0 tests\n";
         assert_eq!(tests_run(output), 2);
+        assert_eq!(tests_run("test result: ok. 2 passed; 0 failed\n3 passed, 9 deselected in 1s"), 3);
         assert_eq!(first_failure(output).unwrap(), "a::c and 1 more");
         assert_eq!(first_failure("---- x::y stdout ----\nthread panicked").unwrap(), "x::y");
         assert_eq!(first_failure("error: could not compile"), None);

@@ -1,0 +1,120 @@
+"""Buckets with policies, limits and outages."""
+
+import base64
+import hashlib
+import itertools
+import os
+import random
+import time
+from collections import Counter
+
+import pytest
+from backups.bucket import CUT, DROP, error
+from harness.programs import free_ports, wait_for
+
+DENIED, SLOW_DOWN = error(403, "AccessDenied"), error(503, "SlowDown")
+
+
+def test_bucket_with_object_lock_gets_checksums_and_another_gets_none(site, bucket):
+    def locked(request):
+        if (
+            request.verb == "PUT"
+            and request.headers["x-amz-checksum-sha256"] != base64.b64encode(hashlib.sha256(request.body).digest()).decode()
+        ):
+            return error(400, "InvalidRequest", "a checksum is required with Object Lock")
+        return None
+
+    site.back_up()
+    assert not any("x-amz-checksum-sha256" in request.headers for request in bucket.requests)
+    bucket.rule = locked
+    site.put(key="value")
+    site.back_up()
+    assert site.exported() == {"key": "value"}
+
+
+def test_server_side_encryption_is_requested_through_a_proxy(site, bucket):
+    site.store_flags = [f"--s3-endpoint=http://127.0.0.1:{free_ports(1)[0]}"]
+    header = "x-amz-server-side-encryption"
+    for flag, expected in [("--s3-encryption=aes256", ("AES256", None)), ("--s3-kms-key-id=alias/k", ("aws:kms", "alias/k"))]:
+        bucket.requests.clear()
+        site.back_up(flag, HTTP_PROXY=bucket.url)
+        puts = [request.headers for request in bucket.requests if request.verb == "PUT"]
+        assert {(headers[header], headers[f"{header}-aws-kms-key-id"]) for headers in puts} == {expected}
+    assert "remove one" in site.run("list", "--s3-encryption=AES256", "--s3-kms-key-id=k", code=2).stderr
+
+
+def test_drill_passes_with_read_only_credentials(site, bucket):
+    site.back_up()
+    bucket.rule = lambda request: DENIED if request.verb in ("PUT", "DELETE") else None
+    assert "read-only" in site.warnings("drill")
+
+
+@pytest.mark.parametrize(("verb", "part", "task"), [("DELETE", "", "pruning"), ("PUT", "/full/", "the full copy of the tenant acme")])
+def test_task_that_keeps_failing_is_a_lasting_problem(site, bucket, verb, part, task):
+    site.back_up()
+    timeline = bucket.names[0].partition("/changes")[0]
+    bucket.load({f"{timeline}/tenants/old.9/full/{0:016}-{0:013}_00000000/000000.ndjson.zst": b"abandoned"}, age=3 * 86_400)
+    bucket.rule = lambda request: DENIED if request.verb == verb and part in request.key else None
+    with site.background("run", "--full") as (_, status):
+        problem = wait_for("the problem", lambda: status().get("lastingProblem"))
+        assert (problem["reason"], problem["message"].partition(" fails")[0]) == ("AccessDenied", task)
+        assert status()["lagMs"] is not None
+
+
+def test_full_repository_names_the_command_that_frees_it(site, bucket, shifted):
+    for days in (0, 2):
+        site.put(key=random.Random(days).randbytes(100_000))
+        site.back_up(**shifted(days * 86_400))
+    used = sum(len(content) for content, _ in bucket.objects.values())
+    bucket.rule = lambda request: error(507, "XMinioStorageFull") if request.verb == "PUT" else None
+    with site.background("run") as (_, status):
+        assert "kvbackup prune --now" in wait_for("the problem", lambda: status().get("problem"))["message"]
+    site.run("prune", "--retention=1h", "--now", **shifted(7200))
+    assert sum(len(content) for content, _ in bucket.objects.values()) < used - 100_000
+    assert site.exported() == site.records()
+
+
+def test_transfer_continues_after_an_object_fails_for_seconds(site, bucket):
+    started = {}
+
+    def rule(request):
+        is_affected = "000001." in request.key and time.monotonic() < started.setdefault(request.verb, time.monotonic()) + 3
+        return SLOW_DOWN if is_affected else None
+
+    site.put(**{f"k{number}": random.Random(number).randbytes(1_000_000) for number in range(5)}, z="last")
+    bucket.rule = rule
+    site.back_up()
+    assert site.exported() == site.records()
+    assert Counter(request.verb for request in bucket.requests if "/000000." in request.key) == {"PUT": 1, "GET": 1}
+    assert set(started) == {"PUT", "GET"}
+
+
+def test_bucket_that_fails_three_in_ten_requests_and_stalls(site, bucket):
+    stall, rng = int(os.environ.get("KVFLEET_STALL_SECONDS", "0")), random.Random(0)
+    site.put(**{f"k{number}": rng.randbytes(1_000_000 if stall else 1000) for number in range(100 if stall else 5)})
+    expected, stalled_until, faults = site.records(), {}, {}
+
+    def rule(request):
+        if "000003." in request.key:
+            stalled_until.setdefault(request.verb, time.monotonic() + stall)
+        time.sleep(max(0, max(stalled_until.values(), default=0) - time.monotonic()))
+        # Each kind of request gets exactly its share. A failed PUT has sent its whole body.
+        pattern = [None, CUT if request.verb != "PUT" else SLOW_DOWN, None, None, None, SLOW_DOWN, DROP, None, None, None]
+        return next(faults.setdefault((request.verb, "/full/" in request.key), itertools.cycle(pattern)))
+
+    def transfer(path):
+        site.repository, sizes = f"s3://backups/{path}", []
+        for command in (["run", "--once"], ["restore"]):
+            bucket.transferred = 0
+            site.run(*command)
+            sizes.append(bucket.transferred)
+        assert site.records() == expected
+        return sizes
+
+    healthy = transfer("healthy") if stall else None
+    bucket.rule = rule
+    faulty = transfer("faulty")
+    if healthy:
+        ratios = [round(one / other, 2) for one, other in zip(faulty, healthy, strict=True)]
+        print(f"bytes of the backup and of the restore, over those without faults: {ratios}")
+        assert max(ratios) <= 1.5

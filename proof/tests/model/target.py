@@ -1,0 +1,36 @@
+"""A tenant of the real group, and the programs that reach it."""
+
+import subprocess
+
+from harness.command import Command
+from harness.programs import TIMEOUT, built, wait_for
+from kvfleet import Client
+
+
+class Target:
+    def __init__(self, group, name, rng):
+        self.group, self.name, self.rng = group, name, rng
+
+    def member(self):
+        running = [member for member in self.group.members if member.process]
+        return running[int(self.rng.random() * len(running))]
+
+    def request(self, method, resource, headers=None, member=None, **options):
+        headers = {"KV-Timeout": "60s", "Accept-Encoding": "identity", **(headers or {})}
+        return self.group.request(method, resource, self.name, member or self.member(), headers, **options)
+
+    def read(self, resource, **options):
+        """Waits for a member that has not caught up."""
+        response = wait_for(resource, lambda: (found := self.request("GET", resource, **options)).status_code != 503 and found)
+        assert response.status_code == 200, (resource, response.text[:500])
+        return response
+
+    def cli(self, *arguments, stdin=b""):
+        return Command(self.group.directory, **self.group.env(self.name, member=self.member()))(*arguments, stdin=stdin).stdout
+
+    def rust(self, *arguments, stdin=b""):
+        environment = self.group.env(self.name, member=self.member())
+        return subprocess.check_output([built("model-client"), *arguments], input=stdin, env=environment, timeout=TIMEOUT)
+
+    def python(self):
+        return Client(self.group.endpoint(self.name, self.member()), self.group.token(self.name))

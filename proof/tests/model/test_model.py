@@ -1,0 +1,161 @@
+"""What is read or restored is what was written. docs/proof.md describes the test and its variables."""
+
+import contextlib
+import itertools
+import os
+import random
+import shutil
+import subprocess
+import time
+
+import pytest
+from harness.group import Group
+from harness.programs import built, wait_for
+from model import values
+from model.reads import Reader
+from model.store import Shard, Store
+from model.target import Target
+from model.thresholds import COUNTS, LARGE_SIZES, MAX_VALUE, NAMED, SMALL_SIZES
+from model.writes import Writer
+
+#: Seeds share a group, each with its own tenant, because a snapshot takes longer than a seed.
+SEEDS_PER_GROUP = 25
+LIMITS = {"maxValueSize": MAX_VALUE, "maxBatchSize": NAMED["BATCH_BYTES_MAX"], "maxBatchOperations": max(COUNTS)}
+#: The model needs the outcome of every write, so a busy machine must not cause an election.
+FLAGS = ["--self-replace", "--election-timeout=3s"]
+
+
+class Run:
+    """The writes of one seed."""
+
+    def __init__(self, group, shard, seed):
+        self.seed, self.name, self.rng = seed, f"seed-{seed}", random.Random(seed)
+        store = Store(shard)
+        self.writer = Writer(Target(group, self.name, self.rng), store)
+        self.reader = Reader(Target(group, self.name, random.Random(seed)), store)
+
+    def draw(self, thresholds, highest):
+        """Seed 0 takes each threshold up to `highest`. Any other takes one, a small one more often."""
+        chosen = self.rng.choices(thresholds, [1 / threshold**0.8 for threshold in thresholds])
+        return [values.around(self.rng, [one]) for one in (chosen if self.seed else [one for one in thresholds if one <= highest])]
+
+    def write_thresholds(self):
+        rng, writer = self.rng, self.writer
+        ways = writer.record_writes + writer.client_writes
+        sizes = [size + offset for size in SMALL_SIZES for offset in (-1, 0, 1)]
+        sizes = rng.sample(sizes, len(ways) if self.seed else len(sizes)) + self.draw(LARGE_SIZES, NAMED["PART_BYTES"])
+        for size, way in zip(sizes, itertools.cycle(rng.sample(ways, len(ways)))):
+            # Only random bytes fill a part of a backup, which is compressed.
+            kind = "bytes" if size > NAMED["VALUE_SIZE_DEFAULT"] + 1 else rng.choice(values.SIZED_KINDS)
+            way(f"size/{size}", values.record(rng, kind, min(size, MAX_VALUE)))
+        ways = itertools.cycle(rng.sample([writer.put_many, writer.import_many, writer.import_with_cli], 3))
+        for count, way in zip(self.draw(COUNTS, NAMED["MAX_PAGE_ITEMS"]), ways, strict=False):
+            records = {f"many/{count}/{number}": values.record(rng, "bytes", rng.randrange(90)) for number in range(count)}
+            (way if count <= max(COUNTS) else writer.import_many)(records)
+            writer.long_list(count)
+            if rng.random() < 0.6:
+                writer.delete_range(f"many/{count}/")
+
+    def write_randomly(self):
+        for step in self.rng.choices(self.writer.steps, k=25 if self.seed else 120):
+            step()
+        self.writer.put(*self.writer.new())
+        self.reader.feed()
+
+
+@contextlib.contextmanager
+def phase(name):
+    started = time.monotonic()
+    yield
+    print(f"  {name}: {time.monotonic() - started:.1f} s", flush=True)
+
+
+def each(runs, action):
+    for run in runs:
+        try:
+            action(run)
+        except Exception as error:
+            error.add_note(f"To repeat: KVFLEET_SEED={run.seed} make test-model")
+            raise
+
+
+def kvbackup(group, command, role, *flags):
+    members = [f"--member=127.0.0.1:{member.admin}" for member in group.members]
+    line = [built("kvbackup"), command, "--repository", group.directory / "repository", "--certs", group.certs / role, *members, *flags]
+    done = subprocess.run(line, capture_output=True, text=True, timeout=900, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def restart(group, members):
+    for member in members:
+        group.start(member)
+    for member in group.members:
+        wait_for(f"member {member.name}", lambda member=member: group.serves(member))
+
+
+def compact_log_and_tables(group, shard):
+    """Overwrites a large value until the leader has deleted its first log segment, and has merged tables."""
+    directory, target = group.directory / group.leader().name, Target(group, "ballast", random.Random(0))
+    segment, tables = min(directory.glob("raft/0*")), set()
+    for _ in range(100):
+        tables |= set(directory.glob("**/tables/*"))
+        if not segment.exists() and not all(table.exists() for table in tables):
+            break
+        assert target.request("PUT", "keys/ballast", member=group.leader(), content=bytes(MAX_VALUE)).is_success
+        shard.revision += 1
+    else:
+        pytest.fail("nothing was compacted")
+    assert target.request("DELETE", "keys/ballast").is_success
+    shard.revision += 1
+
+
+def check(group, seeds):
+    shard = Shard(group.request("GET", "keys").json()["revision"])
+    runs = [Run(group, shard, seed) for seed in seeds]
+    with phase("writes and feed"):
+        each(runs, lambda run: run.seed % 2 or run.write_thresholds())
+        each(runs, Run.write_randomly)
+    with phase("full copy"):
+        kvbackup(group, "run", "backup", "--once")
+    with phase("kill of all members"):
+        for member in group.members:
+            member.kill()
+        restart(group, group.members)
+    with phase("writes and feed"):
+        each(runs, lambda run: run.seed % 2 and run.write_thresholds())
+        runs[0].writer.expire()
+        each(runs, Run.write_randomly)
+    with phase("every way out"):
+        each(runs, lambda run: [way() for way in run.reader.ways])
+    with phase("increment"):
+        kvbackup(group, "run", "backup", "--once")
+    with phase("compaction"):
+        compact_log_and_tables(group, shard)
+        leader = group.leader()
+        each(runs, lambda run: run.reader.local(leader))
+    with phase("snapshot"):
+        follower = next(member for member in group.members[1:] if member is not leader)
+        follower.kill()
+        shutil.rmtree(group.directory / follower.name)
+        restart(group, [follower])
+        assert "receiving a snapshot" in (group.directory / f"{follower.name}.log").read_text()
+        each(runs, lambda run: run.reader.local(follower))
+    with phase("restore"):
+        kvbackup(group, "restore", "transfer", *(f"--tenant={run.name}={run.name}-copy" for run in runs))
+        for run in runs:
+            run.reader.target.name += "-copy"
+        each(runs, lambda run: [run.reader.export(), run.reader.usage()])
+
+
+def test_every_way_out_returns_what_was_written(tmp_path):
+    first, seconds = int(os.environ.get("KVFLEET_SEED") or 0), int(os.environ.get("KVFLEET_SECONDS") or 0)
+    end, started = first + int(os.environ.get("KVFLEET_SEEDS") or (10**9 if seconds else 1)), time.monotonic()
+    for start in range(first, end, SEEDS_PER_GROUP):
+        seeds = range(start, min(end, start + SEEDS_PER_GROUP))
+        print(f"seeds {seeds[0]} to {seeds[-1]}", flush=True)
+        names = ["ballast", *(f"seed-{seed}{suffix}" for seed in seeds for suffix in ("", "-copy"))]
+        with Group(tmp_path / str(start), [{"name": name, "limits": LIMITS} for name in names], size=3, flags=FLAGS) as group:
+            check(group, seeds)
+        shutil.rmtree(group.directory)
+        if 0 < seconds < time.monotonic() - started:
+            break

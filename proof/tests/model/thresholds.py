@@ -1,0 +1,33 @@
+"""The sizes and counts at which the code changes its path, read from its constants, so that a new one is tested without an edit here."""
+
+import re
+
+from harness.programs import ROOT
+
+SOURCES = ["api/src", "node/src", "backup/src", "clients/rust/src", "cli/src/import", "cli/src/records"]
+CONSTANT = re.compile(r"const (\w+): u(?:size|32|64) = ([\d_ <*()+-]+);")
+
+
+def read():
+    for source in SOURCES:
+        for file in sorted((ROOT / source).rglob("*.rs")):
+            if "tests" not in str(file.relative_to(ROOT)):
+                for name, expression in CONSTANT.findall(file.read_text().partition("#[cfg(test)]\nmod tests {")[0]):
+                    yield name, eval(expression)
+
+
+CONSTANTS = list(read())
+NAMED = dict(CONSTANTS)
+MAX_VALUE, MAX_LIST, MAX_POP = NAMED["VALUE_SIZE_MAX"], NAMED["LIST_LENGTH_DEFAULT"], NAMED["MAX_COUNT"]
+
+
+def values(names, lowest, highest):
+    return sorted({value for name, value in CONSTANTS if re.search(names, name) and lowest <= value <= highest})
+
+
+SMALL_SIZES = values("BYTES|SIZE|WORK", 128, 64 << 10)
+LARGE_SIZES = values("BYTES|SIZE|WORK", (64 << 10) + 1, MAX_VALUE)
+COUNTS = values("ITEMS|LINES|RECORDS|ROWS|ELEMENTS|REAP|COUNT|KEYS", 64, 10_000)
+assert NAMED["MAX_INLINE_BYTES"] in SMALL_SIZES
+assert NAMED["PART_BYTES"] in LARGE_SIZES
+assert NAMED["MAX_PAGE_ITEMS"] in COUNTS

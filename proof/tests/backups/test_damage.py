@@ -109,7 +109,7 @@ def test_killed_drill_leaves_no_member_and_the_next_removes_its_files(site):
         wait_for("the plan", lambda: status().get("total"))
         (member,) = (file for file in Path("/proc").glob("[0-9]*/status") if f"\nPPid:\t{drill.pid}\n" in text_of(file))
     try:
-        wait_for("the end of the member", lambda: "VmRSS" not in text_of(member), timeout=20)
+        wait_for("the end of the member", lambda: "VmRSS" not in text_of(member))
     except TimeoutError:
         os.kill(int(member.parent.name), 9)
         raise

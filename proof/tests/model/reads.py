@@ -15,7 +15,7 @@ MAX_ITEMS = NAMED["MAX_PAGE_ITEMS"]
 
 
 def millis(text):
-    return text and round(datetime.fromisoformat(text).timestamp() * 1000)
+    return text and round(datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp() * 1000)
 
 
 def digest(value):

@@ -74,8 +74,8 @@ def each(runs, action):
     for run in runs:
         try:
             action(run)
-        except Exception as error:
-            error.add_note(f"To repeat: KVFLEET_SEED={run.seed} make test-model")
+        except Exception:
+            print(f"To repeat: KVFLEET_SEED={run.seed} make test-model")
             raise
 
 

@@ -57,8 +57,13 @@ async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions) -> Result<Pruned> {
     let timelines = catalog::timelines(repository, cluster).await?;
     let (mut protected, mut newest_ms) = (Protected::default(), None);
+    let mut damaged = Vec::new();
     for timeline in &timelines {
-        let index = TimelineIndex::load(repository, timeline).await?;
+        let mut index = TimelineIndex::load(repository, timeline).await?;
+        if options.is_immediate {
+            find_damaged_copies(repository, &mut index).await?;
+        }
+        damaged.push(index.damaged.clone());
         newest_ms = newest_ms.max(index.last_point_ms(None));
         protected = compute(move || {
             protected.add(&index);
@@ -70,11 +75,9 @@ pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions
     let retention_ms = u64::try_from(options.retention.as_millis()).unwrap_or(u64::MAX);
     let cutoff_ms = options.now_ms.saturating_sub(retention_ms).saturating_sub(MAX_POINT_AGE_MS);
     let (mut pruned, grace_ms) = (Pruned::default(), if options.is_immediate { 0 } else { plan::GRACE_MS });
-    for timeline in &timelines {
+    for (timeline, damaged) in timelines.iter().zip(damaged) {
         let mut index = TimelineIndex::load(repository, timeline).await?;
-        if options.is_immediate {
-            find_damaged_copies(repository, &mut index).await?;
-        }
+        index.damaged.extend(damaged);
         let protected = Arc::clone(&protected);
         let plan = compute(move || {
             // The newest timeline may be that of a copy of the cluster, or follow a loss. It replaces the others only after a day.
@@ -133,11 +136,13 @@ async fn find_damaged_copies(repository: &Repository, index: &mut TimelineIndex)
     for (key, tenant) in &index.tenants {
         let mut copies: Vec<_> = tenant.fulls.iter().filter_map(|(id, full)| Some((full.completed?, *id))).collect();
         copies.sort();
-        for (completed, id) in copies.into_iter().skip(1).rev() {
+        for (completed, id) in copies.into_iter().rev() {
             let object = Object::Full(key.clone(), id, FullFile::Manifest(completed));
             match verify_copy(repository, &index.timeline.name(&object)).await {
                 Ok(()) => break,
-                Err(error) if error.reason == Reason::Damaged => tracing::warn!("an older full copy is kept, because {error}"),
+                Err(error) if error.reason == Reason::Damaged => {
+                    tracing::warn!("an older full copy is kept if there is one, because {error}")
+                }
                 Err(error) => return Err(error),
             }
             index.damaged.push(object);

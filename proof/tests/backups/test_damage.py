@@ -2,6 +2,7 @@
 
 import os
 import random
+import re
 import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -91,6 +92,22 @@ def test_older_copy_replaces_a_damaged_one(site, shifted):
     flip(manifest)
     assert "older full copy" in site.warnings("restore")
     assert site.records() == expected
+
+
+def test_immediate_pruning_keeps_the_intact_copy_of_an_earlier_writer(site):
+    site.put(key="value")
+    site.back_up("--writer=former")
+    (timeline,) = site.repository.glob("*/0/*")
+    for file in [file for file in timeline.rglob("*") if file.is_file()]:
+        name = str(file.relative_to(timeline.parent))
+        three_days_older = re.sub(r"(?<!\d)1\d{12}(?!\d)", lambda time_ms: str(int(time_ms[0]) - 3 * 86_400_000), name)
+        os.renames(file, timeline.parent / three_days_older)
+    site.back_up()
+    older, newer = manifests(site)
+    assert "retire 1" in site.run("prune", "--retention=1h", "--now", "--dry-run").stdout
+    flip(newer.with_name("000000.ndjson.zst"))
+    site.run("prune", "--retention=1h", "--now")
+    assert manifests(site) == [older, newer]
 
 
 def test_each_request_starts_one_full_copy(site):

@@ -43,6 +43,8 @@ pub struct Pruned {
     /// Objects that were deleted, without the manifests of the retired copies.
     pub objects: u64,
     pub bytes: u64,
+    /// A timeline has more unneeded objects than one run deletes.
+    pub has_more: bool,
     /// The time of the earliest recovery point that remains.
     pub earliest_point_ms: Option<u64>,
 }
@@ -118,7 +120,9 @@ pub async fn prune(repository: &Repository, cluster: &str, options: PruneOptions
         } else {
             plan::MAX_DELETES
         };
-        let mut unneeded: Vec<_> = unneeded.take(limit).try_collect().await?;
+        let mut unneeded: Vec<_> = unneeded.take(limit + 1).try_collect().await?;
+        pruned.has_more |= unneeded.len() > limit;
+        unneeded.truncate(limit);
         // The parts of an incomplete copy go first, so that its agent finds them missing before it writes the manifest.
         unneeded.sort_by_key(|info| !info.name.contains("/full/"));
         pruned.objects += unneeded.len() as u64;

@@ -51,7 +51,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
     } else {
         " Pruned data is deleted a day later, or with --now."
     };
+    let more = if pruned.has_more {
+        " More remain: run the command again."
+    } else {
+        ""
+    };
     terminal::print(format_args!(
-        "{retired} {fulls} full copies and {deleted} {objects} objects ({size}). Earliest recovery point: {earliest}.{hint}"
+        "{retired} {fulls} full copies and {deleted} {objects} objects ({size}).{more} Earliest recovery point: {earliest}.{hint}"
     ))
 }

@@ -74,6 +74,21 @@ def test_full_repository_names_the_command_that_frees_it(site, bucket, shifted):
     assert site.exported() == site.records()
 
 
+def test_pruning_reports_that_it_stopped_at_its_limit(site, bucket):
+    site.back_up()
+    abandoned = f"{bucket.names[0].partition('/changes')[0]}/tenants/old.9/full/{0:016}-{0:013}_00000000"
+    assert "More remain" not in site.run("prune").stdout
+    bucket.load({f"{abandoned}/{part:06}.ndjson.zst": b"" for part in range(50_001)}, age=3 * 86_400)
+    assert "50000 objects (0 B). More remain" in site.run("prune", "--dry-run").stdout
+
+
+def test_outage_beyond_the_retry_timeout_fails_without_an_end_line(site, bucket):
+    site.put(key="value")
+    site.back_up()
+    bucket.rule = lambda request: SLOW_DOWN if "/000000." in request.key else None
+    assert site.run("export", "--tenant=acme", "--retry-timeout=1s", code=1).stdout == ""
+
+
 def test_transfer_continues_after_an_object_fails_for_seconds(site, bucket):
     started = {}
 

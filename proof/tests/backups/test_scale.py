@@ -50,3 +50,10 @@ def test_old_increments_are_not_listed(site, bucket):
     print(f"LIST requests: {restore} to restore, {resume} to resume; `list` took {seconds:.1f} s")
     # One request returns 1,000 names. Just after a write, the tenants are listed twice.
     assert max(restore, resume) <= 7 + (4 * TENANTS * copies + newest) // 1000
+
+    # For an early time, the listing also ends early. The export then fails, because the objects of t0 are empty.
+    bucket.requests.clear()
+    assert "Damaged" in site.refused("export", "--tenant=t0", "--time", listing["t0"]["points"][0]["from"])
+    assert (
+        sum(request.verb == "LIST" and "changes" in request.target and "changes0" not in request.target for request in bucket.requests) <= 5
+    )

@@ -48,7 +48,7 @@ impl Backup {
         backup.ignore_foreign_ends().await?;
         match selection.writer.as_slice() {
             [] => writers::prefer(&mut backup, selection.preferred_writer.as_deref(), scope.time_ms),
-            chosen => writers::choose(&mut backup.catalog, chosen)?,
+            chosen => writers::choose(&mut backup, chosen)?,
         }
         writers::resolve(&mut backup, scope)?;
         Ok(backup)

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 
 use super::backup::Backup;
 use crate::{
-    catalog::{Catalog, MAX_POINT_AGE_MS, Scope, TimelineIndex},
+    catalog::{MAX_POINT_AGE_MS, Scope, TimelineIndex},
     clock,
     error::{Error, Reason, Result},
     repository::names::Timeline,
 };
 
 /// Keeps the named writers. The name of a timeline applies only to its shard.
-pub(super) fn choose(catalog: &mut Catalog, chosen: &[String]) -> Result<()> {
+pub(super) fn choose(backup: &mut Backup, chosen: &[String]) -> Result<()> {
+    let catalog = &mut backup.catalog;
     let all: Vec<Timeline> = catalog.timelines.iter().map(|index| index.timeline.clone()).collect();
     let (mut writers, mut timelines) = (Vec::new(), Vec::new());
     for name in chosen.iter().map(|name| name.trim()) {
@@ -29,6 +30,12 @@ pub(super) fn choose(catalog: &mut Catalog, chosen: &[String]) -> Result<()> {
         true => timelines.contains(&timeline),
         false => writers.is_empty() || writers.contains(&timeline.writer.as_str()),
     });
+    for Timeline { shard, writer, .. } in &all {
+        if !catalog.timelines.iter().any(|kept| kept.timeline.shard == *shard) {
+            let message = format!("shard {shard} is left out, because the chosen writer has no backup of it; the writer {writer} has one");
+            backup.source.findings.warn(message);
+        }
+    }
     Ok(())
 }
 

@@ -36,6 +36,13 @@ def test_copy_of_the_volumes_is_ambiguous_and_ends_no_tenant(site, shifted):
     assert "2 of 2" in site.run("restore", "--writer=original").stdout
 
 
+def test_shard_that_the_chosen_writer_lacks_is_reported(site):
+    site.back_up("--writer=partial")
+    (timeline,) = site.repository.glob("*/0/*")
+    shutil.copytree(timeline, timeline.parent.with_name("1") / timeline.name.replace("partial", "other"))
+    assert re.search("shard 1 is left out.*writer other", site.warnings("restore", "--writer=partial"))
+
+
 def test_marker_that_release_0_3_wrote_for_another_writer_heals(site):
     site.back_up("--writer=original")
     site.back_up("--writer=second")

@@ -24,7 +24,7 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// Audits every hour, and when damage is reported.
 pub(super) async fn run(session: Arc<Session>) {
     let context = &session.context;
-    let interval = AUDIT_INTERVAL.min(context.options.full_every / 2);
+    let interval = AUDIT_INTERVAL.min(context.options.full_every / 2).max(context.interval());
     let (mut audited, mut known) = (Tick::now(), session.progress().damage_markers.clone());
     let sample = std::mem::take(&mut session.progress().unscrubbed);
     let mut is_due = Box::pin(scrub::run(&session, sample)).await;

@@ -10,7 +10,7 @@ use crate::{
     repository::{Repository, names::Timeline},
 };
 
-/// Maximum number of other clusters whose objects are listed.
+/// Maximum number of other clusters that a message or the status names.
 const MAX_DESCRIBED: usize = 10;
 
 /// Returns the ids of the clusters that have a directory in the repository.

@@ -95,13 +95,16 @@ def test_older_copy_replaces_a_damaged_one(site, shifted):
 
 
 def test_immediate_pruning_keeps_the_intact_copy_of_an_earlier_writer(site):
+    def three_days_older(text):
+        return re.sub(r"(?<![0-9a-f])1\d{12}(?![0-9a-f])", lambda time_ms: str(int(time_ms[0]) - 3 * 86_400_000), text)
+
     site.put(key="value")
     site.back_up("--writer=former")
     (timeline,) = site.repository.glob("*/0/*")
     for file in [file for file in timeline.rglob("*") if file.is_file()]:
-        name = str(file.relative_to(timeline.parent))
-        three_days_older = re.sub(r"(?<!\d)1\d{12}(?!\d)", lambda time_ms: str(int(time_ms[0]) - 3 * 86_400_000), name)
-        os.renames(file, timeline.parent / three_days_older)
+        if file.suffix == ".json":
+            file.write_text(three_days_older(file.read_text()))
+        os.renames(file, timeline.parent / three_days_older(str(file.relative_to(timeline.parent))))
     site.back_up()
     older, newer = manifests(site)
     assert "retire 1" in site.run("prune", "--retention=1h", "--now", "--dry-run").stdout

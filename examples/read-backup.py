@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Prints a tenant's newest records, using only the age and zstd commands."""
+
 import json
 import subprocess
 import sys
@@ -45,6 +46,7 @@ if ranges is None:
     sys.exit("the newest full copy has no recovery point")
 print(f"recovery point: {datetime.fromtimestamp(point / 1000).astimezone()}", file=sys.stderr)
 for key, (fields, line) in sorted(records.items()):
-    expired = fields.get("expires_at") and datetime.fromisoformat(fields["expires_at"].replace("Z", "+00:00")).timestamp() <= now
+    text = fields.get("expires_at")
+    expired = text and datetime.strptime(text if "." in text else text.replace("Z", ".0Z"), "%Y-%m-%dT%H:%M:%S.%f%z").timestamp() <= now
     if "kind" in fields and not expired and not any(key.startswith(r["prefix"]) and fields["revision"] < r["revision"] for r in ranges):
         sys.stdout.buffer.write(line + b"\n")

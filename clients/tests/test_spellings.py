@@ -22,7 +22,8 @@ def http(tmp_path_factory):
 
 
 def expiry(http, key):
-    return datetime.fromisoformat(http.get(f"/keys/{key}").headers["KV-Expires"].replace("Z", "+00:00"))
+    text = http.get(f"/keys/{key}").headers["KV-Expires"]
+    return datetime.strptime(text if "." in text else text.replace("Z", ".0Z"), "%Y-%m-%dT%H:%M:%S.%f%z")
 
 
 @pytest.mark.parametrize(("ttl", "hours"), [("7d", 168), ("1w", 168), ("1.5h", 1.5), ("1d12h", 36), (5400.5, 1.5)])

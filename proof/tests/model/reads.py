@@ -15,7 +15,7 @@ MAX_ITEMS = NAMED["MAX_PAGE_ITEMS"]
 
 
 def millis(text):
-    return text and round(datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp() * 1000)
+    return text and round(datetime.strptime(text if "." in text else text.replace("Z", ".0Z"), "%Y-%m-%dT%H:%M:%S.%f%z").timestamp() * 1000)
 
 
 def digest(value):

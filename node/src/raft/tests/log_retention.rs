@@ -8,6 +8,7 @@ use super::{
     assertions::assert_refused,
     commands::put,
     faulty_disk::DiskMode,
+    snapshots::wait_received,
     test_cluster::{TIMEOUT, TestCluster, deadline, is_put},
     workload::Workload,
 };
@@ -151,7 +152,7 @@ async fn log_retained_for_offline_member_is_bounded() {
         wait_log_below(&cluster, idx, 2 * VALUE_BYTES).await;
     }
     cluster.start_ready(offline).await;
-    assert_eq!(cluster.group(offline).snapshot_counters().received, 1);
+    assert_eq!(wait_received(&cluster, offline).await, 1);
     assert_eq!(cluster.get(offline, "k").await, Some(value(VALUE_BYTES, 19)));
 }
 
@@ -176,10 +177,7 @@ async fn slow_follower_does_not_block_leader_purge() {
     cluster
         .wait_for(slow, "caught up", |group| group.status().applied_index >= last)
         .await;
-    assert!(
-        cluster.group(slow).snapshot_counters().received >= 1,
-        "it received a snapshot instead"
-    );
+    wait_received(&cluster, slow).await;
     for writer in 0..4 {
         let key = format!("k{writer}");
         assert_eq!(cluster.get(slow, &key).await, cluster.get(leader, &key).await);

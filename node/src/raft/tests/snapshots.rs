@@ -25,6 +25,13 @@ pub(super) async fn purge(group: &Group) -> u64 {
     index
 }
 
+/// Returns the number of received snapshots once there is one. A snapshot is counted only after it is installed.
+pub(super) async fn wait_received(cluster: &TestCluster, idx: usize) -> u64 {
+    let received = |group: &Group| group.snapshot_counters().received;
+    cluster.wait_for(idx, "counting its snapshot", |group| received(group) > 0).await;
+    received(cluster.group(idx))
+}
+
 async fn wait_applied(cluster: &TestCluster, idx: usize, index: Option<u64>) {
     cluster
         .wait_for(idx, "caught up", |group| group.status().applied_index >= index)
@@ -54,8 +61,11 @@ async fn follower_behind_purged_log_gets_snapshot_while_writes_continue() {
     let writes = writer.finish().await;
     let slowest = writes[0].iter().map(|write| write.finished - write.started).max();
     eprintln!("{} writes meanwhile, the slowest took {slowest:?}", writes[0].len());
+    cluster
+        .wait_for(leader, "counting its snapshot", |group| group.snapshot_counters().sent > 0)
+        .await;
     assert_eq!(cluster.group(leader).snapshot_counters().sent, 1, "one snapshot was sent");
-    assert_eq!(cluster.group(offline).snapshot_counters().received, 1, "and received");
+    assert_eq!(wait_received(&cluster, offline).await, 1, "and received");
     written.extend(all_acknowledged(writes));
     cluster.assert_contains(&written).await;
 
@@ -124,10 +134,7 @@ async fn new_member_gets_a_snapshot() {
     let joiner = cluster.add_blank().await;
     cluster.change(leader, MemberChange::AddLearner(cluster.learner(joiner))).await;
     wait_applied(&cluster, joiner, Some(purged)).await;
-    // The snapshot is counted after it was installed.
-    cluster
-        .wait_for(joiner, "counting its snapshot", |group| group.snapshot_counters().received == 1)
-        .await;
+    assert_eq!(wait_received(&cluster, joiner).await, 1);
     let id = cluster.members[joiner].id;
     cluster.change(leader, MemberChange::Promote { id }).await;
     cluster.wait_ready(joiner).await;

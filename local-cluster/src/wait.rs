@@ -1,6 +1,9 @@
-//! Polls for a condition in another process.
+//! Polls for a condition in another process or thread.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::{Duration, Instant},
+};
 
 use anyhow::{Result, ensure};
 
@@ -27,5 +30,15 @@ pub fn blocking<T>(timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> Re
         }
         ensure!(started.elapsed() < timeout, "timed out after {timeout:?}");
         std::thread::sleep(POLL_INTERVAL / 2);
+    }
+}
+
+/// Sets the stop flag of scoped threads, also during a panic. Otherwise the scope would never end, and a failed test would hang.
+#[derive(Debug)]
+pub struct SetOnDrop<'a>(pub &'a AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
     }
 }

@@ -259,6 +259,7 @@ fn leader_sigterm_under_load_fails_no_request() {
     let acknowledged = AtomicUsize::new(0);
     let shared = &cluster;
     let logs: Vec<WriterLog> = std::thread::scope(|scope| {
+        let load = kvfleet_local_cluster::wait::SetOnDrop(&stop);
         let write = |writer: usize| {
             let mut logs = WriterLog::default();
             // Like a load balancer, use the terminating member until it reports not ready.
@@ -292,7 +293,7 @@ fn leader_sigterm_under_load_fails_no_request() {
         assert_eq!(status.code(), Some(0));
         assert!(elapsed > Duration::from_secs(2), "the drain delay was cut short: {elapsed:?}");
         wait_for_writes(50);
-        stop.store(true, Ordering::Relaxed);
+        drop(load);
         time_limit::check("shutdown of the leader", elapsed, Duration::from_secs(10));
         writers.into_iter().map(|writer| writer.join().expect("no panic")).collect()
     });

@@ -35,7 +35,7 @@ impl Cluster {
                 200 => Some(response.json()),
                 202 if response.json()["done"] == true => Some(response.json()),
                 202 => None,
-                409 if response.json()["retryable"] == true => None,
+                409 | 503 | 504 if response.json()["retryable"] == true => None,
                 _ => panic!("{method} {path}: {response:?}"),
             }
         })
@@ -82,6 +82,7 @@ fn group_grows_replaces_a_member_and_shrinks() {
     eventually("three voters", || (cluster.voters(0).len() == 3).then_some(()));
 
     let written = std::thread::scope(|scope| {
+        let load = kvfleet_local_cluster::wait::SetOnDrop(&stop);
         let (stop, port, acme) = (&stop, cluster.port(0, 0), cluster.acme.clone());
         let writer = scope.spawn(move || {
             let mut written = Vec::new();
@@ -131,7 +132,7 @@ fn group_grows_replaces_a_member_and_shrinks() {
         cluster.retry_until_done(0, "POST", "/admin/members", Some(&cluster.new_member(1, &id)));
         cluster.retry_until_done(0, "POST", &format!("/admin/members/{id}/promote"), None);
         cluster.wait_ready(1);
-        stop.store(true, Ordering::Relaxed);
+        drop(load);
         writer.join().expect("no panic")
     });
     assert!(written.len() > 50, "{} writes", written.len());

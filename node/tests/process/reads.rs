@@ -160,6 +160,7 @@ fn check_leader_loss(signal: &str) {
     let requests = Mutex::new(Vec::new());
     let shared = &cluster;
     let lost = std::thread::scope(|scope| {
+        let load = kvfleet_local_cluster::wait::SetOnDrop(&stop);
         for client in 0..12 {
             let (stop, completed, requests) = (&stop, &completed, &requests);
             let via = others[client % 2];
@@ -193,7 +194,7 @@ fn check_leader_loss(signal: &str) {
         leaving.signal(signal);
         let lost = Instant::now();
         wait_for_responses(100);
-        stop.store(true, Ordering::Relaxed);
+        drop(load);
         lost
     });
     if signal == "STOP" {

@@ -59,6 +59,7 @@ fn saturated_data_port_affects_neither_leadership_nor_health_port() {
 fn saturate(cluster: &Cluster, leader: usize) -> Duration {
     let (stop, received) = (AtomicBool::new(false), AtomicU64::new(0));
     let slowest = std::thread::scope(|scope| {
+        let load = kvfleet_local_cluster::wait::SetOnDrop(&stop);
         for _ in 0..CONNECTIONS {
             let stream = TcpStream::connect(cluster.port(leader, 0)).expect("a connection");
             scope.spawn(|| send_load(stream, &stop, &received));
@@ -71,7 +72,7 @@ fn saturate(cluster: &Cluster, leader: usize) -> Duration {
             assert_eq!(health.status, 200, "{health:?}");
             slowest = slowest.max(sent_at.elapsed());
         }
-        stop.store(true, Ordering::Relaxed);
+        drop(load);
         slowest
     });
     let received = received.into_inner();

@@ -1,5 +1,7 @@
 //! Tests of segment recycling: purged segments are reused, their number is bounded, and their stale contents are ignored.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use super::*;
 use crate::log::disk::Disk;
 
@@ -112,12 +114,14 @@ fn request_larger_than_a_group_is_split() {
 fn reads_during_purges_return_valid_entries() {
     let disk = FakeDisk::new();
     let wal = open_without_cache(&disk);
+    let has_ended = AtomicBool::new(false);
     std::thread::scope(|scope| {
+        let _ended = kvfleet_local_cluster::wait::SetOnDrop(&has_ended);
         let reader = scope.spawn({
-            let wal = wal.clone();
+            let (wal, has_ended) = (wal.clone(), &has_ended);
             move || {
                 let mut count = 0;
-                while wal.last().is_none_or(|last| last.index < 1999) {
+                while !has_ended.load(Ordering::Relaxed) && wal.last().is_none_or(|last| last.index < 1999) {
                     for entry in wal.read(0..u64::MAX, 4000).unwrap() {
                         assert_eq!(entry.payload, entry.id.index.to_le_bytes().repeat(20));
                         count += 1;

@@ -58,6 +58,7 @@ async fn deleted_range_is_absent_everywhere_and_later_writes_survive() {
 
     // The next leader continues reaping, and the old one catches up after its restart.
     cluster.stop(leader).await;
+    cluster.leader().await;
     cluster.put(other, "a/1500", "new").await;
     wait_for_all(&cluster, "rid of deleted records", |view| !view.hides_records(TENANT)).await;
     cluster.start_ready(leader).await;

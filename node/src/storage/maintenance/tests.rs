@@ -110,18 +110,17 @@ fn rewriting_a_row_never_undoes_a_concurrent_batch() {
     let mut store = FjallStore::open(directory.path()).unwrap();
     let (engine, is_done) = (engine(&store), AtomicBool::new(false));
     let undone = std::thread::scope(|scope| {
+        let _done = kvfleet_local_cluster::wait::SetOnDrop(&is_done);
         scope.spawn(|| {
             while !is_done.load(Ordering::Relaxed) {
                 engine.rewrite(Keyspace::Elements, &key(0)).unwrap();
             }
         });
-        let undone = (1..2_000).find(|length| {
+        (1..2_000).find(|length| {
             write(&mut store, Keyspace::Elements, 0..1, Some(*length));
             std::thread::yield_now();
             engine.keyspaces.get(Keyspace::Elements).size_of(key(0)).unwrap() != u32::try_from(*length).ok()
-        });
-        is_done.store(true, Ordering::Relaxed);
-        undone
+        })
     });
     assert_eq!(undone, None);
 }

@@ -117,7 +117,7 @@ def fields(schema, path, root, parents=()):
 
 def crds(tree):
     for file in (tree / "crds/generated").glob("*.yaml"):
-        spec = yaml.safe_load(file.read_text())["spec"]
+        spec = yaml.load(file.read_text(), yaml.CSafeLoader)["spec"]
         for version in spec["versions"]:
             name = f"crd {spec['names']['kind']} {version['name']} "
             yield from (f"{name}short name {short}" for short in spec["names"].get("shortNames", []))
@@ -125,7 +125,7 @@ def crds(tree):
 
 
 def chart_values(tree):
-    schema = yaml.safe_load((tree / "charts/kvfleet/values.schema.json").read_text())
+    schema = yaml.load((tree / "charts/kvfleet/values.schema.json").read_text(), yaml.CSafeLoader)
     yield from (f"value {field}" for field in fields(schema, "", schema) if field)
 
 

@@ -44,7 +44,8 @@ class Kubernetes:
 
     def _apply(self, namespace, objects, *flags):
         items = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-        self.kubectl("apply", "--server-side", "--force-conflicts", *flags, "-n", namespace, "-f", "-", stdin=items)
+        # A server-side apply always rejects unknown fields, and kubectl's own validation would parse the OpenAPI document each time.
+        self.kubectl("apply", "--server-side", "--force-conflicts", "--validate=false", *flags, "-n", namespace, "-f", "-", stdin=items)
 
     def get(self, namespace, kind, name):
         return json.loads(self.kubectl("get", "-n", namespace, kind, name, "-o", "json"))
@@ -91,7 +92,7 @@ def api_server(directory):
     try:
         subprocess.run([script, "up", directory], check=True)
         server = Kubernetes(directory / "kubeconfig")
-        server.kubectl("apply", "--server-side", "-f", ROOT / "crds/generated")
+        server.kubectl("apply", "--server-side", "--validate=false", "-f", ROOT / "crds/generated")
         server.kubectl("wait", "--for=condition=Established", "--timeout=90s", "crd", "--all")
         yield server
     finally:

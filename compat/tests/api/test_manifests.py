@@ -39,14 +39,14 @@ def http():
 
 
 def current_crd(plural):
-    return yaml.safe_load((ROOT / f"crds/generated/{plural}.yaml").read_text())
+    return yaml.load((ROOT / f"crds/generated/{plural}.yaml").read_text(), yaml.CSafeLoader)
 
 
 def released_crds(plural):
     file = f"crds/generated/{plural}.yaml"
     for version, commit in RELEASES.items():
         if subprocess.check_output(["git", "ls-tree", commit, file], cwd=ROOT):
-            yield version, yaml.safe_load(subprocess.check_output(["git", "show", f"{commit}:{file}"], cwd=ROOT))
+            yield version, yaml.load(subprocess.check_output(["git", "show", f"{commit}:{file}"], cwd=ROOT), yaml.CSafeLoader)
 
 
 class Resource:

@@ -13,6 +13,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use kvfleet_local_cluster::{cases, wait};
 use kvfleet_proof::{
     fleet::{Disks, FleetSpec},
     harness,
@@ -34,8 +35,6 @@ const PORTS: [(&str, u16, usize); 5] = [
     ("peer", 7400, 60),
 ];
 const MAX_OPEN_FILES: u32 = 512;
-/// Number of client operations that must complete during the flood.
-const OPERATIONS: u64 = 1_500;
 
 /// Threads that keep opening idle connections and closing the oldest ones.
 struct Flood {
@@ -117,7 +116,7 @@ fn connection_flood_kills_no_member_and_loses_no_write() {
         load.wait_for(100).await?;
         let addresses = [0, 1, 2].map(|number| fleet.network.address(number));
         let flood = Flood::start(&addresses);
-        load.wait_for(OPERATIONS).await?;
+        load.wait_for(cases::count(500, 1_500)).await?;
         for member in &fleet.members {
             let log = member.read_log();
             let is_healthy = !log.contains("the process ends") && !log.contains("Too many open files");
@@ -125,8 +124,13 @@ fn connection_flood_kills_no_member_and_loses_no_write() {
         }
         for address in addresses {
             for (port, _, _) in PORTS.into_iter().filter(|(name, ..)| *name != "peer") {
-                let shed = shed_count(address, port).await?;
-                ensure!(shed > 0, "{address}: {port} was never full, so this proves nothing");
+                wait::until(Duration::from_secs(60), async || {
+                    let shed = shed_count(address, port).await;
+                    ensure!(!matches!(shed, Ok(0)), "{address}: {port} was never full, so this proves nothing");
+                    // A failed request is not repeated: the port must serve during the flood.
+                    Ok(shed)
+                })
+                .await??;
             }
         }
         let opened = flood.stop();

@@ -12,6 +12,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use kvfleet_api::error::Outcome;
 use kvfleet_client::data::{BatchResponse, Client, Operation};
+use kvfleet_local_cluster::cases;
 use kvfleet_proof::{
     fleet::{Disks, Fleet, FleetSpec},
     harness,
@@ -22,7 +23,6 @@ use kvfleet_proof::{
 const CLIENTS: usize = 12;
 /// Clients that retry each increment until it is acknowledged.
 const RETRYING_CLIENTS: usize = 4;
-const FAULTS: usize = 10;
 /// Acknowledged increments between two faults.
 const ACKS_PER_FAULT: usize = 200;
 const TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -61,7 +61,8 @@ fn increments_apply_once_and_batches_are_atomic() {
             let members: Result<Vec<_>> = (0..fleet.size()).map(|member| fleet.client(member, TIMEOUT)).collect();
             retrying.push(tokio::spawn(increment_with_retries(members?, number, Arc::clone(&stop))));
         }
-        for _ in 0..FAULTS {
+        let faults = cases::count(5, 10);
+        for _ in 0..faults {
             for _ in 0..ACKS_PER_FAULT {
                 let value = tokio::time::timeout(Duration::from_secs(60), acks.recv()).await;
                 value
@@ -112,7 +113,7 @@ fn increments_apply_once_and_batches_are_atomic() {
             );
         }
         println!(
-            "{} increments, {} with unknown outcome, {FAULTS} faults",
+            "{} increments, {} with unknown outcome, {faults} faults",
             all.increments.len(),
             all.unknown
         );

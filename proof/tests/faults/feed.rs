@@ -13,6 +13,7 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use kvfleet_api::Code;
 use kvfleet_client::data::{Change, Changes, ChangesOptions, Client, Error, PutOptions};
+use kvfleet_local_cluster::cases;
 use kvfleet_proof::{
     fleet::{Disks, FleetSpec},
     harness,
@@ -21,7 +22,6 @@ use kvfleet_proof::{
 };
 
 const WRITERS: usize = 6;
-const FAULTS: usize = 12;
 /// Acknowledged writes between two faults.
 const ACKS_PER_FAULT: usize = 200;
 const TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -50,7 +50,8 @@ fn every_acknowledged_write_is_in_the_feed_once_and_in_order() {
             .collect::<Result<Vec<_>>>()?;
         let (last, until) = tokio::sync::watch::channel(None);
         let following = tokio::spawn(follow(members, until));
-        for round in 0..FAULTS {
+        let faults = cases::count(6, 12);
+        for round in 0..faults {
             for _ in 0..ACKS_PER_FAULT {
                 let write = tokio::time::timeout(Duration::from_secs(60), acks.recv()).await;
                 write
@@ -75,7 +76,7 @@ fn every_acknowledged_write_is_in_the_feed_once_and_in_order() {
         let received = tokio::time::timeout(Duration::from_secs(60), following).await;
         let received = received.context("the feed did not reach the last write")???;
         verify(&written, &received)?;
-        println!("{} acknowledged writes, {} changes, {FAULTS} faults", written.len(), received.len());
+        println!("{} acknowledged writes, {} changes, {faults} faults", written.len(), received.len());
         Ok(())
     });
 }

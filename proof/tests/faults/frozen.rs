@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use kvfleet_local_cluster::cases;
 use kvfleet_proof::{
     fleet::{Disks, Fleet, FleetSpec},
     harness,
@@ -18,7 +19,7 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 /// This test covers row 92 of `proof/features.md`.
 #[test]
 fn a_leader_that_was_stopped_serves_no_stale_read() {
-    let freezes = rng::env_count("KVFLEET_FREEZES", 5);
+    let freezes = rng::env_count("KVFLEET_FREEZES", cases::count(3, 5));
     harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
         let seeds = rng::rounds("history", freezes.div_ceil(FREEZES_PER_HISTORY));
         for (done, seed) in (0..freezes).step_by(FREEZES_PER_HISTORY).zip(seeds) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use kvfleet_local_cluster::wait;
+use kvfleet_local_cluster::{cases, wait};
 use kvfleet_proof::{
     fleet::{Disks, Fleet, FleetSpec},
     harness,
@@ -49,7 +49,7 @@ fn a_leader_whose_disk_freezes_exits_and_writes_resume() {
 
 /// Runs `KVFLEET_GAPS` failovers. `limit` is the benchmark limit for the 99th percentile of their largest gaps.
 fn measure(failure: LeaderFailure, limit: Duration) {
-    let runs = rng::env_count("KVFLEET_GAPS", 3);
+    let runs = rng::env_count("KVFLEET_GAPS", cases::count(1, 3));
     let seed = rng::seed();
     println!("{failure:?}: KVFLEET_SEED={seed}");
     let disks = if failure == LeaderFailure::DiskFrozen {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
+use kvfleet_local_cluster::cases;
 use kvfleet_proof::{
     fleet::{Disks, Fleet, FleetSpec},
     harness,
@@ -11,13 +12,10 @@ use kvfleet_proof::{
     rng::{self, SeededRng},
 };
 
-/// Minimum number of completed operations per history.
-const MIN_OPERATIONS: u64 = 20_000;
-
 /// This test covers rows 92, 102 of `proof/features.md`.
 #[test]
 fn every_history_under_mixed_faults_is_linearizable() {
-    let count = rng::env_count("KVFLEET_HISTORIES", 2);
+    let count = rng::env_count("KVFLEET_HISTORIES", cases::count(1, 2));
     harness::on_fleet(FleetSpec::three(Disks::Shared), async |fleet| {
         let mut injected = BTreeMap::new();
         for seed in rng::rounds("history", count) {
@@ -38,8 +36,9 @@ async fn run_history(fleet: &mut Fleet, seed: u64, injected: &mut BTreeMap<Fault
     };
     let mut load = Load::start(fleet, &workload, &rng.fork(0), &recorder)?;
     load.wait_for(500).await?;
+    let (min_operations, after_recovery) = cases::count((6_000, 450), (20_000, 1_500));
     let mut faults = 0;
-    while load.completed() < MIN_OPERATIONS || faults < 5 {
+    while load.completed() < min_operations || faults < 5 {
         let fault = Fault::random(&mut rng);
         fault.inject(fleet, &mut rng).await?;
         faults += 1;
@@ -47,7 +46,7 @@ async fn run_history(fleet: &mut Fleet, seed: u64, injected: &mut BTreeMap<Fault
         // Only some faults wait for the fleet to recover from the previous one.
         if rng.percent(60) {
             fleet.wait_all_ready().await?;
-            load.wait_for(1_500).await?;
+            load.wait_for(after_recovery).await?;
         }
     }
     load.stop().await?;

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use kvfleet_local_cluster::cases;
 use kvfleet_proof::{
     fleet::{Disks, Fleet, FleetSpec},
     harness,
@@ -18,7 +19,7 @@ const CUTS_PER_AUDIT: usize = 25;
 /// This test covers row 109 of `proof/features.md`.
 #[test]
 fn a_power_cut_loses_no_acknowledged_write() {
-    let cuts = rng::env_count("KVFLEET_CUTS", 6);
+    let cuts = rng::env_count("KVFLEET_CUTS", cases::count(3, 6));
     harness::on_fleet(FleetSpec::three(Disks::Volumes), async |fleet| {
         let mut acked = AckedWrites::default();
         let mut slowest = Duration::ZERO;

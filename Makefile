@@ -49,10 +49,11 @@ demo-local: ## run three members without Kubernetes or root: write a key, kill t
 	@dev/preflight rust curl disk=3
 	dev/cargo build --bin kvnode
 	@dev/demo-local
+test: export KVFLEET_TEST_TIMEOUT ?= $(call unless_full,1800)
 test: ## run the script, unit, process, model, backup, client and command-line tests; needs no root or cluster
 	@dev/preflight rust python disk=10
 	@dev/steps python-packages+build-tests
-	@dev/steps --keep-going test-libraries,test-doc,test-scripts+test-processes,test-model+test-cli,test-clients+test-backups
+	@dev/in-memory dev/steps --keep-going test-libraries+test-processes+test-cli,test-clients+test-backups,test-model,test-scripts,test-doc
 test-all: FULL = yes
 test-all: ## run the tests of CI with all their cases, and the image, installation and e2e tests
 	@dev/preflight rust python interop fuzz faults api browser cluster disk=25
@@ -114,7 +115,7 @@ backup-tools:
 	@for tool in versitygw age age-keygen; do dev/tool $$tool > /dev/null; done
 unit: ## run the Rust tests that need only loopback
 	@dev/steps build-tests
-	@dev/steps --keep-going test-libraries,test-doc+test-processes
+	@dev/in-memory dev/steps --keep-going test-libraries,test-doc+test-processes
 # Many tests wait for timers, so they get more threads than there are cores. A process test starts up to three members.
 test-libraries t: export RUST_TEST_THREADS ?= 5
 test-libraries:
@@ -247,7 +248,7 @@ FAULTS := $(TEST) --test faults --
 faults: ## run the fault tests with real processes, a few rounds each (needs root)
 	@dev/preflight rust faults
 	dev/cargo build --bin kvnode
-	@$(call unless_full,KVFLEET_HISTORIES=$${KVFLEET_HISTORIES:-1}) $(FAULTS) --test-threads=4 $(call skip_slow,faults)
+	@$(call unless_full,KVFLEET_QUICK=1) $(FAULTS) --test-threads=4 $(call skip_slow,faults)
 test-faults: ## run the full fault tests: 100 histories, 100 frozen leaders, 50 failovers of each kind, 200 power cuts, 200 damaged files, 10,000 overwrites, large deletions
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_BARS=1 KVFLEET_HISTORIES=100 KVFLEET_PARTITION_SECONDS=30 KVFLEET_FREEZES=100 KVFLEET_GAPS=50 KVFLEET_CUTS=200 KVFLEET_CORRUPTIONS=200 KVFLEET_OVERWRITES=10000 KVFLEET_AWAY_SECONDS=60 KVFLEET_DELETIONS=1 KVFLEET_PAUSE_SECONDS=20 KVFLEET_VOLUMES=1 $(FAULTS) --nocapture --test-threads=1
@@ -255,8 +256,9 @@ test-faults: ## run the full fault tests: 100 histories, 100 frozen leaders, 50 
 # Two versions in one group: the last release of compat/releases and this one. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
 .PHONY: faults-and-upgrade previous-release upgrade test-upgrade test-upgrade-cluster
+# On disk, also under dev/in-memory: a fault must be able to interrupt a flush.
 faults-and-upgrade:
-	@dev/steps --keep-going faults+previous-release,upgrade
+	@TMPDIR=/tmp dev/steps --keep-going faults+previous-release,upgrade
 previous-release:
 	@dev/before "$$(awk 'END {print $$2}' compat/releases)"
 upgrade: ## test one upgrade round from the previous release (needs root; FULL=yes: also from 0.2.0, and the migration of 0.1.0 data)

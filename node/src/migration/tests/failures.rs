@@ -116,7 +116,9 @@ fn lack_of_space_is_detected_before_any_write() {
 
 #[test]
 fn log_on_another_file_system_is_rejected_before_commit() {
-    let (directory, other) = (TestDir::release_0_1(), tempfile::tempdir_in("/dev/shm").unwrap());
+    let directory = TestDir::release_0_1();
+    let is_in_memory = std::env::temp_dir().starts_with("/dev/shm");
+    let other = tempfile::tempdir_in(if is_in_memory { "/var/tmp" } else { "/dev/shm" }).unwrap();
     run_ok(Command::new("mv").arg(directory.path("raft")).arg(other.path()));
     std::os::unix::fs::symlink(other.path().join("raft"), directory.path("raft")).unwrap();
     let error = directory.migrate().unwrap_err();

@@ -10,3 +10,5 @@ fail() {
   exit 1
 }
 fail_download() { fail "the download of $1 did not finish: check the network and the free disk space, then run the same command again${2:+, or $2}"; }
+
+[[ ${KVFLEET_TEST_TIMEOUT:-} != *[!0-9]* ]] || fail "KVFLEET_TEST_TIMEOUT is \"$KVFLEET_TEST_TIMEOUT\": use whole seconds, or 0 for no timeout"

@@ -52,3 +52,9 @@ def test_ci_passes_only_if_its_steps_end_with_success(tmp_path, steps, status):
     checkout(source, [".ci/run"], {name: f"#!/bin/sh\n{text}\n" for name, text in scripts.items()})
     result = run(source, "bash", ".ci/run", KVFLEET_CI_STARTED="1", XDG_CACHE_HOME=str(tmp_path), PATH=f"{source}/bin:/usr/bin:/bin")
     assert (result.returncode, "passed" in result.stdout) == (status, status == 0)
+
+
+@pytest.mark.parametrize("script", ["dev/preflight", "clients/tests/run"])
+def test_timeout_with_a_unit_is_refused(script):
+    result = run(ROOT, script, KVFLEET_TEST_TIMEOUT="10m")
+    assert (result.returncode, result.stderr) == (1, 'error: KVFLEET_TEST_TIMEOUT is "10m": use whole seconds, or 0 for no timeout\n')

@@ -218,7 +218,7 @@ bench-cli: ## measure export, import, status beside a dead node, and the console
 	@dev/preflight rust python api browser cluster
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install cli
 	@KUBECTL_KV_BIN=$(abspath $(BUILT))/release/kubectl-kv KVNODE_BIN=$(abspath $(BUILT))/release/kvnode \
-	  dev/cluster/run cli/tests/run bench --capture=no $(if $(ONLY),-k '$(ONLY)')
+	  KVFLEET_BARS=1 dev/cluster/run cli/tests/run bench --capture=no $(if $(ONLY),-k '$(ONLY)')
 
 .PHONY: test-compat-clients test-compat-members
 test-compat-clients: ## test the Rust and Python clients of each release in compat/releases against this kvnode

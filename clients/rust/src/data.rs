@@ -19,6 +19,7 @@ mod headers;
 mod lists;
 mod operation;
 mod options;
+mod origin;
 mod ranges;
 mod records;
 mod scan;

@@ -17,14 +17,15 @@ import httpx
 from . import arguments, envelopes
 from .accounts import Accounts
 from .changes import Changes
-from .credentials import TokenFile, clean_token, read_text
+from .credentials import TokenFile, clean_token
 from .errors import Refused, Unexpected
 from .headers import METADATA, metadata, record_revision, required, stated_revision, without_metadata_header
 from .importing import import_all
 from .operations import Check, Duration, Operation, Timestamp, milliseconds, unix_milliseconds
+from .secret import SecretOrigin, read_endpoint
 from .transfer import Export
 from .transport import send, stream
-from .trust import trusting
+from .trust import OptionalCaFile, trusting
 from .types import (
     BatchAnswer,
     Change,
@@ -51,8 +52,7 @@ _TENANTS = "/api/v1/tenants/"
 _BYTES = "application/octet-stream"
 #: How long the server waits for a change, and the way there and back.
 _WAIT = httpx.Timeout(35, connect=2)
-#: What a new tenant's Secret has, as files or as variables.
-_ENTRIES = ("endpoint", "token", "ca.crt")
+_TIMEOUT = httpx.Timeout(65, connect=2)
 
 _KEEP: Any = object()
 _T = TypeVar("_T")
@@ -113,19 +113,21 @@ class Client(Accounts):
             # Reading the system's certificates takes a tenth of a second, which plain HTTP has no use for.
             is_plain = server.startswith("http://")
             trusted = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if is_plain else trusting(ca)
-            http = httpx.Client(timeout=httpx.Timeout(65, connect=2), verify=trusted)
+            http = httpx.Client(timeout=_TIMEOUT, verify=trusted)
         self._http = http
 
     @classmethod
     def from_secret(cls, directory: str | os.PathLike[str], *, token_file: str | os.PathLike[str] | None = None) -> Client:
         """A client from the credentials Secret, mounted at `directory`: its files ``endpoint``, ``token`` and, if there is one, ``ca.crt``.
 
-        It prefers ``tlsEndpoint`` to ``endpoint``, and follows rotations of ``token`` and ``ca.crt``. `token_file` replaces ``token``.
+        It prefers ``tlsEndpoint`` to ``endpoint``, and follows changes of both, ``token`` and ``ca.crt``. `token_file` replaces ``token``.
         """
-        endpoint, token, ca = (Path(directory) / name for name in _ENTRIES)
-        tls_endpoint = Path(directory) / "tlsEndpoint"
-        url = read_text(tls_endpoint if tls_endpoint.exists() else endpoint)
-        return cls(url, token_file=token_file or token, ca=ca if ca.exists() else None)
+        path = Path(directory)
+        url, trusted = read_endpoint(path), OptionalCaFile(path / "ca.crt")
+        if url.startswith("https://"):
+            trusted.load()
+        http = httpx.Client(timeout=_TIMEOUT, verify=trusted, event_hooks={"request": [SecretOrigin(path)]})
+        return cls(url, token_file=token_file or path / "token", http=http)
 
     @classmethod
     def from_env(cls, prefix: str = "KVFLEET_") -> Client:

@@ -17,7 +17,9 @@ def trusting(ca: str | os.PathLike[str] | None) -> ssl.SSLContext:
         return ssl.create_default_context()
     if isinstance(ca, str) and "-----BEGIN" in ca:
         return _from_pem(ca, "the CA")
-    return _CaFile(Path(ca))
+    file = _CaFile(Path(ca))
+    file.load()
+    return file
 
 
 def _from_pem(text: str, name: str) -> ssl.SSLContext:
@@ -26,7 +28,10 @@ def _from_pem(text: str, name: str) -> ssl.SSLContext:
     # For empty text, `create_default_context` would load the system's roots.
     if "-----BEGIN" in pem:
         with contextlib.suppress(ssl.SSLError):
-            return ssl.create_default_context(cadata=pem)
+            context = ssl.create_default_context(cadata=pem)
+            # The defaults depend on Python's version. Like the operator, accept an intermediate as the CA, and a CA without key usage.
+            context.verify_flags = (context.verify_flags | ssl.VERIFY_X509_PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
+            return context
     raise ssl.SSLError(ssl.SSL_ERROR_SSL, f"{name} is not a bundle of PEM certificates; use the Secret's `ca.crt`, or `data-ca.crt` of `kvnode certs`")
 
 
@@ -39,19 +44,35 @@ class _CaFile(ssl.SSLContext):
     def __init__(self, path: Path) -> None:
         # The path is not resolved, because the kubelet replaces a symbolic link in it.
         self._path = path.absolute()
-        text = read_text(self._path)
-        self._last = (text, _from_pem(text, str(self._path)))
+        self._last: tuple[str | None, ssl.SSLContext] | None = None
 
-    def _current(self) -> ssl.SSLContext:
-        # The last valid content applies while the file is missing or invalid.
-        with contextlib.suppress(OSError, UnicodeError):
-            text = read_text(self._path)
-            if text != self._last[0]:
-                self._last = (text, _from_pem(text, str(self._path)))
-        return self._last[1]
+    def _read(self) -> str | None:
+        return read_text(self._path)
+
+    def load(self) -> ssl.SSLContext:
+        """Returns the context for the file's content, or for its last valid content."""
+        last = self._last
+        try:
+            text = self._read()
+            if last is None or text != last[0]:
+                self._last = last = (text, ssl.create_default_context() if text is None else _from_pem(text, str(self._path)))
+        except (OSError, UnicodeError):
+            if last is None:
+                raise
+        return last[1]
 
     def wrap_socket(self, *arguments: Any, **options: Any) -> ssl.SSLSocket:
-        return self._current().wrap_socket(*arguments, **options)
+        return self.load().wrap_socket(*arguments, **options)
 
     def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
-        return self._current().wrap_bio(*arguments, **options)
+        return self.load().wrap_bio(*arguments, **options)
+
+
+class OptionalCaFile(_CaFile):
+    """The `ca.crt` of a Secret, which may come and go. Without it, the system's roots apply."""
+
+    def _read(self) -> str | None:
+        try:
+            return super()._read()
+        except FileNotFoundError:
+            return None

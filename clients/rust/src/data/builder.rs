@@ -3,6 +3,7 @@
 use std::{
     env, fmt, fs, io,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use kvfleet_api::account::Secret;
@@ -10,6 +11,7 @@ use kvfleet_api::account::Secret;
 use super::{
     client::{Client, default_http},
     error::Error,
+    origin::SecretOrigin,
     token::{TokenFile, TokenSource},
     trust::Trust,
 };
@@ -41,7 +43,7 @@ enum Ca {
     System,
     Pem(Vec<u8>),
     File(PathBuf),
-    /// A file that may be added later. Until then the system's roots apply.
+    /// A file that may come and go. Without it, the system's roots apply.
     OptionalFile(PathBuf),
 }
 
@@ -67,6 +69,7 @@ enum Token {
 #[must_use]
 pub struct ClientBuilder {
     endpoint: String,
+    origin: Option<SecretOrigin>,
     ca: Ca,
     token: Token,
     http: reqwest::ClientBuilder,
@@ -77,6 +80,7 @@ impl Client {
     pub fn builder(endpoint: &str) -> ClientBuilder {
         ClientBuilder {
             endpoint: endpoint.trim().to_owned(),
+            origin: None,
             ca: Ca::System,
             token: Token::Fixed("".into()),
             http: default_http(),
@@ -99,7 +103,7 @@ impl Client {
 
 impl ClientBuilder {
     /// Configures a client from the credentials Secret that is mounted at `directory`. It prefers `tlsEndpoint` to `endpoint`, trusts
-    /// `ca.crt` if that exists, and follows rotations of `ca.crt` and `token`.
+    /// `ca.crt` if that exists, and follows changes of the endpoint, `ca.crt` and `token`.
     ///
     /// # Errors
     /// [`BuildError::File`] if the endpoint cannot be read.
@@ -109,6 +113,7 @@ impl ClientBuilder {
         let endpoint = read_text(&tls_endpoint.unwrap_or_else(|| directory.join("endpoint")))?;
         let mut builder = Client::builder(&endpoint).token_file(directory.join("token"));
         builder.ca = Ca::OptionalFile(absolute(directory.join("ca.crt")));
+        builder.origin = Some(SecretOrigin::new(absolute(directory.to_owned())));
         Ok(builder)
     }
 
@@ -183,7 +188,9 @@ impl ClientBuilder {
             Token::Fixed(token) => TokenSource::fixed(token.expose()),
             Token::File(file) => TokenSource::File(TokenFile::new(&read_text(&file)?, file).polled()),
         };
-        Ok(Client::with_http(&self.endpoint, "", http)?.with_source(source))
+        let mut client = Client::with_http(&self.endpoint, "", http)?.with_source(source);
+        client.origin = self.origin.map(Arc::new);
+        Ok(client)
     }
 }
 
@@ -197,13 +204,14 @@ impl fmt::Debug for ClientBuilder {
 
 impl Ca {
     fn load(self) -> Result<Trust, BuildError> {
-        let (pem, name, file) = match self {
+        let read = |file: &Path| read_text(file).map(|text| (text.into_bytes(), file.display().to_string()));
+        let ((pem, name), trust) = match self {
             Ca::System => return Ok(Trust::new(None)),
-            Ca::OptionalFile(file) if !file.exists() => return Ok(Trust::new(Some(file))),
-            Ca::Pem(pem) => (pem, "the CA".to_owned(), None),
-            Ca::File(file) | Ca::OptionalFile(file) => (read_text(&file)?.into_bytes(), file.display().to_string(), Some(file)),
+            Ca::OptionalFile(file) if !file.exists() => return Ok(Trust::optional(file)),
+            Ca::OptionalFile(file) => (read(&file)?, Trust::optional(file)),
+            Ca::File(file) => (read(&file)?, Trust::new(Some(file))),
+            Ca::Pem(pem) => ((pem, "the CA".to_owned()), Trust::new(None)),
         };
-        let trust = Trust::new(file);
         trust.replace(&pem).ok_or(BuildError::Ca(name))?;
         Ok(trust)
     }

@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{
     error::{Error, check_status},
+    origin::SecretOrigin,
     session::Session,
     token::{TokenFile, TokenSource},
     trust::Trust,
@@ -32,6 +33,8 @@ const NETWORK_MARGIN: Duration = Duration::from_secs(1);
 pub struct Client {
     http: reqwest::Client,
     endpoint: Arc<str>,
+    /// Set if the client follows a Secret.
+    pub(super) origin: Option<Arc<SecretOrigin>>,
     pub(super) token: Arc<TokenSource>,
     /// Total time for retries. `None` disables them.
     retry_timeout: Option<Duration>,
@@ -76,6 +79,7 @@ impl Client {
         Ok(Client {
             http,
             endpoint: endpoint.into(),
+            origin: None,
             token: Arc::new(TokenSource::fixed(token)),
             retry_timeout: None,
             idempotency_key: None,
@@ -95,7 +99,7 @@ impl Client {
     }
 
     pub(super) fn with_session(self, tokens: SessionTokens) -> Self {
-        let session = Session::new(self.http.clone(), self.root_url(path::REFRESH), tokens);
+        let session = Session::new(self.http.clone(), self.root_url(path::REFRESH), self.origin.clone(), tokens);
         self.with_source(TokenSource::Session(session))
     }
 
@@ -168,7 +172,10 @@ impl Client {
 
     /// Sends a request with the token, and once more after a 401 if the token can be renewed. The request's timeout covers all of it.
     pub(super) async fn execute(&self, request: RequestBuilder) -> Result<Response, Error> {
-        let request = request.build()?;
+        let mut request = request.build()?;
+        if let Some(origin) = &self.origin {
+            Box::pin(origin.apply(&mut request)).await;
+        }
         let deadline = request.timeout().map(|timeout| Instant::now() + *timeout);
         let send = |request, token: &str| {
             let mut request = RequestBuilder::from_parts(self.http.clone(), request);

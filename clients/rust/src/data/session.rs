@@ -18,7 +18,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::error::{Error, check_status};
+use super::{
+    error::{Error, check_status},
+    origin::SecretOrigin,
+};
 
 /// The server's default request timeout plus a margin for the round trip.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(6);
@@ -28,6 +31,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(super) struct Session {
     http: reqwest::Client,
     refresh_url: String,
+    origin: Option<Arc<SecretOrigin>>,
     tokens: Mutex<Tokens>,
     /// Held during a refresh request.
     refreshing: Arc<tokio::sync::Mutex<()>>,
@@ -56,10 +60,11 @@ impl From<SessionTokens> for Tokens {
 }
 
 impl Session {
-    pub(super) fn new(http: reqwest::Client, refresh_url: String, tokens: SessionTokens) -> Arc<Self> {
+    pub(super) fn new(http: reqwest::Client, refresh_url: String, origin: Option<Arc<SecretOrigin>>, tokens: SessionTokens) -> Arc<Self> {
         Arc::new(Session {
             http,
             refresh_url,
+            origin,
             tokens: Mutex::new(tokens.into()),
             refreshing: Arc::default(),
         })
@@ -132,7 +137,11 @@ impl Session {
     async fn exchange(&self) -> Result<(), Error> {
         let request = self.http.post(&self.refresh_url).bearer_auth(self.tokens().refresh.expose());
         let response = async {
-            let response = check_status(request.timeout(REFRESH_TIMEOUT).send().await?).await?;
+            let mut request = request.timeout(REFRESH_TIMEOUT).build()?;
+            if let Some(origin) = &self.origin {
+                origin.apply(&mut request).await;
+            }
+            let response = check_status(self.http.execute(request).await?).await?;
             Ok(response.json::<SessionTokens>().await?)
         };
         match response.await {

@@ -20,13 +20,17 @@ use crate::tls::TlsError;
 
 type Verifier = Arc<dyn ServerCertVerifier>;
 
-/// The roots that a client trusts: the last valid CA bundle, or the system's roots if there has been none.
+/// The roots that a client trusts: the last valid CA bundle, or the system's roots without one.
 pub(super) struct Trust {
     provider: Arc<CryptoProvider>,
     /// A CA bundle that is read for each new connection.
     file: Option<PathBuf>,
-    /// `None` until the first connection needs the system's roots, which a scratch image lacks.
+    /// Whether the system's roots apply while the file does not exist.
+    is_optional: bool,
+    /// The last valid bundle.
     verifier: Mutex<Option<Verifier>>,
+    /// `None` until the first connection needs the system's roots, which a scratch image lacks.
+    system: Mutex<Option<Verifier>>,
 }
 
 impl Trust {
@@ -35,6 +39,15 @@ impl Trust {
             provider: Arc::new(ring::default_provider()),
             file,
             verifier: Mutex::new(None),
+            is_optional: false,
+            system: Mutex::new(None),
+        }
+    }
+
+    pub(super) fn optional(file: PathBuf) -> Self {
+        Trust {
+            is_optional: true,
+            ..Trust::new(Some(file))
         }
     }
 
@@ -69,7 +82,13 @@ impl Trust {
         if let Some(verifier) = self.file.as_ref().and_then(|file| self.replace(&fs::read(file).ok()?)) {
             return Ok(verifier);
         }
-        let mut last = self.verifier.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_removed = self.is_optional && self.file.as_ref().is_some_and(|file| matches!(file.try_exists(), Ok(false)));
+        let mut bundle = self.verifier.lock().unwrap_or_else(PoisonError::into_inner);
+        bundle.take_if(|_| is_removed);
+        if let Some(verifier) = &*bundle {
+            return Ok(Arc::clone(verifier));
+        }
+        let mut last = self.system.lock().unwrap_or_else(PoisonError::into_inner);
         let verifier = match &*last {
             Some(verifier) => verifier,
             None => last.insert(Arc::new(rustls_platform_verifier::Verifier::new(Arc::clone(&self.provider))?)),

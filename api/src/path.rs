@@ -83,6 +83,8 @@ pub mod admin {
     pub const SETTINGS: &str = "/admin/settings";
     /// The access files that the member uses.
     pub const ACCESS: &str = "/admin/access";
+    /// The issuers whose keys may be outdated, and the delivery of new keys.
+    pub const ISSUER_KEYS: &str = "/admin/access/keys";
     /// Lists the tenants to copy.
     pub const COPY_TENANTS: &str = "/admin/copy/tenants";
     /// Returns a page of a tenant's records and tombstones.

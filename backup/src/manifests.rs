@@ -186,6 +186,13 @@ fn grant(grant: &Grant, object_name: &str, secrets: &mut BTreeSet<String>) -> Op
         }
         Holder::ServiceAccount { namespace, name } => ("serviceAccount", json!(format!("{namespace}/{name}"))),
         Holder::Oidc { issuer, claim, value } => ("oidc", json!({"issuer": issuer, "claim": claim, "value": value})),
+        Holder::OidcClaims { issuer, claims } => {
+            let (first, others) = claims.split_first()?;
+            (
+                "oidc",
+                json!({"issuer": issuer, "claim": first.claim, "value": first.value, "requiredClaims": others}),
+            )
+        }
         _ => {
             tracing::warn!(grant = grant.name, "skipped, because this version does not know its holder");
             return None;

@@ -79,6 +79,11 @@ fn definition<K: CustomResourceExt>(object_rules: Rules) -> Value {
         .and_then(Value::as_object_mut)
         .expect("the derivation gives one version with a schema");
     normalize(schema);
+    // A prefix without a value must reach validation, because an omitted one means all keys.
+    let prefix = "/spec/properties/grants/items/properties/rules/items/properties/prefix";
+    if let Some(Value::Object(prefix)) = schema.get_mut("properties").and_then(|fields| fields.pointer_mut(prefix)) {
+        prefix.insert("nullable".to_owned(), true.into());
+    }
     schema.remove("title");
     // kstatus treats an object without a status as ready, and one whose generation is not observed yet as in progress.
     if let Some(Value::Object(status)) = schema.get_mut("properties").and_then(|fields| fields.get_mut("status")) {
@@ -90,7 +95,7 @@ fn definition<K: CustomResourceExt>(object_rules: Rules) -> Value {
 
 /// Recursively adapts a derived schema to the API server's requirements.
 fn normalize(schema: &mut Map<String, Value>) {
-    // `null` in a non-nullable field counts as omitted, so the default applies. No field is nullable for that reason.
+    // `null` in a non-nullable field counts as omitted, so the default applies.
     schema.remove("nullable");
     if schema.get("default").is_some_and(Value::is_null) {
         schema.remove("default");

@@ -23,6 +23,8 @@ pub const LABEL_CLUSTER: &str = "kvfleet.dev/cluster";
 pub const LABEL_OWNER: &str = "kvfleet.dev/owner";
 /// The label of a grant's Secret with the uid of its Tenant.
 pub const LABEL_GRANT_OF: &str = "kvfleet.dev/grant-of";
+/// The annotation in which `kubectl apply` stores the manifest as compact JSON.
+pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// The annotation of a grant's Secret with the grant's name.
 pub const ANNOTATION_GRANT: &str = "kvfleet.dev/grant";
 /// The label that the operator adds to a RoleBinding or StatefulSet after creating it. The chart's policies admit a restored object with this

@@ -14,7 +14,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use grant::{Grant, GrantRule, GrantState, GrantStatus, OidcHolder, Scope};
+pub use grant::{Grant, GrantRule, GrantState, GrantStatus, OidcHolder, RequiredClaim, Scope};
 pub use policy::{TenantLimits, TenantPolicy, TenantQuota, TenantRateLimit, TenantTtl};
 pub use status::{CredentialsStatus, ResolvedClusterRef, ResolvedQuota, TenantStatus, TenantUsage};
 

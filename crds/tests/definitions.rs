@@ -41,7 +41,8 @@ fn every_field_has_a_description() {
 fn schemas_cause_no_api_server_warnings() {
     for definition in definition::all() {
         each_field(definition::schema(&definition), "", &mut |path, field| {
-            assert!(field.get("nullable").is_none(), "{path} is nullable");
+            let is_rule_prefix = path.contains("grants") && path.ends_with("prefix");
+            assert_eq!(field.get("nullable").is_some(), is_rule_prefix, "{path}");
             assert_ne!(field.get("default"), Some(&Value::Null), "{path} has a null default");
             if let Some(format) = field.get("format").and_then(Value::as_str) {
                 assert!(["int32", "int64", "date-time"].contains(&format), "{path}: {format}");

@@ -1,23 +1,26 @@
 //! Verifies tokens of external issuers: Kubernetes ServiceAccount tokens and OIDC tokens.
 //!
-//! The key determines the algorithm, so a token cannot choose `none` or an HMAC. Keys come only from the configured set, never from the
+//! The key limits the algorithm, so a token cannot choose `none` or an HMAC. Keys come only from the configured set, never from the
 //! token's header.
 
-mod provider;
+mod key;
 #[cfg(test)]
 mod tests;
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use jsonwebtoken::{Algorithm, DecodingKey, Validation, errors::ErrorKind};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
+
+use self::key::Key;
 
 /// Maximum number of usable keys of one issuer.
 const MAX_KEYS: usize = 32;
-/// Maximum length of a key id in bytes.
-const MAX_KEY_ID_BYTES: usize = 256;
+/// Maximum number of keys that are tried for one token, which bounds the cost of a forgery without a key id.
+const MAX_CANDIDATES: usize = 4;
 /// Tolerated difference between the clocks of issuer and member, in seconds.
 const LEEWAY_SECONDS: u64 = 60;
+/// The same for `nbf`, as in kube-apiserver.
+const NOT_BEFORE_LEEWAY_SECONDS: u64 = 300;
 /// Maximum remaining lifetime of a token in seconds. An external token cannot be revoked, so it must be short-lived.
 const MAX_LIFETIME_SECONDS: u64 = 24 * 3_600;
 
@@ -29,7 +32,7 @@ pub enum ExternalKeysError {
     #[error("it is not a JWK set (RFC 7517): it needs an array `keys`")]
     NotASet,
     /// No key can verify tokens.
-    #[error("it has no signing key for RS256 (2048 to 8192 bits), ES256 or EdDSA")]
+    #[error("it has no signing key of a supported type: RSA with 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519")]
     NoUsableKey,
     /// The set has too many keys.
     #[error("it has more than {MAX_KEYS} signing keys; remove unused ones")]
@@ -48,6 +51,13 @@ pub enum ExternalTokenError {
     Invalid(&'static str),
 }
 
+impl ExternalTokenError {
+    /// No key has the token's key id. The issuer may have published it since the keys were fetched.
+    pub const UNKNOWN_KEY: Self = Self::Invalid("it is signed with a key that its issuer has not published, or only just now");
+    /// No key verifies the signature. The issuer may have replaced a key without changing its id.
+    pub const WRONG_SIGNATURE: Self = Self::Invalid("its signature is wrong");
+}
+
 /// A verified external token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -56,61 +66,15 @@ pub struct ExternalToken {
     pub claims: Map<String, Value>,
     /// The time from which the token must be rejected, in Unix seconds. Includes the leeway.
     pub valid_until: u64,
+    /// The key that verified it, as in [`ExternalKeys::to_jwks`].
+    pub key: Value,
 }
 
-/// The public fields of a JWK.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct PublicKey {
-    #[serde(skip_serializing_if = "Option::is_none")]
+#[derive(Deserialize)]
+struct Header {
+    alg: String,
     kid: Option<String>,
-    #[serde(flatten)]
-    parameters: Parameters,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(tag = "kty", rename_all = "UPPERCASE")]
-enum Parameters {
-    Rsa { n: String, e: String },
-    Ec { crv: String, x: String, y: String },
-    Okp { crv: String, x: String },
-}
-
-#[derive(Clone, Debug)]
-struct Key {
-    public: PublicKey,
-    algorithm: Algorithm,
-    decoding: DecodingKey,
-}
-
-impl Key {
-    /// Returns `None` for a key that is malformed, is not meant for signatures, or needs an unsupported algorithm.
-    fn parse(jwk: &Value) -> Option<Key> {
-        let public = PublicKey::deserialize(jwk).ok()?;
-        // Some issuers pad their base64, and some give the modulus a leading zero byte.
-        let decode = |text: &str| URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok();
-        let number = |text: &str| Some(decode(text)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>());
-        let coordinate = |text: &str| decode(text).filter(|bytes| bytes.len() == 32);
-        let (algorithm, name, decoding) = match &public.parameters {
-            Parameters::Rsa { n, e } => {
-                let n = number(n).filter(|n| (256..=1_024).contains(&n.len()))?;
-                let e = number(e).filter(|e| (1..=5).contains(&e.len()))?;
-                (Algorithm::RS256, "RS256", DecodingKey::from_rsa_raw_components(&n, &e))
-            }
-            Parameters::Ec { crv, x, y } if crv == "P-256" => {
-                let point = [vec![4], coordinate(x)?, coordinate(y)?].concat();
-                (Algorithm::ES256, "ES256", DecodingKey::from_ec_der(&point))
-            }
-            Parameters::Okp { crv, x } if crv == "Ed25519" => (Algorithm::EdDSA, "EdDSA", DecodingKey::from_ed_der(&coordinate(x)?)),
-            Parameters::Ec { .. } | Parameters::Okp { .. } => return None,
-        };
-        let allows = |field: &str, value: &str| jwk.get(field).is_none_or(|found| found == value);
-        let is_usable = allows("use", "sig") && allows("alg", name) && public.kid.as_ref().is_none_or(|kid| kid.len() <= MAX_KEY_ID_BYTES);
-        is_usable.then_some(Key {
-            public,
-            algorithm,
-            decoding,
-        })
-    }
+    crit: Option<Value>,
 }
 
 /// The signing keys of one external issuer.
@@ -145,6 +109,12 @@ impl ExternalKeys {
         self.0.len()
     }
 
+    /// Whether a key allows this algorithm, such as `RS256`.
+    #[must_use]
+    pub fn allows(&self, algorithm: &str) -> bool {
+        self.0.iter().any(|key| key.allows(algorithm))
+    }
+
     /// Returns a token's `iss` without verifying anything, to select the issuer's keys.
     #[must_use]
     pub fn claimed_issuer(token: &str) -> Option<String> {
@@ -152,8 +122,13 @@ impl ExternalKeys {
         struct Claims {
             iss: String,
         }
-        let claims: Claims = jsonwebtoken::dangerous::insecure_decode_claims(token).ok()?;
-        Some(claims.iss)
+        decode(token.split('.').nth(1)?).map(|claims: Claims| claims.iss)
+    }
+
+    /// Whether a token's `iss` names the issuer with this URL. Google may omit the scheme.
+    #[must_use]
+    pub fn names_issuer(iss: &str, url: &str) -> bool {
+        iss == url || (iss, url) == ("accounts.google.com", "https://accounts.google.com")
     }
 
     /// Verifies a token's signature, issuer, audience and lifetime at `now`, in Unix seconds.
@@ -161,44 +136,76 @@ impl ExternalKeys {
     /// # Errors
     /// The reason for rejecting the token.
     pub fn verify(&self, token: &str, issuer: &str, audience: &str, now: u64) -> Result<ExternalToken, ExternalTokenError> {
+        self.verify_with_claim(token, issuer, "aud", audience, now)
+    }
+
+    /// Like [`Self::verify`], with the audience in `audience_claim` instead of `aud`.
+    ///
+    /// # Errors
+    /// The reason for rejecting the token.
+    pub fn verify_with_claim(
+        &self,
+        token: &str,
+        issuer: &str,
+        audience_claim: &str,
+        audience: &str,
+        now: u64,
+    ) -> Result<ExternalToken, ExternalTokenError> {
         use ExternalTokenError::Invalid;
-        const WRONG_ALGORITHM: &str = "it must be signed with RS256, ES256 or EdDSA, as its key requires";
-
-        provider::install();
-        let header = jsonwebtoken::decode_header(token).map_err(|_| Invalid(WRONG_ALGORITHM))?;
-        if header.crit.is_some() {
-            return Err(Invalid("it requires unsupported extensions"));
+        let (key, claims) = self.verify_signature(token)?;
+        if !claims
+            .get("iss")
+            .and_then(Value::as_str)
+            .is_some_and(|iss| Self::names_issuer(iss, issuer))
+        {
+            return Err(Invalid("it has another issuer"));
         }
-        // Try one key at most, so that a forgery costs one verification.
-        let key = match self.0.as_slice() {
-            [only] if header.kid.is_none() || only.public.kid.is_none() => Some(only),
-            keys => keys.iter().find(|key| key.public.kid == header.kid),
-        };
-        let key = key.ok_or(Invalid(
-            "it is signed with a key that its issuer has not published, or only just now",
-        ))?;
-
-        let mut validation = Validation::new(key.algorithm);
-        validation.set_required_spec_claims(&["iss", "aud", "exp"]);
-        validation.set_issuer(&[issuer]);
-        validation.set_audience(&[audience]);
-        // The library would read the system clock.
-        validation.validate_exp = false;
-        let verified = jsonwebtoken::decode::<Map<String, Value>>(token, &key.decoding, &validation);
-        let claims = verified.map_err(|error| match error.kind() {
-            ErrorKind::InvalidAlgorithm => Invalid(WRONG_ALGORITHM),
-            ErrorKind::InvalidSignature => Invalid("its signature is wrong"),
-            ErrorKind::InvalidAudience => ExternalTokenError::WrongAudience,
-            ErrorKind::InvalidIssuer => Invalid("it has another issuer"),
-            ErrorKind::MissingRequiredClaim(_) => Invalid("it needs the claims iss, aud and exp"),
-            _ => Invalid("it is not a signed JWT"),
-        })?;
-        let valid_until = check_lifetime(&claims.claims, now)?;
+        let missing =
+            Invalid("it has no audience; set its issuer's audienceClaim to the claim that names the recipient, such as client_id");
+        let audiences = claims.get(audience_claim).ok_or(missing)?;
+        let audiences = audiences.as_array().map_or(std::slice::from_ref(audiences), Vec::as_slice);
+        if !audiences.iter().any(|one| one == audience) {
+            return Err(ExternalTokenError::WrongAudience);
+        }
         Ok(ExternalToken {
-            claims: claims.claims,
-            valid_until,
+            valid_until: check_lifetime(&claims, now)?,
+            claims,
+            key: json!(key.public),
         })
     }
+
+    fn verify_signature(&self, token: &str) -> Result<(&Key, Map<String, Value>), ExternalTokenError> {
+        use ExternalTokenError::Invalid;
+        const MALFORMED: ExternalTokenError = Invalid("it is not a signed JWT");
+
+        let (signed, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
+        let (header, claims) = signed.split_once('.').ok_or(MALFORMED)?;
+        let Header { alg, kid, crit } = decode(header).ok_or(MALFORMED)?;
+        let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| MALFORMED)?;
+        if crit.is_some() {
+            return Err(Invalid("it requires unsupported extensions"));
+        }
+        let mut keys: Vec<&Key> = self.0.iter().filter(|key| kid.is_none() || key.public.kid == kid).collect();
+        if keys.is_empty() {
+            keys.extend(self.0.iter().filter(|key| key.public.kid.is_none()));
+        }
+        if keys.is_empty() {
+            return Err(ExternalTokenError::UNKNOWN_KEY);
+        }
+        keys.retain(|key| key.allows(&alg));
+        if keys.is_empty() {
+            return Err(Invalid("it must be signed with an asymmetric algorithm that its key allows"));
+        }
+        let key = keys
+            .into_iter()
+            .take(MAX_CANDIDATES)
+            .find(|key| key.verifies(&alg, signed.as_bytes(), &signature));
+        Ok((key.ok_or(ExternalTokenError::WRONG_SIGNATURE)?, decode(claims).ok_or(MALFORMED)?))
+    }
+}
+
+fn decode<T: DeserializeOwned>(part: &str) -> Option<T> {
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 
 /// Checks `nbf` and `exp`, and returns the time from which the token must be rejected.
@@ -206,13 +213,16 @@ fn check_lifetime(claims: &Map<String, Value>, now: u64) -> Result<u64, External
     use ExternalTokenError::Invalid;
     // A NumericDate may have a fraction. The cast saturates.
     let seconds = |value: &Value| value.as_f64().map(|seconds| seconds as u64);
-    let expiry = claims.get("exp").and_then(seconds).ok_or(Invalid("its exp is not a number"))?;
+    let expiry = claims
+        .get("exp")
+        .and_then(seconds)
+        .ok_or(Invalid("its exp is missing or not a number"))?;
     let not_before = claims
         .get("nbf")
         .map_or(Some(0), seconds)
         .ok_or(Invalid("its nbf is not a number"))?;
     let latest_now = now.saturating_add(LEEWAY_SECONDS);
-    if not_before > latest_now {
+    if not_before > now.saturating_add(NOT_BEFORE_LEEWAY_SECONDS) {
         return Err(Invalid("it is not valid yet; check the clocks"));
     }
     if expiry > latest_now.saturating_add(MAX_LIFETIME_SECONDS) {

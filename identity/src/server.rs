@@ -9,7 +9,7 @@ use rustls::{
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
     server::ParsedCertificate,
 };
-use x509_parser::extensions::GeneralName;
+use x509_parser::{extensions::GeneralName, parse_x509_certificate};
 
 use crate::{Certificate, Pair, authority::with_certificate, issuer::IssuerKey};
 
@@ -43,6 +43,9 @@ pub enum ServerCertificateError {
     /// No chain leads from the certificate to one of its CAs.
     #[error("tls.crt does not lead to an unexpired CA in ca.crt: append the intermediate certificates to tls.crt, or correct ca.crt")]
     UnknownIssuer,
+    /// There is no `ca.crt`, and the chain has no CA and leads to no public root.
+    #[error("it has no ca.crt, and tls.crt does not lead to a public CA: append the certificates of its CAs to tls.crt, or add ca.crt")]
+    NoAuthority,
     /// Verification fails for another reason.
     #[error("clients reject the certificate ({0}): it needs CA:FALSE, the usage serverAuth, and a valid chain")]
     Rejected(String),
@@ -125,6 +128,40 @@ impl ServerCertificate {
             })
     }
 
+    /// Completes the CAs, so that they alone verify the certificate at `now`. OpenSSL by default needs a root, so that is added if the chain
+    /// or `public_roots` has it. Without any root or `ca.crt`, the last CA of the chain is used.
+    ///
+    /// # Errors
+    /// Fails if no CA is known.
+    pub fn with_roots(mut self, public_roots: &[CertificateDer<'_>], now: i64) -> Result<Self, ServerCertificateError> {
+        let is_root = |certificate: &&Certificate| certificate.is_signed_by(certificate);
+        // A client also builds the chain from the intermediates in its bundle.
+        let mut whole = self.clone();
+        whole.intermediates.extend_from_slice(&self.authorities);
+        let verifies = |authority: &&Certificate| whole.verify(std::slice::from_ref(authority), now).is_ok();
+        if self.authorities.iter().filter(is_root).any(|root| verifies(&root)) {
+            return Ok(self);
+        }
+        let chain = || std::iter::once(&whole.leaf).chain(&whole.intermediates);
+        let public = named_issuers(chain(), public_roots);
+        let roots = public.iter().chain(chain().filter(is_root));
+        self.authorities.extend(roots.filter(verifies).cloned());
+        self.authorities.dedup();
+        self.authorities.truncate(MAX_CERTIFICATES);
+        if self.authorities.is_empty() {
+            let last = whole
+                .intermediates
+                .iter()
+                .rfind(verifies)
+                .ok_or_else(|| match whole.verify(&[], now) {
+                    Err(rejected @ ServerCertificateError::Rejected(_)) => rejected,
+                    _ => ServerCertificateError::NoAuthority,
+                });
+            self.authorities.push(last?.clone());
+        }
+        Ok(self)
+    }
+
     /// Whether the certificate is valid for `host`: a DNS name, an IP address, or a wildcard that it lists too.
     #[must_use]
     pub fn covers(&self, host: &str) -> bool {
@@ -180,6 +217,19 @@ impl ServerCertificate {
             key: self.key.clone(),
         }
     }
+}
+
+/// Returns the roots that a certificate of `chain` names as its issuer.
+fn named_issuers<'a>(chain: impl Iterator<Item = &'a Certificate>, roots: &[CertificateDer<'_>]) -> Vec<Certificate> {
+    let issuer = |certificate: &Certificate| with_certificate(&certificate.pem, |parsed| parsed.issuer().as_raw().to_vec());
+    let names: Vec<Vec<u8>> = chain.filter_map(issuer).collect();
+    let is_named = |der: &[u8]| parse_x509_certificate(der).is_ok_and(|(_, root)| names.iter().any(|name| name == root.subject().as_raw()));
+    let blocks: Vec<_> = roots
+        .iter()
+        .filter(|root| is_named(root))
+        .map(|root| pem::Pem::new("CERTIFICATE", root.to_vec()))
+        .collect();
+    Certificate::all_in(&pem::encode_many(&blocks).replace('\r', "")).collect()
 }
 
 fn der(certificate: &Certificate) -> Option<CertificateDer<'static>> {
@@ -247,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn chain_needs_its_intermediate() {
+    fn chain_needs_its_intermediate_and_gets_its_root() {
         let parameters = |name: &str| {
             let mut parameters = CertificateParams::default();
             parameters.distinguished_name.push(DnType::CommonName, name);
@@ -263,6 +313,22 @@ mod tests {
         let whole = read(&(leaf.pem() + &middle.pem()));
         assert_eq!(whole.check(1_800_000_000), Ok(()));
         assert_eq!(whole.top().pem, middle.pem());
+
+        let (public, [leaf, middle, root]) = ([root.der().clone()], [leaf.pem(), middle.pem(), root.pem()]);
+        for (chain, given, public, expected) in [
+            (format!("{leaf}{middle}"), "", &public[..], Ok(root.clone())),
+            (format!("{leaf}{middle}{root}"), "", &[], Ok(root.clone())),
+            (format!("{leaf}{middle}"), "", &[], Ok(middle.clone())),
+            (format!("{leaf}{middle}{root}"), &middle, &[], Ok(format!("{middle}{root}"))),
+            (leaf.clone(), &middle, &public, Ok(format!("{middle}{root}"))),
+            (format!("{leaf}{middle}"), &root, &public, Ok(root.clone())),
+            (leaf.clone(), "", &public, Err(NoAuthority)),
+            (format!("{leaf}{root}"), "", &[], Err(NoAuthority)),
+        ] {
+            let read = ServerCertificate::from_pem(&chain, &key.serialize_pem(), given).unwrap();
+            let bundle = |own: ServerCertificate| own.authorities.into_iter().map(|one| one.pem).collect::<String>();
+            assert_eq!(read.with_roots(public, 1_800_000_000).map(bundle), expected);
+        }
     }
 
     #[test]

@@ -12,6 +12,7 @@ mod epoch;
 mod failure;
 mod fenced;
 mod formation;
+mod issuer_keys;
 mod members;
 mod membership;
 mod quarantined;

@@ -4,11 +4,14 @@
 //! decides that for every request.
 
 mod credential;
+mod external;
 mod files;
 #[cfg(any(test, fuzzing))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
 pub(crate) mod fuzzing;
 mod issued;
+mod key_requests;
+mod key_status;
 mod password;
 mod rejected;
 #[cfg(test)]
@@ -23,26 +26,29 @@ use std::{
 
 use arc_swap::ArcSwap;
 use axum::http::{HeaderMap, header};
-pub use credential::{
-    AuthError, CachedRow, ClaimedTenant, Credential, CredentialKind, ExternalIdentity, IssuedToken, Purpose, unix_seconds,
-};
+pub use credential::{AuthError, CachedRow, ClaimedTenant, Credential, CredentialKind, IssuedToken, Purpose, unix_seconds};
 use files::Files;
 pub use files::KeysError;
 pub use issued::{SignedPair, TokenSigner, TokenTemplate, hash_token, random_u128, random_uuid};
 use kvfleet_api::{
-    access::{AccessReport, TlsMode},
+    access::{AccessReport, InvalidField, IssuerKeySet, TlsMode},
     token::JoinClaims,
 };
 use kvfleet_identity::ClusterId;
 pub(crate) use password::is_supported_hash;
 pub use password::{HasherBusy, Lane, PasswordHasher};
 use quick_cache::{Weighter, sync::Cache};
+use tokio::time::Instant;
 pub use trust::Trust;
 
 use crate::state::accounts::TokenHash;
 
 /// Poll interval of the files. A new key is trusted, and a removed one rejected, within this time.
 const FILE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Maximum time for which a request waits for the operator to deliver its token's key, and the interval between its checks.
+const KEY_WAIT: Duration = Duration::from_secs(4);
+const KEY_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Maximum token length. Tokens that kvfleet issues are under 700 bytes, but an OIDC token may list many groups.
 const MAX_TOKEN_BYTES: usize = 16 << 10;
@@ -140,8 +146,7 @@ impl Authenticator {
         }
         let hash = hash_token(token);
         let credential = match self.inner.verified.get(&hash) {
-            // A removed key may have been added again.
-            Some(credential) if !credential.key.is_removed() => credential,
+            Some(credential) if !credential.is_outdated() => credential,
             _ => {
                 let trust = self.inner.trust.load();
                 let credential = Arc::new(trust.rejected.check(hash, || trust.verify(token))?);
@@ -151,6 +156,35 @@ impl Authenticator {
         };
         credential.check_current()?;
         Ok(credential)
+    }
+
+    /// Waits while the request's token fails with [`AuthError::UnknownIssuerKey`], if the operator may deliver the key.
+    pub async fn wait_for_key(&self, headers: &HeaderMap, deadline: Instant) {
+        let requests = Arc::clone(&self.trust().key_requests);
+        let Some(_permit) = requests.try_wait() else { return };
+        let deadline = deadline.min(Instant::now() + KEY_WAIT);
+        while Instant::now() < deadline && matches!(self.authenticate(headers), Err(AuthError::UnknownIssuerKey)) {
+            tokio::time::sleep(KEY_CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Returns the names of the issuers whose keys did not verify a recent token.
+    pub fn outdated_issuers(&self) -> Vec<String> {
+        self.inner.trust.load().key_requests.poll()
+    }
+
+    /// Uses newer keys of an issuer than `access.json` has.
+    ///
+    /// # Errors
+    /// Fails if the file has no such issuer, or the keys are unusable.
+    pub fn push_keys(&self, keys: &IssuerKeySet) -> Result<(), InvalidField> {
+        let mut files = self.inner.files.lock().unwrap_or_else(PoisonError::into_inner);
+        if files.push_keys(keys)? {
+            tracing::info!(issuer = keys.name, "received new keys of an issuer");
+            self.inner.publish(&files);
+        }
+        self.inner.trust.load().key_requests.remove(&keys.name);
+        Ok(())
     }
 
     /// Verifies a join token, including its expiry, and returns its claims. The error is a message for the user.
@@ -173,13 +207,17 @@ impl Inner {
     fn reload(&self) -> Vec<String> {
         let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
         if files.reload() {
-            let trust = Trust::new(Arc::clone(&self.cluster), &files, Some(&self.trust.load()));
-            let (tls, previous) = (trust.settings.tls, self.trust.swap(Arc::new(trust)).settings.tls);
-            if tls != previous {
-                tracing::warn!(?tls, ?previous, "the TLS mode of the data port has changed");
-            }
+            self.publish(&files);
         }
         files.errors()
+    }
+
+    fn publish(&self, files: &Files) {
+        let trust = Trust::new(Arc::clone(&self.cluster), files, Some(&self.trust.load()));
+        let (tls, previous) = (trust.settings.tls, self.trust.swap(Arc::new(trust)).settings.tls);
+        if tls != previous {
+            tracing::warn!(?tls, ?previous, "the TLS mode of the data port has changed");
+        }
     }
 }
 

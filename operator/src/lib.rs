@@ -134,6 +134,7 @@ async fn run_term(client: kube::Client, config: &Config, guard: &LeaseGuard, wat
     tasks.spawn(restore::run(context.clone(), receivers.restores));
     tasks.spawn(context.clone().prune_loop());
     tasks.spawn(context.clone().issuer_loop());
+    tasks.spawn(runtime::key_delivery::run(context.clone()));
     tasks.spawn(async move { context.watchdog.run().await });
     tasks.join_next().await;
 }

@@ -21,6 +21,7 @@ pub mod events;
 pub mod fair_queue;
 pub mod issuers;
 pub mod key;
+pub mod key_delivery;
 pub mod lease;
 pub mod locked;
 pub mod metrics;

@@ -32,11 +32,55 @@ pub enum Holder {
     Oidc {
         /// The name of one of the cluster's issuers.
         issuer: String,
-        /// The name of a top-level claim.
+        /// The name of a claim. Dots separate the names of nested claims.
         claim: String,
         /// The required value.
         value: String,
     },
+    /// The bearer of an OIDC token that has all of several claims. Needs [`LEVEL_CLAIMS`](super::LEVEL_CLAIMS).
+    OidcClaims {
+        /// The name of one of the cluster's issuers.
+        issuer: String,
+        /// 2 to 9 claims.
+        claims: Vec<RequiredClaim>,
+    },
+}
+
+impl Holder {
+    /// Returns the holder whose token has the claim `first` and all `others`.
+    pub fn oidc(issuer: String, first: RequiredClaim, others: impl IntoIterator<Item = RequiredClaim>) -> Self {
+        let claims: Vec<_> = std::iter::once(first).chain(others).collect();
+        match <[_; 1]>::try_from(claims) {
+            Ok([RequiredClaim { claim, value }]) => Holder::Oidc { issuer, claim, value },
+            Err(claims) => Holder::OidcClaims { issuer, claims },
+        }
+    }
+
+    /// Whether this is [`Holder::OidcClaims`].
+    pub fn has_several_claims(&self) -> bool {
+        matches!(self, Holder::OidcClaims { .. })
+    }
+}
+
+/// A claim that an OIDC token must have. It is matched like that of [`Holder::Oidc`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RequiredClaim {
+    /// The name of the claim.
+    pub claim: String,
+    /// The required value.
+    pub value: String,
+}
+
+impl RequiredClaim {
+    /// Requires `claim` to have `value`.
+    pub fn new(claim: impl Into<String>, value: impl Into<String>) -> Self {
+        RequiredClaim {
+            claim: claim.into(),
+            value: value.into(),
+        }
+    }
 }
 
 /// Gives permissions to a holder.
@@ -82,6 +126,16 @@ impl Grant {
             Holder::Token => Vec::new(),
             Holder::ServiceAccount { namespace, name } => vec![("/serviceAccount", namespace), ("/serviceAccount", name)],
             Holder::Oidc { issuer, claim, value } => vec![("/oidc/issuer", issuer), ("/oidc/claim", claim), ("/oidc/value", value)],
+            Holder::OidcClaims { claims, .. } if !(2..=bounds::CLAIMS).contains(&claims.len()) => {
+                return Err(InvalidField::new("/oidc/requiredClaims", "must add 1 to 8 claims to the first one"));
+            }
+            Holder::OidcClaims { issuer, claims } => {
+                let texts = claims.iter().flat_map(|one| [&one.claim, &one.value]);
+                texts
+                    .map(|text| ("/oidc/requiredClaims", text))
+                    .chain([("/oidc/issuer", issuer)])
+                    .collect()
+            }
         };
         match fields.iter().find(|(_, text)| !(1..=HOLDER_FIELD_BYTES).contains(&text.len())) {
             Some((pointer, _)) => Err(InvalidField::new(*pointer, "must have 1 to 256 bytes")),
@@ -119,6 +173,11 @@ impl TenantAccess {
     /// Whether this is the default, which every release supports.
     pub fn is_default(&self) -> bool {
         self.own_token && self.grants.is_empty()
+    }
+
+    /// Whether a grant needs [`LEVEL_CLAIMS`](super::LEVEL_CLAIMS).
+    pub fn has_several_claims(&self) -> bool {
+        self.grants.iter().any(|grant| grant.holder.has_several_claims())
     }
 
     /// Checks the grants against their bounds.

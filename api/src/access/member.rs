@@ -40,6 +40,9 @@ pub struct Issuer {
     pub url: String,
     /// The required value of `aud`.
     pub audience: String,
+    /// The claim that holds the audience, instead of `aud`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audience_claim: Option<String>,
     /// The issuer's public keys as a JWK set (RFC 7517).
     pub jwks: serde_json::Value,
 }
@@ -51,6 +54,52 @@ impl Issuer {
             name: name.into(),
             url: url.into(),
             audience: audience.into(),
+            audience_claim: None,
+            jwks,
+        }
+    }
+}
+
+/// An earlier `iss` of ServiceAccount tokens. The current keys and audience apply to it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PreviousIssuer {
+    /// The value of `iss`.
+    pub url: String,
+    /// The time from which its tokens are rejected, in Unix seconds.
+    pub valid_until: u64,
+}
+
+impl PreviousIssuer {
+    /// Accepts `url` until `valid_until`.
+    pub fn new(url: impl Into<String>, valid_until: u64) -> Self {
+        PreviousIssuer {
+            url: url.into(),
+            valid_until,
+        }
+    }
+}
+
+/// Body of `PUT /admin/access/keys`: keys that replace those of one issuer in `access.json`, until these change or five minutes have passed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct IssuerKeySet {
+    /// The issuer's name in `access.json`.
+    pub name: String,
+    /// The issuer's URL there.
+    pub url: String,
+    /// The public keys as a JWK set.
+    pub jwks: serde_json::Value,
+}
+
+impl IssuerKeySet {
+    /// Describes the keys of an issuer.
+    pub fn new(name: impl Into<String>, url: impl Into<String>, jwks: serde_json::Value) -> Self {
+        IssuerKeySet {
+            name: name.into(),
+            url: url.into(),
             jwks,
         }
     }
@@ -68,6 +117,9 @@ pub struct AccessSettings {
     /// The issuer of ServiceAccount tokens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<Issuer>,
+    /// The URLs that the issuer of ServiceAccount tokens had earlier.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub previous_kubernetes: Vec<PreviousIssuer>,
     /// The OIDC issuers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub issuers: Vec<Issuer>,
@@ -80,6 +132,7 @@ impl Default for AccessSettings {
             tls: TlsMode::Off,
             shards: 1,
             kubernetes: None,
+            previous_kubernetes: Vec::new(),
             issuers: Vec::new(),
         }
     }

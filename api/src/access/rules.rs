@@ -12,6 +12,8 @@ pub mod bounds {
     pub const NAME_BYTES: usize = 63;
     /// Maximum number of grants of one tenant.
     pub const GRANTS: usize = 32;
+    /// Maximum number of claims that one grant requires.
+    pub const CLAIMS: usize = 9;
     /// Maximum size of all grants of one tenant as JSON, in bytes.
     pub const GRANTS_BYTES: usize = 32 << 10;
     /// Maximum number of unexpired tokens of one tenant.

@@ -44,8 +44,13 @@ spec:
   {{- range .Values.oidc.allowedHosts }}
   {{- $ports = append $ports (regexFind ":[0-9]+$" . | trimPrefix ":" | default "443") }}
   {{- end }}
+  {{- range .Values.extraEnv }}
+  {{- if and $ports .value (eq (upper .name) "HTTPS_PROXY") }}
+  {{- $ports = append $ports (toString .value | trimSuffix "/" | regexFind ":[0-9]+$" | trimPrefix ":" | default "80") }}
+  {{- end }}
+  {{- end }}
   {{- with uniq $ports }}
-  # OIDC issuers. A NetworkPolicy cannot select host names, so the operator checks them.
+  # OIDC issuers and their proxy. A NetworkPolicy cannot select host names, so the operator checks them.
   - ports:
     {{- range . }}
     - port: {{ . }}

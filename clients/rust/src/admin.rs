@@ -17,7 +17,7 @@ use hyper::{
 };
 use kvfleet_api::{
     Code, Problem,
-    access::{AccessReport, LEVEL_ACCESS, TenantAccess, TenantReport},
+    access::{AccessReport, IssuerKeySet, LEVEL_ACCESS, LEVEL_CLAIMS, TenantAccess, TenantReport},
     admin::{
         EPOCH_HEADER, Fenced, Initialize, MemberReport, MembersChanged, NewMember, Rebuild, Released, SHARD_HEADER, Settings,
         SettingsStatus,
@@ -351,12 +351,14 @@ impl AdminClient {
         }
         let (subject, level) = match (access.is_default(), weight.is_default()) {
             (true, true) => return self.put_tenant_config(address, name, config).await,
+            _ if access.has_several_claims() => ("a grant with several claims needs", LEVEL_CLAIMS),
             (false, true) => ("grants need", LEVEL_ACCESS),
             (_, false) => ("a weight above 1 needs", LEVEL_WEIGHT),
         };
         let (tenant, body) = (path::of(path::admin::TENANT, name), Body { config, access, weight });
+        let is_unknown = |detail: &str| detail.contains("unknown field") || detail.contains("unknown variant `oidcClaims`");
         match self.call(address, Method::PUT, &tenant, Some(&body)).await {
-            Err(Error::Refused(problem)) if problem.code == Code::InvalidBody && problem.detail.contains("unknown field") => {
+            Err(Error::Refused(problem)) if problem.code == Code::InvalidBody && is_unknown(&problem.detail) => {
                 let detail = format!("{subject} feature level {level}, which this member does not support; upgrade its image");
                 Err(Error::Refused(Box::new(Problem::new(
                     Code::NotYetSupported,
@@ -371,6 +373,21 @@ impl AdminClient {
     /// Returns the access files that the member uses, or `None` if its release has no such files.
     pub async fn access(&self, address: SocketAddr) -> Result<Option<AccessReport>, Error> {
         self.get_optional(address, path::admin::ACCESS).await
+    }
+
+    /// Returns the names of the issuers whose keys did not verify a recent token. Waits up to 4 s while there are none.
+    ///
+    /// # Errors
+    /// [`Code::RouteNotFound`] from a member before 0.4.0.
+    pub async fn outdated_issuers(&self, address: SocketAddr) -> Result<Vec<String>, Error> {
+        self.call(address, Method::GET, path::admin::ISSUER_KEYS, NO_BODY).await
+    }
+
+    /// Gives the member newer keys of an issuer than its `access.json` has.
+    pub async fn put_issuer_keys(&self, address: SocketAddr, keys: &IssuerKeySet) -> Result<(), Error> {
+        self.call::<IgnoredAny>(address, Method::PUT, path::admin::ISSUER_KEYS, Some(keys))
+            .await
+            .map(drop)
     }
 
     async fn get_optional<T: DeserializeOwned>(&self, address: SocketAddr, path: &str) -> Result<Option<T>, Error> {

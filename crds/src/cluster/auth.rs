@@ -21,7 +21,8 @@ pub struct Auth {
         "x-kubernetes-list-type" = "map",
         "x-kubernetes-list-map-keys" = ["name"],
         "x-kubernetes-validations" = rules::rule(
-            "self.all(one, self.exists_one(other, other.url == one.url && other.audience == one.audience))",
+            "self.all(one, self.exists_one(other, other.url == one.url && other.audience == one.audience && \
+             has(other.audienceClaim) == has(one.audienceClaim)))",
             "auth.issuers must differ in url or audience, because a token's iss and aud select its issuer: remove the duplicate",
         ),
     ))]
@@ -63,6 +64,11 @@ pub struct OidcIssuer {
         "auth.issuers[].audience must be the tokens' aud, without surrounding spaces: kvfleet",
     )))]
     pub audience: String,
+
+    /// The claim that holds the audience, such as `client_id` in Cognito's access tokens. Needs feature level 7. Default `aud`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    pub audience_claim: Option<String>,
 
     /// The CA certificates that verify the issuer's server, as PEM. Default: the public CAs that are built into the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -22,7 +22,7 @@ pub struct Tls {
 
     /// A Secret of type `kubernetes.io/tls` in the cluster's namespace, with the certificate to serve. Default: the operator issues one.
     ///
-    /// The operator reads it every 60 seconds. Its `ca.crt`, if any, is copied to the Tenants' Secrets.
+    /// The operator reads it every 60 seconds. The Tenants' Secrets get its `ca.crt`, or else the CA that its chain leads to.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), extend("x-kubernetes-validations" = secret_name_rules("tls.secretName")))]
     pub secret_name: Option<String>,
@@ -71,7 +71,7 @@ pub struct TlsStatus {
     /// The mode that Tenants' Secrets advertise. Every member serves a client that follows it.
     pub mode: TlsMode,
 
-    /// The CA certificates that clients must trust, in PEM. Absent if `mode` is Off, or if `tls.secretName` has no `ca.crt`.
+    /// The CA certificates that clients must trust, in PEM. Absent if `mode` is Off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_bundle: Option<String>,
 
@@ -86,6 +86,10 @@ pub struct TlsStatus {
     /// The expiry of the certificate that members serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
+
+    /// The time at which members change to the certificate of a new CA. Set while the change waits only for `caOverlap`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overlap_ends_at: Option<Time>,
 
     /// The step that a change of the mode or the certificate is waiting for. Absent if none is running.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -14,7 +14,7 @@ const OBJECT_NAME: &str = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[
 /// Permissions for one holder: the readers of a Secret, a ServiceAccount, or users of an OIDC issuer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = grant_rules()))]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true, "x-kubernetes-validations" = grant_rules()))]
 pub struct Grant {
     /// The grant's name, unique in the Tenant. Renaming a grant revokes its token.
     #[schemars(length(min = 1, max = 63), extend("x-kubernetes-validations" = rules::rule(
@@ -63,9 +63,13 @@ pub struct Grant {
     pub expires_at: Option<String>,
 }
 
-/// Selects OIDC tokens by one claim.
+/// Selects OIDC tokens by their claims.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true, "x-kubernetes-validations" = only_fields(
+    &["issuer", "claim", "value", "requiredClaims"],
+    "grants[].oidc has an unknown field: its fields are issuer, claim, value and requiredClaims",
+)))]
 pub struct OidcHolder {
     /// The name of an entry in the KvCluster's `auth.issuers`.
     #[schemars(length(min = 1, max = 63), extend("x-kubernetes-validations" = rules::rule(
@@ -74,11 +78,28 @@ pub struct OidcHolder {
     )))]
     pub issuer: String,
 
-    /// The name of a top-level claim, such as `sub` or `groups`.
+    /// The name of a claim, such as `sub` or `groups`. Dots separate nested names, as in `realm_access.roles`.
     #[schemars(length(min = 1, max = 256))]
     pub claim: String,
 
-    /// The value that the claim must have, or contain if it is an array.
+    /// The value that the claim must have, or contain if it is an array or a list of scopes.
+    #[schemars(length(min = 1, max = 256))]
+    pub value: String,
+
+    /// Up to 8 further claims that the token must have as well. Needs feature level 7. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub required_claims: Vec<RequiredClaim>,
+}
+
+/// A claim that a token must have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RequiredClaim {
+    /// The name of the claim, as in `oidc.claim`.
+    #[schemars(length(min = 1, max = 256))]
+    pub claim: String,
+
+    /// Its value, as in `oidc.value`.
     #[schemars(length(min = 1, max = 256))]
     pub value: String,
 }
@@ -86,6 +107,10 @@ pub struct OidcHolder {
 /// Allows access to the keys that start with a prefix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true, "x-kubernetes-validations" = only_fields(
+    &["scopes", "prefix"],
+    "a rule has an unknown field, or a prefix without a value: write {scopes: [read], prefix: carts/}, or omit prefix for all keys",
+)))]
 pub struct GrantRule {
     /// The allowed access: `read`, `write` or both.
     #[schemars(length(min = 1, max = 2))]
@@ -124,6 +149,10 @@ pub struct GrantStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
+    /// The permissions that are stored in the cluster, in words: `read all keys; write keys that start with "carts/"`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allows: Option<String>,
+
     /// The expiry that is stored in the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
@@ -156,8 +185,20 @@ pub enum GrantState {
     ApplyFailed,
 }
 
+/// Rejects an object with other fields than these, or with a null. Unless its client asks for strict validation, the API server would
+/// drop them, which can widen a grant. CEL cannot name a preserved field, but counts it.
+fn only_fields(names: &[&str], message: &str) -> Rules {
+    let present: Vec<String> = names.iter().map(|name| format!("(has(self.{name}) ? 1 : 0)")).collect();
+    rules::rule(&format!("size(dyn(self)) == {}", present.join(" + ")), message)
+}
+
 fn grant_rules() -> Rules {
     [
+        only_fields(
+            &["name", "secretName", "serviceAccount", "oidc", "admin", "rules", "expiresAt"],
+            "a grant has an unknown field: its fields are name, secretName, serviceAccount, oidc, admin, rules and expiresAt, and prefix \
+             belongs in a rule",
+        ),
         rules::rule(
             "[has(self.secretName), has(self.serviceAccount), has(self.oidc)].exists_one(holder, holder)",
             "a grant needs exactly one of secretName, serviceAccount and oidc: write one grant for each holder",

@@ -98,7 +98,7 @@ fn issuer_audience_and_lifetime_are_required() {
     assert_eq!(with("exp", json!(NOW - 60)), Err(Expired));
     assert_eq!(with("exp", json!(NOW - 59)), Ok(NOW + 1));
     assert_eq!(with("exp", json!(NOW + 86_460)), Ok(NOW + 86_520));
-    assert_eq!(with("nbf", json!(NOW + 60)), Ok(NOW + 660));
+    assert_eq!(with("nbf", json!(NOW + 300)), Ok(NOW + 660));
     for (name, value) in [
         ("iss", json!("https://other.example.org")),
         ("iss", Value::Null),
@@ -107,7 +107,7 @@ fn issuer_audience_and_lifetime_are_required() {
         ("exp", json!("soon")),
         ("exp", json!(NOW + 86_461)),
         ("exp", json!(u64::MAX)),
-        ("nbf", json!(NOW + 61)),
+        ("nbf", json!(NOW + 301)),
         ("nbf", json!("now")),
     ] {
         assert!(matches!(with(name, value.clone()), Err(Invalid(_))), "{name}: {value}");
@@ -119,7 +119,7 @@ fn unusable_keys_are_ignored() {
     let unusable = json!({"keys": [
         {"kty": "oct", "kid": "hmac", "k": "c2VjcmV0"},
         {"kty": "RSA", "kid": "encryption", "use": "enc", "n": RSA_MODULUS, "e": "AQAB"},
-        {"kty": "RSA", "kid": "pss", "alg": "PS256", "n": RSA_MODULUS, "e": "AQAB"},
+        {"kty": "RSA", "kid": "oaep", "alg": "RSA-OAEP", "n": RSA_MODULUS, "e": "AQAB"},
         {"kty": "RSA", "kid": "short", "n": &RSA_MODULUS[..172], "e": "AQAB"},
         {"kty": "EC", "kid": "p384", "crv": "P-384", "x": "AA", "y": "AA"},
         7,
@@ -128,4 +128,14 @@ fn unusable_keys_are_ignored() {
     assert!(matches!(ExternalKeys::from_jwks(&json!([])), Err(ExternalKeysError::NotASet)));
     let many = json!({"keys": vec![json!({"kty": "RSA", "n": RSA_MODULUS, "e": "AQAB"}); 33]});
     assert!(matches!(ExternalKeys::from_jwks(&many), Err(ExternalKeysError::TooManyKeys)));
+}
+
+#[test]
+fn algorithm_of_an_rsa_key_survives_publishing() {
+    let keys = ExternalKeys::from_jwks(&json!({"keys": [{"kty": "RSA", "kid": "rsa", "alg": "PS256", "n": RSA_MODULUS, "e": "AQAB"}]}));
+    let result = verify(&ExternalKeys::from_jwks(&keys.unwrap().to_jwks()).unwrap(), RSA_TOKEN);
+    assert!(
+        matches!(result, Err(Invalid(reason)) if reason.contains("that its key allows")),
+        "{result:?}"
+    );
 }

@@ -15,7 +15,7 @@ use super::{
     context::AdminContext,
     copy,
     epoch::{self, EpochFence},
-    failure, fenced, formation, members, membership, rebuild, settings, shard, stats, tenants, transfers,
+    failure, fenced, formation, issuer_keys, members, membership, rebuild, settings, shard, stats, tenants, transfers,
 };
 use crate::{
     protocol::problem::{self, Failure},
@@ -42,6 +42,7 @@ pub fn router(member: AdminContext) -> Router {
         .route(path::TENANT, get(tenants::read).put(tenants::put).delete(tenants::delete))
         .route(path::SETTINGS, get(settings::read).put(settings::put))
         .route(path::ACCESS, get(access_report::read))
+        .route(path::ISSUER_KEYS, get(issuer_keys::outdated).put(issuer_keys::put))
         .route(path::COPY_TENANTS, post(copy::tenants))
         .route(path::COPY_FULL, post(copy::full))
         .route(path::COPY_INCREMENT, post(copy::increment))

@@ -105,7 +105,7 @@ impl App {
             (AccountVerb::Manage, _) => Bucket::Manage(id),
             // A refresh token is admitted without its row, so that of an ended session must not use up the user's rate.
             (AccountVerb::Session, Some((_, session))) => Bucket::Subject(id, format!("session:{session:x}")),
-            _ => Bucket::Subject(id, admission.identity()?.subject),
+            _ => Bucket::Subject(id, admission.actor()?),
         };
         self.count_account_request(bucket)?;
         Ok(AccountCall { admission, verb, options })
@@ -153,7 +153,7 @@ impl App {
         for _ in 0..MAX_ATTEMPTS {
             let action = Action::new(&call.admission.tenant().name, call.verb, Keys::None, 0);
             let admission = self.admit_part(principal, action, deadline).await?;
-            let (tenant, subject) = (admission.tenant(), admission.identity()?.subject);
+            let (tenant, subject) = (admission.tenant(), admission.actor()?);
             let actor = (subject, principal.proof(tenant));
             match self
                 .propose_account(tenant.permanent_id(), actor, change.clone(), &call.options)

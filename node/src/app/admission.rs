@@ -21,7 +21,7 @@ use super::{
     service::App,
 };
 use crate::{
-    auth::{CachedRow, Credential},
+    auth::{CachedRow, Credential, CredentialKind},
     limits::rate::RateScope,
     protocol::problem::Failure,
     state::{Level, Refusal, Tenant, View, access::Permissions},
@@ -81,6 +81,15 @@ impl Admission {
                 .flatten()
                 .min(),
             permissions: rights.permissions.into_owned(),
+        })
+    }
+
+    /// Returns the caller's name in the audit trail. Many people may share a grant, so it includes the bearer of an external token.
+    pub(super) fn actor(&self) -> Result<String, Failure> {
+        let subject = self.identity()?.subject;
+        Ok(match &self.principal.credential().kind {
+            CredentialKind::External(bearer) => format!("{subject} {}", bearer.describe()),
+            _ => subject,
         })
     }
 }

@@ -200,7 +200,7 @@ pub(crate) fn refusal(refusal: Refusal) -> Failure {
 pub(crate) fn unauthenticated(error: AuthError) -> Failure {
     let code = match error {
         AuthError::Missing => Code::TokenMissing,
-        AuthError::Invalid(_) => Code::TokenInvalid,
+        AuthError::Invalid(_) | AuthError::UnknownIssuerKey => Code::TokenInvalid,
         AuthError::Expired => Code::TokenExpired,
     };
     Failure::new(code, error.to_string())

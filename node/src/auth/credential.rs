@@ -1,20 +1,14 @@
 //! A token whose signature has been verified. It says who the caller claims to be; `app` decides what that allows.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwapOption;
 use kvfleet_api::token::Claims;
-use serde_json::{Map, Value};
 
+use super::{external::ExternalIdentity, key_status::KeyStatus};
 use crate::state::{
     TenantId,
-    access::{Holder, Permissions, Rule, Scope},
+    access::{Permissions, Rule, Scope},
     accounts::{CredentialId, TokenHash},
 };
 
@@ -29,22 +23,11 @@ pub enum AuthError {
     /// The token is malformed or was not signed with a trusted key.
     #[error("the token is not accepted: {0}")]
     Invalid(&'static str),
+    /// The token names a trusted issuer, but none of its known keys.
+    #[error("the token is not accepted: it is signed with a key that its issuer has not published, or only just now")]
+    UnknownIssuerKey,
     #[error("the token has expired; get a new one")]
     Expired,
-}
-
-/// Shared by all credentials that one key has verified, so that removing the key also ends their open streams.
-#[derive(Clone, Debug, Default)]
-pub struct KeyStatus(Arc<AtomicBool>);
-
-impl KeyStatus {
-    pub(super) fn set_removed(&self) {
-        self.0.store(true, Ordering::Release);
-    }
-
-    pub(super) fn is_removed(&self) -> bool {
-        self.0.load(Ordering::Acquire)
-    }
 }
 
 #[derive(Debug)]
@@ -102,8 +85,8 @@ impl Credential {
     }
 
     #[cfg(test)]
-    pub(crate) fn from_claims(claims: Claims) -> Arc<Self> {
-        Arc::new(Credential::own(claims, KeyStatus::default()))
+    pub(crate) fn from_claims(claims: Claims) -> std::sync::Arc<Self> {
+        std::sync::Arc::new(Credential::own(claims, KeyStatus::default()))
     }
 
     /// Returns the tenant that the token names. An external token names none.
@@ -127,12 +110,16 @@ impl Credential {
         }
     }
 
+    /// Whether verifying the token again may give another result. A removed key may have been added again.
+    pub(super) fn is_outdated(&self) -> bool {
+        self.key.is_removed() || matches!(&self.kind, CredentialKind::External(identity) if identity.settings.is_removed())
+    }
+
     /// Returns the approximate memory in bytes, including the row that an issued token caches later.
     pub(super) fn bytes(&self) -> u64 {
-        let claim_bytes = |(name, value): &(String, String)| 96 + (name.len() + value.len()) as u64;
         BASE_BYTES.saturating_add(match &self.kind {
             CredentialKind::Issued(token) => token.rules_bytes,
-            CredentialKind::External(ExternalIdentity::Oidc { claims, .. }) => claims.iter().map(claim_bytes).sum(),
+            CredentialKind::External(identity) => identity.bytes(),
             _ => 0,
         })
     }
@@ -173,67 +160,6 @@ pub enum CachedRow {
     Present { revocations: u64, permissions: Permissions },
     /// An up-to-date view lacked the row. A token is handed out only after its row is committed, so this is final.
     Revoked,
-}
-
-/// The verified identity in a ServiceAccount or OIDC token.
-#[derive(Debug)]
-pub enum ExternalIdentity {
-    ServiceAccount {
-        namespace: String,
-        name: String,
-    },
-    Oidc {
-        /// The issuer's name in `access.json`.
-        issuer: String,
-        /// Sorted pairs of claim and value, one for each element of an array.
-        claims: Vec<(String, String)>,
-    },
-}
-
-impl ExternalIdentity {
-    /// Returns `None` unless `sub` names a ServiceAccount.
-    pub(super) fn service_account(claims: &Map<String, Value>) -> Option<Self> {
-        let account = claims.get("sub")?.as_str()?.strip_prefix("system:serviceaccount:")?;
-        let (namespace, name) = account.split_once(':')?;
-        Some(ExternalIdentity::ServiceAccount {
-            namespace: namespace.to_owned(),
-            name: name.to_owned(),
-        })
-    }
-
-    /// Keeps strings, and numbers and booleans as their JSON text.
-    pub(super) fn oidc(issuer: &str, all: &Map<String, Value>) -> Self {
-        let text = |value: &Value| match value {
-            Value::String(text) => Some(text.clone()),
-            Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
-            Value::Null | Value::Array(_) | Value::Object(_) => None,
-        };
-        let mut claims = Vec::new();
-        // No grant names a longer claim, and each element of an array copies the name.
-        for (name, value) in all.iter().filter(|(name, _)| name.len() <= 256) {
-            let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-            claims.extend(values.iter().filter_map(text).map(|value| (name.clone(), value)));
-        }
-        claims.sort_unstable();
-        claims.dedup();
-        ExternalIdentity::Oidc {
-            issuer: issuer.to_owned(),
-            claims,
-        }
-    }
-
-    /// Whether a grant for `holder` applies to this identity.
-    pub fn is(&self, holder: &Holder) -> bool {
-        match (self, holder) {
-            (ExternalIdentity::ServiceAccount { namespace, name }, Holder::ServiceAccount { namespace: ns, name: n }) => {
-                namespace == ns && name == n
-            }
-            (ExternalIdentity::Oidc { issuer: own, claims }, Holder::Oidc { issuer, claim, value }) => {
-                own == issuer && claims.binary_search_by(|(name, text)| (name, text).cmp(&(claim, value))).is_ok()
-            }
-            _ => false,
-        }
-    }
 }
 
 /// Returns the wall clock in Unix seconds. With a clock before 1970, no token expires.

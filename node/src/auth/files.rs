@@ -4,20 +4,23 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::Arc,
-    time::SystemTime,
+    time::{Duration, SystemTime},
 };
 
 use kvfleet_api::{
-    access::{AccessSettings, Issuer, TlsMode, check_name, file},
+    access::{AccessSettings, InvalidField, Issuer, IssuerKeySet, TlsMode, check_name, file},
     token::JwkSet,
 };
 use kvfleet_identity::{ExternalKeys, KeySet, KeySetError, Signer, fingerprint};
 use kvfleet_units::encoding::{self, EncodingError};
+use tokio::time::Instant;
 
 /// Maximum number of shards of a cluster.
 const MAX_SHARDS: u32 = 16;
 /// Maximum number of OIDC issuers.
 const MAX_ISSUERS: usize = 32;
+/// Lifetime of pushed keys. The kubelet updates the file within 90 s.
+const PUSHED_KEYS_TTL: Duration = Duration::from_secs(300);
 
 /// An error while loading one of the files.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +59,7 @@ pub(super) struct ClusterKeys {
 }
 
 /// The content of `access.json`.
+#[derive(Clone)]
 pub(super) struct Settings {
     pub(super) tls: TlsMode,
     pub(super) shards: u32,
@@ -64,17 +68,29 @@ pub(super) struct Settings {
     pub(super) fingerprint: Option<String>,
 }
 
+#[derive(Clone)]
 pub(super) struct ExternalIssuer {
     pub(super) issuer: Issuer,
     pub(super) is_kubernetes: bool,
     pub(super) keys: ExternalKeys,
+    /// The time from which its tokens are rejected, in Unix seconds.
+    pub(super) valid_until: u64,
+}
+
+/// Keys from the operator that the file does not have yet.
+struct PushedKeys {
+    /// The entry in the file. Any change of it supersedes these keys.
+    replaces: Issuer,
+    keys: ExternalKeys,
+    since: Instant,
 }
 
 /// The last usable content of each file.
 pub(super) struct Files {
     pub(super) cluster_keys: Watched<ClusterKeys>,
     pub(super) token_key: Watched<Option<Signer>>,
-    pub(super) settings: Watched<Settings>,
+    settings: Watched<Settings>,
+    pushed: Vec<PushedKeys>,
 }
 
 impl Files {
@@ -84,6 +100,7 @@ impl Files {
             cluster_keys: Watched::open(jwks.to_owned(), read_cluster_keys)?,
             token_key: Watched::open(directory.join(file::TOKEN_KEY), read_token_key)?,
             settings: Watched::open(directory.join(file::SETTINGS), read_settings)?,
+            pushed: Vec::new(),
         })
     }
 
@@ -93,7 +110,42 @@ impl Files {
         if self.settings.content.fingerprint.is_some() {
             self.settings.read = read_existing_settings;
         }
-        [self.cluster_keys.reload(), self.token_key.reload(), self.settings.reload()].contains(&true)
+        let has_changed = [self.cluster_keys.reload(), self.token_key.reload(), self.settings.reload()].contains(&true);
+        let (count, issuers) = (self.pushed.len(), &self.settings.content.issuers);
+        self.pushed
+            .retain(|pushed| pushed.since.elapsed() < PUSHED_KEYS_TTL && issuers.iter().any(|known| known.issuer == pushed.replaces));
+        has_changed || self.pushed.len() < count
+    }
+
+    /// Returns the content of `access.json`, with the pushed keys.
+    pub(super) fn settings(&self) -> Settings {
+        let mut settings = Settings::clone(&self.settings.content);
+        for known in &mut settings.issuers {
+            if let Some(pushed) = self.pushed.iter().find(|pushed| pushed.replaces == known.issuer) {
+                known.keys = pushed.keys.clone();
+            }
+        }
+        settings
+    }
+
+    /// Replaces an issuer's keys for a limited time. Returns whether they differ from those in use.
+    pub(super) fn push_keys(&mut self, set: &IssuerKeySet) -> Result<bool, InvalidField> {
+        let keys = ExternalKeys::from_jwks(&set.jwks).map_err(|error| InvalidField::new("/jwks", error.to_string()))?;
+        let known = self
+            .settings()
+            .issuers
+            .into_iter()
+            .find(|known| known.issuer.name == set.name && known.issuer.url == set.url);
+        let known =
+            known.ok_or_else(|| InvalidField::new("/name", "access.json has no issuer with this name and url; add it there first"))?;
+        let has_changed = known.keys.to_jwks() != keys.to_jwks();
+        self.pushed.retain(|pushed| pushed.replaces != known.issuer);
+        self.pushed.push(PushedKeys {
+            replaces: known.issuer,
+            keys,
+            since: Instant::now(),
+        });
+        Ok(has_changed)
     }
 
     /// Returns the reasons why changed files are not in use.
@@ -226,24 +278,35 @@ pub(super) fn parse_settings(text: &str) -> Result<Settings, String> {
     if settings.issuers.len() > MAX_ISSUERS {
         return Err(format!("issuers: at most {MAX_ISSUERS} are allowed"));
     }
+    if settings.previous_kubernetes.len() > MAX_ISSUERS {
+        return Err(format!("previousKubernetes: at most {MAX_ISSUERS} are allowed"));
+    }
     let kubernetes = settings.kubernetes.map(|issuer| ("kubernetes".to_owned(), issuer, true));
     let oidc = settings.issuers.into_iter().enumerate();
     let oidc = oidc.map(|(index, issuer)| (format!("issuers[{index}]"), issuer, false));
     let load = |(field, issuer, is_kubernetes): (String, Issuer, bool)| {
         check_name("/name", &issuer.name).map_err(|error| format!("{field}.{error}"))?;
-        if issuer.url.is_empty() || issuer.audience.is_empty() {
-            return Err(format!("{field}: url and audience must not be empty"));
+        if issuer.url.is_empty() || issuer.audience.is_empty() || issuer.audience_claim.as_deref() == Some("") {
+            return Err(format!("{field}: url, audience and audienceClaim must not be empty"));
         }
         Ok(ExternalIssuer {
             keys: ExternalKeys::from_jwks(&issuer.jwks).map_err(|error| format!("{field}.jwks: {error}"))?,
             issuer,
             is_kubernetes,
+            valid_until: u64::MAX,
         })
     };
+    let mut issuers: Vec<_> = kubernetes.into_iter().chain(oidc).map(load).collect::<Result<_, String>>()?;
+    for previous in settings.previous_kubernetes {
+        let current = issuers.first().filter(|first| first.is_kubernetes).cloned();
+        let mut known = current.ok_or("previousKubernetes: needs the keys of `kubernetes`; add that, or remove this field")?;
+        (known.issuer.url, known.valid_until) = (previous.url, previous.valid_until);
+        issuers.push(known);
+    }
     Ok(Settings {
         tls: settings.tls,
         shards: settings.shards,
-        issuers: kubernetes.into_iter().chain(oidc).map(load).collect::<Result<_, String>>()?,
+        issuers,
         fingerprint: Some(fingerprint(text.as_bytes())),
     })
 }

@@ -57,8 +57,8 @@ fn bearer(bytes: &[u8]) {
             let expected = match credential.kind {
                 CredentialKind::Own { .. } | CredentialKind::Grant { .. } => 0,
                 CredentialKind::Issued(_) => 1,
-                CredentialKind::External(super::ExternalIdentity::ServiceAccount { .. }) => 2,
-                CredentialKind::External(super::ExternalIdentity::Oidc { .. }) => 3,
+                CredentialKind::External(ref identity) if identity.service_account().is_some() => 2,
+                CredentialKind::External(_) => 3,
             };
             assert_eq!(index, expected, "{credential:?}");
         }

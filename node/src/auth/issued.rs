@@ -11,7 +11,8 @@ use ring::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::credential::{ClaimedTenant, Credential, CredentialKind, IssuedToken, KeyStatus, Purpose};
+use super::credential::{ClaimedTenant, Credential, CredentialKind, IssuedToken, Purpose};
+use super::key_status::KeyStatus;
 use crate::state::{
     TenantId,
     access::Permissions,

@@ -15,9 +15,12 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
-    credential::{AuthError, Credential, CredentialKind, ExternalIdentity, KeyStatus, Purpose, unix_seconds},
+    credential::{AuthError, Credential, CredentialKind, Purpose, unix_seconds},
+    external::{AcceptingIssuer, ExternalIdentity},
     files::{ClusterKeys, ExternalIssuer, Files, Settings},
     issued::{self, TokenSigner},
+    key_requests::KeyRequests,
+    key_status::KeyStatus,
     rejected::RejectedTokens,
 };
 
@@ -30,9 +33,13 @@ pub struct Trust {
     cluster: Arc<str>,
     pub(super) cluster_keys: Arc<ClusterKeys>,
     pub(super) token_key: Arc<Option<Signer>>,
-    pub(super) settings: Arc<Settings>,
+    pub(super) settings: Settings,
     /// Part of the snapshot, so that no rejection outlives the keys that caused it.
     pub(super) rejected: RejectedTokens,
+    /// Shared by all snapshots.
+    pub(super) key_requests: Arc<KeyRequests>,
+    /// Removed when this snapshot is replaced.
+    status: KeyStatus,
     token_keys: Option<KeySet>,
     /// By a description of the key and its use, so that an unchanged key keeps its status across reloads.
     statuses: HashMap<String, KeyStatus>,
@@ -61,9 +68,11 @@ impl Trust {
             cluster,
             cluster_keys: Arc::clone(&files.cluster_keys.content),
             token_key: Arc::clone(&files.token_key.content),
-            settings: Arc::clone(&files.settings.content),
+            settings: files.settings(),
             token_keys: files.token_key.content.as_ref().as_ref().map(Signer::key_set),
             rejected: RejectedTokens::new(),
+            key_requests: previous.map(|previous| Arc::clone(&previous.key_requests)).unwrap_or_default(),
+            status: KeyStatus::default(),
             statuses: HashMap::new(),
         };
         let mut old = previous.map(|previous| previous.statuses.clone()).unwrap_or_default();
@@ -81,7 +90,9 @@ impl Trust {
             let status = old.remove(&description).unwrap_or_default();
             trust.statuses.entry(description).or_insert(status);
         }
-        old.values().for_each(KeyStatus::set_removed);
+        old.values()
+            .chain(previous.map(|previous| &previous.status))
+            .for_each(KeyStatus::set_removed);
         trust
     }
 
@@ -107,7 +118,7 @@ impl Trust {
         if key.is_none()
             && let Some(issuer) = ExternalKeys::claimed_issuer(token).filter(|issuer| self.is_external(issuer))
         {
-            return self.verify_external(token, &issuer, kid.as_deref());
+            return self.verify_external(token, &issuer);
         }
         let TenantClaims { claims, grant, rev } = self.cluster_keys.keys.verify(token).map_err(AuthError::Invalid)?;
         let key = key.ok_or(AuthError::Invalid(UNKNOWN_KEY))?;
@@ -138,44 +149,73 @@ impl Trust {
 
     /// Whether `iss` is that of a known issuer, or at least a URL and so no cluster id.
     fn is_external(&self, iss: &str) -> bool {
-        iss.contains('/') || self.settings.issuers.iter().any(|known| known.issuer.url == iss)
+        iss.contains('/')
+            || self
+                .settings
+                .issuers
+                .iter()
+                .any(|known| ExternalKeys::names_issuer(iss, &known.issuer.url))
     }
 
-    fn verify_external(&self, token: &str, iss: &str, kid: Option<&str>) -> Result<Credential, AuthError> {
-        let mut error = AuthError::Invalid("its issuer is not one that this cluster trusts");
-        // Several issuers may share a URL and differ in their audience.
-        for known in self.settings.issuers.iter().filter(|known| known.issuer.url == iss) {
-            let verified = match known.keys.verify(token, iss, &known.issuer.audience, unix_seconds()) {
-                Ok(verified) => verified,
+    /// Verifies the token with every entry of its issuer, because each may have grants.
+    fn verify_external(&self, token: &str, iss: &str) -> Result<Credential, AuthError> {
+        let (now, all) = (unix_seconds(), &self.settings.issuers);
+        let (mut issuers, mut first, mut error) = (Vec::new(), None, None);
+        for known in all
+            .iter()
+            .filter(|known| ExternalKeys::names_issuer(iss, &known.issuer.url) && now < known.valid_until)
+        {
+            let (issuer, claim) = (&known.issuer, known.issuer.audience_claim.as_deref().unwrap_or("aud"));
+            match known.keys.verify_with_claim(token, &issuer.url, claim, &issuer.audience, now) {
+                Ok(verified) => {
+                    let key = self
+                        .status(Some(describe_external_key(known, &verified.key)))
+                        .ok_or(AuthError::Invalid(UNKNOWN_KEY))?;
+                    first.get_or_insert((verified.claims, verified.valid_until.min(known.valid_until), key.clone()));
+                    issuers.push(AcceptingIssuer {
+                        name: issuer.name.clone(),
+                        is_kubernetes: known.is_kubernetes,
+                        key,
+                    });
+                }
                 Err(ExternalTokenError::Expired) => return Err(AuthError::Expired),
                 Err(rejection) => {
-                    error = AuthError::Invalid(match rejection {
-                        ExternalTokenError::Invalid(reason) => reason,
-                        _ if known.is_kubernetes => "project it with the audience kvfleet/<namespace of the KvCluster>/<its name>",
-                        _ => "its audience is not the one that is configured for its issuer",
-                    });
-                    continue;
+                    let rejection = self.reject_external(known, rejection);
+                    // The missing key of one entry may still arrive, so it outweighs the wrong audience of another.
+                    error = error.filter(|error| *error == AuthError::UnknownIssuerKey).or(Some(rejection));
                 }
-            };
-            let identity = if known.is_kubernetes {
-                ExternalIdentity::service_account(&verified.claims).ok_or(AuthError::Invalid("its subject is not a ServiceAccount"))?
-            } else {
-                ExternalIdentity::oidc(&known.issuer.name, &verified.claims)
-            };
-            let keys = external_keys(known);
-            let key = keys
-                .iter()
-                .find(|key| key.get("kid").and_then(Value::as_str) == kid)
-                .or(keys.first());
-            return Ok(Credential {
-                kind: CredentialKind::External(identity),
-                valid_until: Some(verified.valid_until),
-                key: self
-                    .status(key.map(|key| describe_external_key(known, key)))
-                    .ok_or(AuthError::Invalid(UNKNOWN_KEY))?,
-            });
+            }
         }
-        Err(error)
+        let Some((claims, valid_until, key)) = first else {
+            // The API server may have changed its issuer.
+            if let Some(kubernetes) = all.first().filter(|known| known.is_kubernetes && error.is_none()) {
+                self.key_requests.add(&kubernetes.issuer.name);
+            }
+            return Err(error.unwrap_or(AuthError::Invalid("its issuer is not one that this cluster trusts")));
+        };
+        let is_only_kubernetes = issuers.iter().all(|issuer| issuer.is_kubernetes);
+        let identity = ExternalIdentity::new(issuers, &claims, self.status.clone());
+        if is_only_kubernetes && identity.service_account().is_none() {
+            return Err(AuthError::Invalid("its subject is not a ServiceAccount"));
+        }
+        Ok(Credential {
+            kind: CredentialKind::External(identity),
+            valid_until: Some(valid_until),
+            key,
+        })
+    }
+
+    /// Requests newer keys if they could help, and describes the rejection.
+    fn reject_external(&self, known: &ExternalIssuer, rejection: ExternalTokenError) -> AuthError {
+        if [ExternalTokenError::UNKNOWN_KEY, ExternalTokenError::WRONG_SIGNATURE].contains(&rejection) {
+            self.key_requests.add(&known.issuer.name);
+        }
+        AuthError::Invalid(match rejection {
+            ExternalTokenError::UNKNOWN_KEY => return AuthError::UnknownIssuerKey,
+            ExternalTokenError::Invalid(reason) => reason,
+            _ if known.is_kubernetes => "project it with the audience kvfleet/<namespace of the KvCluster>/<its name>",
+            _ => "its audience is not the one that is configured for its issuer",
+        })
     }
 
     fn status(&self, description: Option<String>) -> Option<KeyStatus> {
@@ -192,7 +232,7 @@ impl Trust {
     }
 }
 
-/// Returns an issuer's usable keys, in the order in which a token is matched against them.
+/// Returns an issuer's usable keys.
 fn external_keys(issuer: &ExternalIssuer) -> Vec<Value> {
     match issuer.keys.to_jwks().get_mut("keys").map(Value::take) {
         Some(Value::Array(keys)) => keys,
@@ -202,8 +242,16 @@ fn external_keys(issuer: &ExternalIssuer) -> Vec<Value> {
 
 fn describe_external_key(known: &ExternalIssuer, key: &Value) -> String {
     let issuer = &known.issuer;
+    // An issuer may add `alg` to a key, which must not end the streams of its tokens.
+    let key = ["kid", "n", "e", "x", "y"].map(|field| key.get(field));
     format!(
-        "external {:?} {key}",
-        (known.is_kubernetes, &issuer.name, &issuer.url, &issuer.audience)
+        "external {:?} {key:?}",
+        (
+            known.is_kubernetes,
+            &issuer.name,
+            &issuer.url,
+            &issuer.audience,
+            &issuer.audience_claim
+        )
     )
 }

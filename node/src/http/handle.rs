@@ -50,9 +50,9 @@ impl DataPort {
         let outcome = match check_head(&ctx).and(route) {
             Ok(route) => {
                 if !route.is_public()
-                    && let Some(credential) = ctx.authenticate()
+                    && let Some(verified) = ctx.authenticate()
                 {
-                    Box::pin(ctx.bind_external(credential, &route.tenant)).await;
+                    Box::pin(ctx.bind_external(verified, &route.tenant)).await;
                 }
                 scheduled = Scheduled::begin(&ctx);
                 scheduled.run(pin!(dispatch(&mut ctx, route))).await

@@ -52,7 +52,7 @@ use request_body::{BodyReturn, BodyState};
 use shutdown::Shutdown;
 use socket::Socket;
 pub use tls::PortTls;
-use tls::{Peer, Protocols};
+use tls::{Peer, Preference};
 
 use crate::{
     http::relay::Forwarded,
@@ -281,14 +281,14 @@ async fn serve_tls<A, F>(
     A: Fn(Request<Body>) -> F + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
-    // A draining member would send GOAWAY before the first request, whereas HTTP/1.1 serves one.
-    let protocols = if closing.load(Ordering::Relaxed) {
-        Protocols::Http1
+    // A draining member ends each connection after one request, which more clients handle on HTTP/1.1.
+    let preference = if closing.load(Ordering::Relaxed) {
+        Preference::Http1
     } else {
-        Protocols::Http1AndHttp2
+        Preference::Http2
     };
     let accepted = tokio::select! {
-        accepted = tls.accept(stream, protocols) => accepted,
+        accepted = tls.accept(stream, preference) => accepted,
         () = Shutdown::Graceful.reached(&mut stopped) => return,
     };
     let (stream, caller) = match accepted {

@@ -180,7 +180,7 @@ async fn release(
         let successor = Successor { cluster, shard, replaces };
         let identity = tokio::task::spawn_blocking(move || data_dir::move_aside(&owned_lock, AsideReason::Damaged, successor)).await??;
         tracing::warn!(
-            member = identity.member,
+            member = %identity.member,
             replaces,
             "moved the damaged data aside; restarting as a new member"
         );

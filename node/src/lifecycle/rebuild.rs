@@ -45,7 +45,7 @@ pub(super) async fn apply_pending(
     forced.map_err(|error| LifecycleError::Failed(format!("the rebuild cannot be written to the log: {error}")))?;
     block_in_place(|| PendingRebuild::remove(data_dir.path()))?;
     tracing::warn!(
-        member = self_address.id,
+        member = %self_address.id,
         term = pending.term,
         "the group is rebuilt: this member is its only voter"
     );

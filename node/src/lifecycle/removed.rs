@@ -66,7 +66,7 @@ pub(super) async fn reset(open: OpenMember<'_>, signals: &Signals) -> Result<(),
     let lock = draining::drain(open, signals).await?;
     let new_identity = tokio::task::spawn_blocking(move || data_dir::move_aside(&lock, AsideReason::Removed, successor)).await??;
     tracing::warn!(
-        member = new_identity.member,
+        member = %new_identity.member,
         "moved the data of the removed member aside; restarting as a new member"
     );
     Ok(())

@@ -107,7 +107,7 @@ struct Provisioned<'a> {
 
 fn warn_of_unknown_issuers(spec: &TenantSpec, known: &[String]) {
     for grant in &spec.access.grants {
-        if let Holder::Oidc { issuer, .. } = &grant.holder
+        if let Holder::Oidc { issuer, .. } | Holder::OidcClaims { issuer, .. } = &grant.holder
             && !known.contains(issuer)
         {
             let (tenant, grant) = (&spec.name, &grant.name);
@@ -138,9 +138,14 @@ async fn apply_tenants<'a>(open: &OpenMember<'_>, tenants: Vec<&'a TenantSpec>) 
         tracing::info!(tenant, revision = report.status.revision, "configured the tenant");
         outcome.revision = report.status.revision.max(outcome.revision);
         if report.access != spec.access {
+            let needed = if spec.access.has_several_claims() {
+                Level::CLAIMS
+            } else {
+                Level::ACCESS
+            };
             tracing::warn!(
                 tenant,
-                needed = Level::ACCESS.0,
+                needed = needed.0,
                 "the tenant's grants and credentials.token wait for a higher feature level; upgrade every member, and remove \
                  --hold-level and --max-level"
             );
@@ -196,6 +201,7 @@ fn print_welcome(open: &OpenMember<'_>, credentials: &[Credential]) {
         data: ports.data.local,
         health: ports.health.local,
         metrics: ports.metrics.local,
+        admin: ports.admin.local,
         token: &own.token,
         admin_token: grants.first().map(|admin| admin.token.as_str()),
         tls: open.member.auth.tls_mode(),

@@ -177,9 +177,10 @@ async fn open_locked(
     let flush_monitor = flush_monitor.map_err(LifecycleError::spawn_failed("the storage engine"))?;
     let maintenance = maintenance.start().map_err(LifecycleError::spawn_failed("the storage engine"))?;
 
-    health.set_started(move || flushes.check().and_then(|()| group.readiness()));
+    let data_tls = Arc::clone(&member.data_tls);
+    health.set_started(move || flushes.check().and_then(|()| data_tls.readiness()).and_then(|()| group.readiness()));
     tracing::info!(
-        cluster = %identity.cluster, member = identity.member, name = config.name, data = %ports.data.local, health = %ports.health.local,
+        cluster = %identity.cluster, member = %identity.member, name = config.name, data = %ports.data.local, health = %ports.health.local,
         metrics = %ports.metrics.local, admin = %ports.admin.local, peer = self_address.peer, "the member is open"
     );
     // Background tasks, aborted at shutdown.

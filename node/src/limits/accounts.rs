@@ -2,26 +2,30 @@
 //! other.
 
 use std::{
+    hash::{BuildHasher, RandomState},
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
+use kvfleet_api::account::Secret;
 use quick_cache::unsync::Cache;
 use tokio::time::Instant;
 
-use crate::state::TenantId;
+use crate::state::{TenantId, accounts::PasswordHash};
 
 /// Requests per second of each bucket.
 pub const ACCOUNT_RATE: u32 = 20;
 /// Requests that a full bucket allows at once.
 const BURST: u32 = 100;
-/// Consecutive failures after which a name is throttled.
-const FREE_FAILURES: u32 = 5;
+/// Different wrong passwords after which a name is throttled.
+const FREE_FAILURES: usize = 5;
+/// Wrong passwords of one name whose repetition is recognized.
+const MAX_REMEMBERED: usize = 16;
 /// Minimum time between attempts of a throttled name.
 pub const ATTEMPT_INTERVAL: Duration = Duration::from_secs(10);
 /// Failures are forgotten after this time without another.
 const FAILURE_TTL: Duration = Duration::from_secs(15 * 60);
-/// Capacity of each table; about 2 MiB when full. Entries in frequent use survive a flood of new ones.
+/// Capacity of each table; about 3 MiB when full. Entries in frequent use survive a flood of new ones.
 const MAX_ENTRIES: usize = 8_192;
 
 /// A rate limit bucket.
@@ -38,8 +42,26 @@ pub enum Bucket {
 /// A tenant's name and a user's name, either of which may not exist.
 pub type LoginName = (String, String);
 
+/// One try of a password.
+pub struct Attempt {
+    name: LoginName,
+    /// Keyed digests of the user's stored hash and of the password. The second is too short to identify a password.
+    stored: u64,
+    password: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AttemptVerdict {
+    Allowed,
+    /// The password has already failed. It spends no attempt, so that a client with an old password cannot lock its user out.
+    KnownWrong,
+    Throttled,
+}
+
 struct Failures {
-    count: u32,
+    /// The failures count only against this stored hash, so a new password clears them on every member.
+    stored: u64,
+    passwords: Vec<u32>,
     last: Instant,
 }
 
@@ -47,6 +69,7 @@ pub struct AccountLimits {
     /// The time at which each bucket is full again.
     buckets: Mutex<Cache<Bucket, Instant>>,
     failures: Mutex<Cache<LoginName, Failures>>,
+    digest_key: RandomState,
 }
 
 impl Default for AccountLimits {
@@ -54,6 +77,7 @@ impl Default for AccountLimits {
         AccountLimits {
             buckets: Mutex::new(Cache::new(MAX_ENTRIES)),
             failures: Mutex::new(Cache::new(MAX_ENTRIES)),
+            digest_key: RandomState::new(),
         }
     }
 }
@@ -71,40 +95,57 @@ impl AccountLimits {
         is_allowed
     }
 
-    /// Returns whether a password may be tried now. A throttled name spends its attempt here, so concurrent requests get only one.
-    pub fn try_attempt(&self, name: &LoginName) -> bool {
-        let mut table = lock(&self.failures);
-        let Some(mut failures) = table
-            .get_mut(name)
-            .filter(|failures| failures.is_recent() && failures.count >= FREE_FAILURES)
-        else {
-            return true;
-        };
-        let is_allowed = failures.last.elapsed() >= ATTEMPT_INTERVAL;
-        if is_allowed {
-            failures.last = Instant::now();
+    /// Describes a try of `password`. `stored` is `None` if the user does not exist.
+    pub fn attempt(&self, name: LoginName, password: &Secret, stored: Option<&PasswordHash>) -> Attempt {
+        Attempt {
+            stored: self.digest_key.hash_one(stored.map(|hash| &hash.0)),
+            password: self.digest_key.hash_one((&name, password.expose())) as u32,
+            name,
         }
-        is_allowed
     }
 
-    pub fn record_failure(&self, name: LoginName) {
+    /// Decides whether the password is verified now. A throttled name spends its attempt here, so concurrent requests get only one.
+    pub fn check_attempt(&self, attempt: &Attempt) -> AttemptVerdict {
         let mut table = lock(&self.failures);
-        let earlier = table
-            .get(&name)
-            .filter(|failures| failures.is_recent())
-            .map_or(0, |failures| failures.count);
-        let (count, last) = (earlier.saturating_add(1), Instant::now());
-        table.insert(name, Failures { count, last });
+        let Some(mut failures) = table.get_mut(&attempt.name).filter(|failures| failures.apply_to(attempt)) else {
+            return AttemptVerdict::Allowed;
+        };
+        // This comes first, or the response would let anyone test guesses against the user's typing errors at full speed.
+        if failures.passwords.len() >= FREE_FAILURES && failures.last.elapsed() < ATTEMPT_INTERVAL {
+            return AttemptVerdict::Throttled;
+        }
+        if failures.passwords.contains(&attempt.password) {
+            return AttemptVerdict::KnownWrong;
+        }
+        failures.last = Instant::now();
+        AttemptVerdict::Allowed
     }
 
-    pub fn record_success(&self, name: &LoginName) {
-        lock(&self.failures).remove(name);
+    pub fn record_failure(&self, attempt: Attempt) {
+        let mut table = lock(&self.failures);
+        let earlier = table.get(&attempt.name).filter(|failures| failures.apply_to(&attempt));
+        let others = earlier
+            .iter()
+            .flat_map(|failures| &failures.passwords)
+            .filter(|other| **other != attempt.password);
+        let passwords = [&attempt.password]
+            .into_iter()
+            .chain(others)
+            .take(MAX_REMEMBERED)
+            .copied()
+            .collect();
+        let (stored, last) = (attempt.stored, Instant::now());
+        table.insert(attempt.name, Failures { stored, passwords, last });
+    }
+
+    pub fn record_success(&self, attempt: &Attempt) {
+        lock(&self.failures).remove(&attempt.name);
     }
 }
 
 impl Failures {
-    fn is_recent(&self) -> bool {
-        self.last.elapsed() < FAILURE_TTL
+    fn apply_to(&self, attempt: &Attempt) -> bool {
+        self.stored == attempt.stored && self.last.elapsed() < FAILURE_TTL
     }
 }
 
@@ -116,7 +157,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 mod tests {
     use tokio::time::advance;
 
-    use super::*;
+    use super::{AttemptVerdict::*, *};
 
     #[tokio::test(start_paused = true)]
     async fn bucket_allows_its_burst_and_then_its_rate() {
@@ -131,16 +172,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn name_gets_one_attempt_per_interval_after_five_failures() {
         let limits = AccountLimits::default();
-        let name = ("acme".to_owned(), "ada".to_owned());
-        for _ in 0..5 {
-            assert!(limits.try_attempt(&name));
-            limits.record_failure(name.clone());
+        let attempt = |user: &str, guess: u32| limits.attempt(("acme".to_owned(), user.to_owned()), &guess.to_string().into(), None);
+        let check = |guess| limits.check_attempt(&attempt("ada", guess));
+        for guess in 0..5 {
+            assert_eq!(check(guess), Allowed);
+            limits.record_failure(attempt("ada", guess));
         }
-        assert!(!limits.try_attempt(&name));
-        assert!(limits.try_attempt(&("acme".to_owned(), "bob".to_owned())));
+        assert_eq!([0, 5].map(check), [Throttled; 2]);
+        assert_eq!(limits.check_attempt(&attempt("bob", 0)), Allowed);
         advance(ATTEMPT_INTERVAL).await;
-        assert_eq!([limits.try_attempt(&name), limits.try_attempt(&name)], [true, false]);
-        limits.record_success(&name);
-        assert!(limits.try_attempt(&name));
+        assert_eq!([0, 0, 5, 6].map(check), [KnownWrong, KnownWrong, Allowed, Throttled]);
+        limits.record_success(&attempt("ada", 5));
+        assert_eq!(check(6), Allowed);
     }
 }

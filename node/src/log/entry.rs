@@ -19,7 +19,7 @@ pub struct LogId {
 
 impl fmt::Display for LogId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}-{:x}-{}", self.term, self.leader, self.index)
+        write!(formatter, "{}-{}-{}", self.term, self.leader, self.index)
     }
 }
 

@@ -105,6 +105,18 @@ impl DataTls {
         self.resolver.0.load().as_ref().map(|pair| pair.expires)
     }
 
+    /// Fails if no client can be served: TLS is required, and there is no valid certificate.
+    pub fn readiness(&self) -> Result<(), String> {
+        if self.mode() != TlsMode::Required || self.expires().is_some_and(|expires| check_expiry(expires).is_ok()) {
+            return Ok(());
+        }
+        let cause = self.error.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        Err(format!(
+            "TLS is required, but {}",
+            cause.as_deref().unwrap_or("there is no valid certificate")
+        ))
+    }
+
     /// Reloads the files, and adds the certificate in use and any error to `report`. Blocks on the file system.
     pub fn complete_report(&self, report: &mut AccessReport) {
         report.errors.extend(self.reload());

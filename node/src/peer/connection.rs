@@ -221,11 +221,11 @@ async fn receive<R: AsyncRead + Unpin>(
                     // An `Identify` request without a target accepts a response from any member of the cluster.
                     let is_from_target = header.kind == FrameKind::Response && endpoints.target != 0;
                     if is_from_target && header.sender != endpoints.target {
-                        return format!("member {:x} responded instead of {:x}", header.sender, endpoints.target);
+                        return format!("member {} responded instead of {}", header.sender, endpoints.target);
                     }
                     if is_from_target && header.shard != endpoints.shard {
                         return format!(
-                            "member {:x} of shard {} responded on a connection for shard {}",
+                            "member {} of shard {} responded on a connection for shard {}",
                             header.sender, header.shard, endpoints.shard
                         );
                     }

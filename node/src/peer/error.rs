@@ -4,13 +4,13 @@
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The request was not sent, so no member has acted on it.
-    #[error("member {target:x} at {address} cannot be reached: {reason}")]
+    #[error("member {target} at {address} cannot be reached: {reason}")]
     Unreachable { target: u64, address: String, reason: String },
     /// The connection ended after the request was queued. The peer may have acted on it.
-    #[error("the connection to member {target:x} ended before it responded: {reason}")]
+    #[error("the connection to member {target} ended before it responded: {reason}")]
     Disconnected { target: u64, reason: String },
     /// The deadline passed after the request was queued. The peer may have acted on it.
-    #[error("member {target:x} did not respond in time")]
+    #[error("member {target} did not respond in time")]
     TimedOut { target: u64 },
     /// The member at the address belongs to another shard.
     #[error(
@@ -26,7 +26,7 @@ pub enum CallError {
         own: u32,
     },
     /// The peer refused the request.
-    #[error("member {target:x} refused: {refusal}")]
+    #[error("member {target} refused: {refusal}")]
     Refused { target: u64, refusal: PeerRefusal },
 }
 

@@ -242,7 +242,7 @@ impl Greeter {
         let previous = members.get(&remote.sender).and_then(|record| record.error.as_ref());
         let new_error = rejection.as_ref().filter(|error| previous != Some(error));
         if let Some(error) = new_error {
-            tracing::warn!(%error, member = format_args!("{:x}", remote.sender), "incompatible peer");
+            tracing::warn!(%error, member = %remote.sender, "incompatible peer");
         }
         let was_logged = new_error.is_some();
         // The feature levels of other shards' members are irrelevant here.

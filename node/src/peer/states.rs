@@ -27,7 +27,7 @@ impl PeerStates {
         }
         let changed = down.insert(member);
         if changed {
-            tracing::warn!(member = format_args!("{member:x}"), address, reason, "peer is unreachable");
+            tracing::warn!(member = %member, address, reason, "peer is unreachable");
         }
         changed
     }
@@ -36,7 +36,7 @@ impl PeerStates {
     pub fn up(&self, member: u64, address: &str) -> bool {
         let changed = self.lock().remove(&member);
         if changed {
-            tracing::info!(member = format_args!("{member:x}"), address, "peer is reachable again");
+            tracing::info!(member = %member, address, "peer is reachable again");
         }
         changed
     }

@@ -17,8 +17,36 @@ use crate::protocol::problem::Failure;
 
 /// Parses the body as a `T`, which may borrow from it. A request body goes through [`to_utf8`] first.
 pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Failure> {
+    parse_with(body, |error, path| (describe(error, body), json_pointer(path)))
+}
+
+/// Like [`parse`], for a body with a password. The error quotes no value and no unknown field, because either may be the password.
+pub(crate) fn parse_confidential<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Failure> {
+    parse_with(body, |error, path| {
+        let (message, mut pointer) = (describe(error, body), json_pointer(path));
+        let starts = |starts: &[&str]| starts.iter().any(|start| message.starts_with(start));
+        if !error.is_data() || starts(&["missing field", "duplicate field"]) {
+            return (message, pointer);
+        }
+        // Only in serde's own messages is the text after the last separator known not to come from the body.
+        let expected = message.rsplit_once(", expected ").filter(|_| starts(&["invalid ", "unknown "]));
+        let expected = expected.map_or("a value of the documented type", |(_, expected)| expected);
+        if starts(&["unknown field"]) {
+            pointer.truncate(pointer.rfind('/').unwrap_or(0));
+            return (format!("unknown field, expected {expected}"), pointer);
+        }
+        let subject = if pointer.is_empty() { "it" } else { &pointer };
+        (format!("{subject} must be {expected}"), pointer)
+    })
+}
+
+/// `explain` returns the message and the pointer of an error.
+fn parse_with<'b, T: Deserialize<'b>>(
+    body: &'b [u8],
+    explain: impl Fn(&serde_json::Error, &Path) -> (String, String),
+) -> Result<T, Failure> {
     let mut deserializer = serde_json::Deserializer::from_slice(body);
-    let reject = |message: String, pointer: String| {
+    let reject = |(message, pointer): (String, String)| {
         let failure = match std::str::from_utf8(body) {
             Ok(_) => Failure::new(Code::InvalidBody, format!("invalid request body: {message}")),
             Err(error) => encoding::not_utf8(error.valid_up_to()),
@@ -26,8 +54,10 @@ pub(crate) fn parse<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, Failure
         failure.pointer(pointer)
     };
     let value = serde_path_to_error::deserialize(ObjectDeserializer(&mut deserializer))
-        .map_err(|error| reject(describe(error.inner(), body), json_pointer(error.path())))?;
-    deserializer.end().map_err(|error| reject(describe(&error, body), String::new()))?;
+        .map_err(|error| reject(explain(error.inner(), error.path())))?;
+    deserializer
+        .end()
+        .map_err(|error| reject((describe(&error, body), String::new())))?;
     Ok(value)
 }
 

@@ -19,7 +19,7 @@ pub enum StartError {
     Settings { reason: String },
     /// The transport belongs to another member.
     #[error(
-        "the transport belongs to member {transport:x}, but the group is started for {group:x}: start both with the id of the data \
+        "the transport belongs to member {transport}, but the group is started for {group}: start both with the id of the data \
          directory"
     )]
     MemberMismatch { transport: u64, group: u64 },
@@ -111,7 +111,7 @@ pub enum ReadError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InitializeError {
     /// The list contains a learner, or does not contain this member.
-    #[error("the members must be voters and include this one, {id:x}")]
+    #[error("the members must be voters and include this one, {id}")]
     InvalidMembers { id: u64 },
     /// The member already belongs to a different group.
     #[error("the member is part of another formation: {members:?}")]

@@ -21,6 +21,7 @@ pub struct Banner<'a> {
     pub data: SocketAddr,
     pub health: SocketAddr,
     pub metrics: SocketAddr,
+    pub admin: SocketAddr,
     /// The demo tenant's token.
     pub token: &'a str,
     /// `None` while the feature level is held.
@@ -38,14 +39,21 @@ impl Banner<'_> {
     /// ends with `Ctrl-C`.
     pub fn text(&self) -> String {
         let Banner { token, .. } = self;
-        let (address, data_ca) = (reachable(self.data), self.data_ca.display().to_string());
-        let trust = format!("--cacert '{}'", data_ca.replace('\'', r"'\''"));
+        let (address, data_ca) = (reachable(self.data), quoted(self.data_ca));
+        let trust = format!("--cacert {data_ca}");
         let (scheme, options, tls) = match self.tls {
             TlsMode::Off => ("http", String::new(), String::new()),
             TlsMode::Optional => ("http", String::new(), format!("For TLS, use https://{address} with {trust}.\n")),
             _ => ("https", format!("{trust} "), String::new()),
         };
-        let url = format!("{scheme}://{address}/api/v1/tenants/{DEMO_TENANT}/keys/greeting");
+        let endpoint = format!("{scheme}://{address}/api/v1/tenants/{DEMO_TENANT}");
+        let (url, cli_token) = (format!("{endpoint}/keys/greeting"), self.admin_token.unwrap_or(token));
+        let ca = if options.is_empty() {
+            String::new()
+        } else {
+            format!(" KVFLEET_CA={data_ca}")
+        };
+        let (admin_address, certs) = (reachable(self.admin), quoted(self.data_ca.parent().unwrap_or(self.data_ca)));
         let admin = self
             .admin_token
             .map(|token| format!("Admin token, which also manages tokens and users: {token}\n"));
@@ -57,12 +65,20 @@ impl Banner<'_> {
              curl -X PUT -H 'Authorization: Bearer {token}' -H 'Content-Type: text/plain' --data-binary 'hello' {options}'{url}'\n\
              Read it back with the same line, but without `-X PUT` and `--data-binary 'hello'`.\n\
              {tls}{admin}\
+             For kubectl kv and the client libraries:\n\
+             export KVFLEET_ENDPOINT='{endpoint}' KVFLEET_TOKEN={cli_token}{ca}\n\
+             kubectl kv status --admin '{admin_address}' --tls-dir {certs}\n\
              Health: http://{}/readyz   metrics: http://{}/metrics   end: Ctrl-C\n",
             self.data_dir.display(),
             reachable(self.health),
             reachable(self.metrics)
         )
     }
+}
+
+/// Quotes a path for a POSIX shell.
+fn quoted(path: &Path) -> String {
+    format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
 }
 
 /// Replaces a wildcard address with loopback, so that a local client can connect to it.
@@ -85,6 +101,7 @@ mod tests {
             data: address,
             health: address,
             metrics: address,
+            admin: address,
             token: "t.o.k",
             admin_token: Some("a.d.m"),
             tls: TlsMode::Off,

@@ -9,7 +9,7 @@
 //! - {name: devs, oidc: {issuer: corp, claim: groups, value: shop}, rules: [{scopes: [read]}]}
 //! ```
 
-use kvfleet_api::access::{Grant, Holder, InvalidField, Permissions, Rule, Scope, TenantAccess};
+use kvfleet_api::access::{Grant, Holder, InvalidField, Permissions, RequiredClaim, Rule, Scope, TenantAccess};
 use serde::Deserialize;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
@@ -49,11 +49,13 @@ fn all_keys() -> Option<String> {
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Oidc {
     issuer: String,
     claim: String,
     value: String,
+    #[serde(default)]
+    required_claims: Vec<RequiredClaim>,
 }
 
 pub(super) fn resolve(credentials: &Credentials, entries: Vec<GrantEntry>) -> Result<TenantAccess, InvalidField> {
@@ -72,7 +74,7 @@ fn resolve_grant(entry: GrantEntry) -> Result<Grant, InvalidField> {
     let holder = match (entry.service_account, entry.oidc) {
         (None, None) => Holder::Token,
         (Some(account), None) => service_account(&account)?,
-        (None, Some(Oidc { issuer, claim, value })) => Holder::Oidc { issuer, claim, value },
+        (None, Some(oidc)) => Holder::oidc(oidc.issuer, RequiredClaim::new(oidc.claim, oidc.value), oidc.required_claims),
         (Some(_), Some(_)) => {
             return Err(InvalidField::new(
                 "/oidc",

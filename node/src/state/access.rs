@@ -54,12 +54,22 @@ pub enum Holder {
     Token,
     ServiceAccount { namespace: String, name: String },
     Oidc { issuer: String, claim: String, value: String },
+    OidcClaims { issuer: String, claims: Vec<RequiredClaim> },
 }
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RequiredClaim {
+    pub claim: String,
+    pub value: String,
+}
+
+message!(RequiredClaim { 1 = claim, 2 = value });
 
 choice!("grant holder", Holder {
     1 = Token,
     2 = ServiceAccount { 1 = namespace, 2 = name },
     3 = Oidc { 1 = issuer, 2 = claim, 3 = value },
+    4 = OidcClaims { 1 = issuer, 2 = claims },
 });
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,6 +112,10 @@ impl TenantAccess {
             self.own_token_since = Some(issued_at.max(stored.own_token_since.unwrap_or(0)).saturating_add(1));
         }
         self
+    }
+
+    pub(super) fn has_several_claims(&self) -> bool {
+        self.grants.iter().any(|grant| matches!(grant.holder, Holder::OidcClaims { .. }))
     }
 
     /// Whether the tenant's own token is accepted if it was issued at this time, in Unix seconds.
@@ -155,6 +169,13 @@ impl From<&api::TenantAccess> for TenantAccess {
                 api::Holder::Token => Holder::Token,
                 api::Holder::ServiceAccount { namespace, name } => Holder::ServiceAccount { namespace, name },
                 api::Holder::Oidc { issuer, claim, value } => Holder::Oidc { issuer, claim, value },
+                api::Holder::OidcClaims { issuer, claims } => {
+                    let claims = claims
+                        .into_iter()
+                        .map(|api::RequiredClaim { claim, value, .. }| RequiredClaim { claim, value })
+                        .collect();
+                    Holder::OidcClaims { issuer, claims }
+                }
                 _ => return None,
             };
             Some(Grant {
@@ -187,6 +208,13 @@ impl From<&Grant> for api::Grant {
             Holder::Token => api::Holder::Token,
             Holder::ServiceAccount { namespace, name } => api::Holder::ServiceAccount { namespace, name },
             Holder::Oidc { issuer, claim, value } => api::Holder::Oidc { issuer, claim, value },
+            Holder::OidcClaims { issuer, claims } => {
+                let claims = claims
+                    .into_iter()
+                    .map(|one| api::RequiredClaim::new(one.claim, one.value))
+                    .collect();
+                api::Holder::OidcClaims { issuer, claims }
+            }
         };
         let mut converted = api::Grant::new(&grant.name, holder, (&grant.permissions).into());
         converted.expires_at = grant.expires_at;

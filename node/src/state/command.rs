@@ -134,7 +134,9 @@ impl Command {
     pub fn level(&self) -> Level {
         match self {
             Command::Write(write) => write.level(),
+            Command::Transfer(TransferCommand::Commit(commit)) if commit.has_several_claims() => Level::CLAIMS,
             Command::Transfer(_) => Level::BACKUP,
+            Command::PutTenantAccess { access, .. } if access.has_several_claims() => Level::CLAIMS,
             Command::PutTenantAccess { weight, .. } if !weight.is_default() => Level::WEIGHT,
             Command::PutTenantAccess { .. } | Command::Account(_) | Command::SweepAccounts { .. } => Level::ACCESS,
             Command::DeleteRange { .. } | Command::ReapRange { .. } | Command::ReapTombstones { .. } => Level::FULL_API,

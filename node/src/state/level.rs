@@ -36,6 +36,8 @@ impl Level {
     pub const WEIGHT: Level = Level(kvfleet_api::tenant::LEVEL_WEIGHT);
     /// A change of only the metadata or expiry of a list needs quota for its elements, and not for their JSON.
     pub const LIST_HEADER_QUOTA: Level = Level(7);
+    /// Grants that require several claims.
+    pub const CLAIMS: Level = Level(kvfleet_api::access::LEVEL_CLAIMS);
     /// The highest level that this binary supports.
     pub const NEWEST: Level = Level::LIST_HEADER_QUOTA;
 

@@ -349,6 +349,11 @@ async fn draining_member_sends_goaway_and_finishes_open_streams() {
         response.body() == "late" && response.headers()["connection"] == "close",
         "{response:?}"
     );
+    let only_http2 = tls_client::config(&std::fs::read(logs.path().join("data/certs/data-ca.crt")).unwrap(), &["h2"]);
+    let mut proxy = Connection::tls(address, "localhost", only_http2).await.unwrap();
+    // A proxy may open its connection well before it has a request.
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    assert_eq!(proxy.fetch(request("GET"), "").await.unwrap().body(), "late");
     // The second signal skips the rest of the delay.
     assert_eq!(member.terminate().0.code(), Some(0));
 }

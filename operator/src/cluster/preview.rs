@@ -20,8 +20,6 @@ use crate::{
     error::Error,
 };
 
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-
 #[derive(Debug, thiserror::Error)]
 pub enum PreviewError {
     #[error("the manifest is not valid YAML")]
@@ -81,7 +79,7 @@ async fn dry_run(api: &Api<KvCluster>, name: &str, document: &Value) -> Result<(
         |live| {
             let applied = live
                 .annotations()
-                .get(LAST_APPLIED)
+                .get(kvfleet_crds::names::LAST_APPLIED)
                 .and_then(|text| serde_json::from_str(text).ok());
             let before: Value = applied.unwrap_or_else(|| json!(live));
             let mut patch = json!({"spec": document.get("spec")});

@@ -1,11 +1,14 @@
 //! The [`Context`] shared by all controllers: the Lease-guarded client, caches, admin clients and event recorder.
 
 use std::{
+    collections::BTreeSet,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use kube::{Client, Resource, runtime::events::EventType};
+use kvfleet_api::access::{Holder, TenantAccess};
+use kvfleet_crds::KvCluster;
 
 use super::{
     admin_clients::AdminClients,
@@ -13,8 +16,9 @@ use super::{
     caches::Caches,
     events::{EventData, Recorder},
     issuers::{IssuerCache, Source, Subscribers},
-    key::{Key, reference},
+    key::{Key, key, reference},
     lease::guard::LeaseGuard,
+    locked::Locked,
     metrics::Metrics,
     secret_changes::SecretChanges,
     signed_tenants::SignedTenants,
@@ -42,6 +46,8 @@ pub struct Context {
     /// Tracks whether data read from Secrets is still current.
     pub secrets: Arc<SecretChanges>,
     pub issuers: IssuerCache,
+    /// The clusters on which a Tenant has had a ServiceAccount or OIDC grant in this term.
+    pub externally_granted: Locked<BTreeSet<Key>>,
     pub signed_tenants: SignedTenants,
     pub metrics: Metrics,
     pub terminating: TerminatingNamespaces,
@@ -64,6 +70,7 @@ impl Context {
             admins: AdminClients::new(client.clone(), guard, secrets.clone()),
             secrets,
             issuers: IssuerCache::default(),
+            externally_granted: Locked::default(),
             signed_tenants: SignedTenants::default(),
             applied: AppliedCache::default(),
             terminating: TerminatingNamespaces::default(),
@@ -100,6 +107,13 @@ impl Context {
         }
     }
 
+    /// Records that a cluster's members need new issuer keys promptly, if one of these grants is for an external token.
+    pub fn note_grants(&self, cluster: &KvCluster, access: &TenantAccess) {
+        if access.grants.iter().any(|grant| grant.holder != Holder::Token) {
+            self.externally_granted.lock().insert(key(cluster));
+        }
+    }
+
     /// Periodically drops the state of deleted objects. Never returns.
     pub async fn prune_loop(self: Arc<Self>) {
         loop {
@@ -107,6 +121,9 @@ impl Context {
             self.admins.retain(|cluster| self.caches.cluster(cluster).is_some());
             self.applied.retain_cached(&self.caches);
             self.signed_tenants.retain(|cluster| self.caches.cluster(cluster).is_some());
+            self.externally_granted
+                .lock()
+                .retain(|cluster| self.caches.cluster(cluster).is_some());
             self.terminating.prune();
         }
     }
@@ -138,7 +155,6 @@ mod tests {
 
     use futures::future::Pending;
     use kube::client::Body;
-    use kvfleet_crds::KvCluster;
 
     use super::*;
     use crate::runtime::{lease::guard::ClockReading, triggers};

@@ -29,6 +29,10 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 const FIRST_RETRY: Duration = Duration::from_secs(5);
 /// Number of consecutive failures after which an issuer that has worked is reported as failing.
 const FAILURES_UNTIL_REPORT: u32 = 3;
+/// Minimum time between a fetch that a member has requested and the next fetch.
+const REQUEST_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum wait for a requested fetch. The member repeats its request if the fetch takes longer.
+const REQUEST_WAIT: Duration = Duration::from_millis(1_500);
 const MAX_CONCURRENT_FETCHES: usize = 16;
 /// Time after the start of a term during which a reconcile may wait for the keys of Kubernetes.
 const STARTUP_WAIT: Duration = Duration::from_secs(3);
@@ -75,6 +79,9 @@ struct Entry {
     /// The time of the next fetch. `None` while one is running.
     due: Option<Instant>,
     failures: u32,
+    /// Whether a member has requested the next or the running fetch.
+    is_requested: bool,
+    not_before: Instant,
 }
 
 impl Entry {
@@ -84,6 +91,8 @@ impl Entry {
             clusters: HashSet::new(),
             due: Some(Instant::now()),
             failures: 0,
+            is_requested: false,
+            not_before: Instant::now(),
         }
     }
 
@@ -108,7 +117,10 @@ impl Entry {
                 delay.min(REFRESH_INTERVAL)
             }
         };
-        self.due = Some(Instant::now() + delay);
+        if std::mem::take(&mut self.is_requested) {
+            self.not_before = Instant::now() + REQUEST_INTERVAL;
+        }
+        self.due = Some(self.not_before.max(Instant::now() + delay));
         self.fetched != before
     }
 }
@@ -142,6 +154,27 @@ impl IssuerCache {
         });
         entry.clusters.insert(cluster.clone());
         entry.fetched.clone()
+    }
+
+    /// Fetches a source as soon as its rate limit allows, and returns the latest keys. Waits for the fetch only if it can run now.
+    pub async fn refresh(&self, source: &Source) -> Option<Arc<IssuerKeys>> {
+        let now = Instant::now();
+        let not_before = self.entries.lock().get_mut(source).map(|entry| {
+            (entry.is_requested, entry.due) = (true, entry.due.map(|due| due.min(entry.not_before.max(now))));
+            entry.not_before
+        })?;
+        self.added.notify_one();
+        loop {
+            let updated = self.updated.notified();
+            let (keys, is_fetched) = self
+                .entries
+                .lock()
+                .get(source)
+                .map(|entry| (entry.fetched.keys.clone(), entry.not_before > not_before))?;
+            if is_fetched || not_before > now || timeout_at(now + REQUEST_WAIT, updated).await.is_err() {
+                return keys;
+            }
+        }
     }
 
     /// Waits for the first attempt to fetch the keys of Kubernetes, so that the first pods of a new cluster start with them. Returns at

@@ -585,6 +585,11 @@ spec:
                           x-kubernetes-validations:
                           - message: 'auth.issuers[].audience must be the tokens'' aud, without surrounding spaces: kvfleet'
                             rule: self != '' && self == self.trim()
+                        audienceClaim:
+                          description: The claim that holds the audience, such as `client_id` in Cognito's access tokens. Needs feature level 7. Default `aud`.
+                          maxLength: 256
+                          minLength: 1
+                          type: string
                         caBundle:
                           description: 'The CA certificates that verify the issuer''s server, as PEM. Default: the public CAs that are built into the operator.'
                           maxLength: 32768
@@ -630,7 +635,7 @@ spec:
                     x-kubernetes-list-type: map
                     x-kubernetes-validations:
                     - message: 'auth.issuers must differ in url or audience, because a token''s iss and aud select its issuer: remove the duplicate'
-                      rule: self.all(one, self.exists_one(other, other.url == one.url && other.audience == one.audience))
+                      rule: self.all(one, self.exists_one(other, other.url == one.url && other.audience == one.audience && has(other.audienceClaim) == has(one.audienceClaim)))
                   keyOverlap:
                     description: |-
                       The time for which the old signing key stays valid after all Tenants' Secrets are signed with the new one, from 0s to 8760h. Default 24h.
@@ -2353,7 +2358,7 @@ spec:
                     description: |-
                       A Secret of type `kubernetes.io/tls` in the cluster's namespace, with the certificate to serve. Default: the operator issues one.
 
-                      The operator reads it every 60 seconds. Its `ca.crt`, if any, is copied to the Tenants' Secrets.
+                      The operator reads it every 60 seconds. The Tenants' Secrets get its `ca.crt`, or else the CA that its chain leads to.
                     maxLength: 253
                     type: string
                     x-kubernetes-validations:
@@ -2959,7 +2964,7 @@ spec:
                     format: date-time
                     type: string
                   caBundle:
-                    description: The CA certificates that clients must trust, in PEM. Absent if `mode` is Off, or if `tls.secretName` has no `ca.crt`.
+                    description: The CA certificates that clients must trust, in PEM. Absent if `mode` is Off.
                     type: string
                   endpoint:
                     description: The https address of the data port, with a host name that the certificate covers. Absent if `mode` is Off.
@@ -2974,6 +2979,10 @@ spec:
                     - 'Off'
                     - Optional
                     - Required
+                    type: string
+                  overlapEndsAt:
+                    description: The time at which members change to the certificate of a new CA. Set while the change waits only for `caOverlap`.
+                    format: date-time
                     type: string
                   step:
                     description: The step that a change of the mode or the certificate is waiting for. Absent if none is running.

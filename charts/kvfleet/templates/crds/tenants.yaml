@@ -187,7 +187,7 @@ spec:
                       description: The OIDC tokens that get the permissions.
                       properties:
                         claim:
-                          description: The name of a top-level claim, such as `sub` or `groups`.
+                          description: The name of a claim, such as `sub` or `groups`. Dots separate nested names, as in `realm_access.roles`.
                           maxLength: 256
                           minLength: 1
                           type: string
@@ -199,8 +199,29 @@ spec:
                           x-kubernetes-validations:
                           - message: grants[].oidc.issuer must be the name of an entry in the KvCluster's auth.issuers, such as corp, and not its URL
                             rule: self.matches('^[a-z0-9][a-z0-9._@-]*$')
+                        requiredClaims:
+                          description: 'Up to 8 further claims that the token must have as well. Needs feature level 7. Default: none.'
+                          items:
+                            description: A claim that a token must have.
+                            properties:
+                              claim:
+                                description: The name of the claim, as in `oidc.claim`.
+                                maxLength: 256
+                                minLength: 1
+                                type: string
+                              value:
+                                description: Its value, as in `oidc.value`.
+                                maxLength: 256
+                                minLength: 1
+                                type: string
+                            required:
+                            - claim
+                            - value
+                            type: object
+                          maxItems: 8
+                          type: array
                         value:
-                          description: The value that the claim must have, or contain if it is an array.
+                          description: The value that the claim must have, or contain if it is an array or a list of scopes.
                           maxLength: 256
                           minLength: 1
                           type: string
@@ -209,6 +230,10 @@ spec:
                       - issuer
                       - value
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-validations:
+                      - message: 'grants[].oidc has an unknown field: its fields are issuer, claim, value and requiredClaims'
+                        rule: 'size(dyn(self)) == (has(self.issuer) ? 1 : 0) + (has(self.claim) ? 1 : 0) + (has(self.value) ? 1 : 0) + (has(self.requiredClaims) ? 1 : 0)'
                     rules:
                       description: 'The keys that the holder may read and write: 1 to 16 rules, which add up. Required unless `admin` is true.'
                       items:
@@ -217,6 +242,7 @@ spec:
                           prefix:
                             description: 'The start of the allowed keys, at most 256 bytes. It has no wildcards. Default: all keys.'
                             maxLength: 256
+                            nullable: true
                             type: string
                             x-kubernetes-validations:
                             - message: 'grants[].rules[].prefix must have at most 256 bytes of UTF-8 and no NUL character: use a shorter prefix'
@@ -235,6 +261,10 @@ spec:
                         required:
                         - scopes
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-validations:
+                        - message: 'a rule has an unknown field, or a prefix without a value: write {scopes: [read], prefix: carts/}, or omit prefix for all keys'
+                          rule: 'size(dyn(self)) == (has(self.scopes) ? 1 : 0) + (has(self.prefix) ? 1 : 0)'
                       maxItems: 16
                       type: array
                     secretName:
@@ -256,7 +286,10 @@ spec:
                   required:
                   - name
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                   x-kubernetes-validations:
+                  - message: 'a grant has an unknown field: its fields are name, secretName, serviceAccount, oidc, admin, rules and expiresAt, and prefix belongs in a rule'
+                    rule: 'size(dyn(self)) == (has(self.name) ? 1 : 0) + (has(self.secretName) ? 1 : 0) + (has(self.serviceAccount) ? 1 : 0) + (has(self.oidc) ? 1 : 0) + (has(self.admin) ? 1 : 0) + (has(self.rules) ? 1 : 0) + (has(self.expiresAt) ? 1 : 0)'
                   - message: 'a grant needs exactly one of secretName, serviceAccount and oidc: write one grant for each holder'
                     rule: '[has(self.secretName), has(self.serviceAccount), has(self.oidc)].exists_one(holder, holder)'
                   - message: 'a grant needs either `admin: true` or 1 to 16 rules, such as `rules: [{scopes: [read]}]`, but not both'
@@ -510,6 +543,9 @@ spec:
                 items:
                   description: The observed state of a grant.
                   properties:
+                    allows:
+                      description: 'The permissions that are stored in the cluster, in words: `read all keys; write keys that start with "carts/"`.'
+                      type: string
                     expiresAt:
                       description: The expiry that is stored in the cluster.
                       format: date-time

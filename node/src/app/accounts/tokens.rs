@@ -42,7 +42,7 @@ impl App {
             name: request.name,
             permissions: request.permissions,
             hash: hash_token(secret.expose()),
-            created_by: call.admission.identity()?.subject,
+            created_by: call.admission.actor()?,
             created_at_ms: to_ms(now),
             expires_at_ms: expires_at.saturating_mul(1_000),
         };

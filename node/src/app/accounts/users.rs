@@ -14,7 +14,7 @@ use crate::{
         service::App,
     },
     auth::{HasherBusy, Lane},
-    limits::accounts::LoginName,
+    limits::accounts::{AttemptVerdict, LoginName},
     protocol::problem::Failure,
     state::{
         access::Permissions,
@@ -116,15 +116,18 @@ impl App {
         hash: Option<&PasswordHash>,
         deadline: Instant,
     ) -> Result<bool, Failure> {
-        if !self.account_limits.try_attempt(&name) {
-            return Err(failure::too_many_attempts());
+        let attempt = self.account_limits.attempt(name, password, hash);
+        match self.account_limits.check_attempt(&attempt) {
+            AttemptVerdict::Allowed => {}
+            AttemptVerdict::KnownWrong => return Ok(false),
+            AttemptVerdict::Throttled => return Err(failure::too_many_attempts()),
         }
         let verified = timeout_at(deadline, self.passwords.verify(lane, password, hash)).await;
         let is_match = verified.unwrap_or(Err(HasherBusy))?;
         if is_match {
-            self.account_limits.record_success(&name);
+            self.account_limits.record_success(&attempt);
         } else {
-            self.account_limits.record_failure(name);
+            self.account_limits.record_failure(attempt);
         }
         Ok(is_match)
     }

@@ -10,7 +10,7 @@ use kvfleet_api::token::Claims;
 use quick_cache::unsync::Cache;
 
 use crate::{
-    auth::{Credential, CredentialKind, ExternalIdentity},
+    auth::{Credential, CredentialKind},
     state::TenantId,
 };
 
@@ -47,8 +47,10 @@ impl ShareKeys {
             Some(CredentialKind::Own { claims, .. }) => return self.key_for_own(claims),
             Some(CredentialKind::Grant { claims, .. }) => claims.shard.reverse_bits() ^ claims.tid ^ GRANT_BIT,
             Some(CredentialKind::Issued(token)) => token.shard.reverse_bits() ^ token.tenant.0 ^ ISSUED_BIT,
-            Some(CredentialKind::External(ExternalIdentity::ServiceAccount { namespace, .. })) => external(namespace),
-            Some(CredentialKind::External(ExternalIdentity::Oidc { issuer, .. })) => external(&format!("oidc:{issuer}")),
+            Some(CredentialKind::External(identity)) => match identity.service_account() {
+                Some((namespace, _)) => external(namespace),
+                None => external(&format!("oidc:{}", identity.issuer())),
+            },
             None => LOGIN_KEY,
         })
     }

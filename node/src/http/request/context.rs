@@ -84,21 +84,33 @@ impl RequestContext {
     }
 
     /// Verifies the request's token. A failure is reported by [`RequestContext::principal`], so that a public resource can ignore it.
-    /// Returns a ServiceAccount or OIDC token, which needs [`RequestContext::bind_external`] next.
-    pub(in crate::http) fn authenticate(&mut self) -> Option<Arc<Credential>> {
-        let credential = match self.port.auth.authenticate(self.headers()) {
-            Ok(credential) => credential,
-            Err(error) => {
-                self.caller = Some(Err(unauthenticated(error)));
-                return None;
-            }
+    /// Returns the result for a ServiceAccount or OIDC token, which needs [`RequestContext::bind_external`] next.
+    pub(in crate::http) fn authenticate(&mut self) -> Option<Result<Arc<Credential>, AuthError>> {
+        let verified = self.port.auth.authenticate(self.headers());
+        self.caller = match &verified {
+            Ok(credential) => caller::by_token(&self.port, &self.head, credential).map(Ok),
+            Err(AuthError::UnknownIssuerKey) => None,
+            Err(error) => Some(Err(unauthenticated(*error))),
         };
-        self.caller = caller::by_token(&self.port, &self.head, &credential).map(Ok);
-        self.caller.is_none().then_some(credential)
+        self.caller.is_none().then_some(verified)
     }
 
     /// Identifies the bearer of a ServiceAccount or OIDC token in the tenant of the path or, without one, of the `tenant` parameter.
-    pub(in crate::http) async fn bind_external(&mut self, credential: Arc<Credential>, path_tenant: &str) {
+    /// Waits briefly for a key that the issuer has just added.
+    pub(in crate::http) async fn bind_external(&mut self, mut verified: Result<Arc<Credential>, AuthError>, path_tenant: &str) {
+        if verified.is_err()
+            && let Ok(deadline) = self.deadline()
+        {
+            self.port.auth.wait_for_key(&self.head.headers, deadline).await;
+            verified = self.port.auth.authenticate(self.headers());
+        }
+        let credential = match verified {
+            Ok(credential) => credential,
+            Err(error) => {
+                self.caller = Some(Err(unauthenticated(error)));
+                return;
+            }
+        };
         let tenant = match path_tenant {
             "" => self
                 .query()

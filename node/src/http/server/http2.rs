@@ -56,6 +56,8 @@ pub(super) async fn serve<S, A, F>(
 {
     let (streams, reconnect) = (Streams::new(Arc::clone(&activity)), Arc::new(Notify::new()));
     let throttle = Arc::new(throttle);
+    // GOAWAY before the first response would leave a client that connects during the drain without service.
+    let is_late = *stopped.borrow() >= Shutdown::Announced;
     let service = service_fn(|request: Request<Incoming>| {
         let body_bytes = request.body().size_hint().lower();
         let started = streams.open().map(|stream| (stream, handler(request.map(request_body::wrap))));
@@ -68,7 +70,7 @@ pub(super) async fn serve<S, A, F>(
                 stream.set_refused();
                 Box::pin(refusal::hold(&mut response, delay)).await;
             }
-            if response.headers_mut().remove(header::CONNECTION).is_some() {
+            if response.headers_mut().remove(header::CONNECTION).is_some() || is_late {
                 reconnect.notify_one();
             }
             Ok(response.map(|body| stream.track(body)))
@@ -89,6 +91,8 @@ pub(super) async fn serve<S, A, F>(
     loop {
         let next_stage = if goaway_at.is_some() {
             Shutdown::Immediate
+        } else if is_late {
+            Shutdown::Graceful
         } else {
             Shutdown::Announced
         };

@@ -45,11 +45,11 @@ pub(super) enum Peer {
     Http2Client(OwnedSemaphorePermit),
 }
 
-/// The protocols that a new connection may negotiate.
+/// The protocol that a new connection gets if its client offers both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Protocols {
+pub(super) enum Preference {
     Http1,
-    Http1AndHttp2,
+    Http2,
 }
 
 impl PortTls {
@@ -86,18 +86,19 @@ impl PortTls {
     pub(super) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,
-        protocols: Protocols,
+        preference: Preference,
     ) -> Option<(Box<TlsStream<S>>, Peer)> {
-        tokio::time::timeout(HANDSHAKE_TIMEOUT, self.handshake(stream, protocols))
+        tokio::time::timeout(HANDSHAKE_TIMEOUT, self.handshake(stream, preference))
             .await
             .ok()?
     }
 
-    async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S, protocols: Protocols) -> Option<(Box<TlsStream<S>>, Peer)> {
+    async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S, preference: Preference) -> Option<(Box<TlsStream<S>>, Peer)> {
         let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await.ok()?;
         let (is_member, wants_http2) = {
             let hello = start.client_hello();
-            let wants_http2 = hello.alpn().is_some_and(|mut names| names.any(|name| name == ALPN_HTTP2));
+            let offers = |protocol: &[u8]| hello.alpn().is_some_and(|mut names| names.any(|name| name == protocol));
+            let wants_http2 = offers(ALPN_HTTP2) && (preference == Preference::Http2 || !offers(b"http/1.1"));
             (hello.server_name() == Some(MEMBER_SERVER_NAME), wants_http2)
         };
         // The configuration and the peer are chosen together: only the one that requires a member's certificate yields `Peer::Member`.
@@ -105,10 +106,7 @@ impl PortTls {
             (self.members.as_ref()?.peer_port(), Peer::Member)
         } else if self.clients.mode() == TlsMode::Off {
             return None;
-        } else if wants_http2
-            && protocols == Protocols::Http1AndHttp2
-            && let Ok(slot) = Arc::clone(&self.http2_slots).try_acquire_owned()
-        {
+        } else if wants_http2 && let Ok(slot) = Arc::clone(&self.http2_slots).try_acquire_owned() {
             (self.clients.http2(), Peer::Http2Client(slot))
         } else {
             (self.clients.http1(), Peer::Http1Client)
@@ -142,7 +140,7 @@ mod tests {
             }
         });
         let start = Instant::now();
-        assert!(tls.accept(stream, Protocols::Http1AndHttp2).await.is_none());
+        assert!(tls.accept(stream, Preference::Http2).await.is_none());
         assert_eq!(start.elapsed().as_secs(), HANDSHAKE_TIMEOUT.as_secs());
     }
 }

@@ -176,8 +176,8 @@ async fn wrong_tenant_user_and_password_get_one_response_and_are_throttled() {
     assert!(bodies.iter().all(|body| *body == bodies[0]), "{bodies:?}");
 
     for user in ["ada", "bob"] {
-        for _ in 0..4 {
-            assert_eq!(tenant.try_login(user, "wrong").await.status, 401);
+        for guess in 0..4 {
+            assert_eq!(tenant.try_login(user, &format!("wrong {guess}")).await.status, 401);
         }
         let throttled = tenant.try_login(user, PASSWORD).await;
         assert_eq!(

@@ -178,7 +178,7 @@ async fn elect(core: &Core) {
     let Some(early) = EarlyVote::acquire(core).await else { return };
     let leader = early.leader.vote.leader_id.voted_for;
     tracing::info!(
-        leader = format_args!("{leader:x}"),
+        leader = %leader,
         "a majority has lost its connection to the leader; starting an election"
     );
     if core.raft.trigger().elect(false).await.is_ok() {

@@ -68,7 +68,7 @@ impl DigestChecker {
             Comparison::Split { index, member } => {
                 tracing::error!(
                     index,
-                    member = format_args!("{member:x}"),
+                    member = %member,
                     "two members hold different data after the same entry, and no majority decides which is correct; scrubbing this \
                      member"
                 );

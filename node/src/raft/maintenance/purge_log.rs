@@ -262,7 +262,7 @@ impl LogPurger {
         for Follower { id, first_missing } in abandoned {
             let missing = self.core.wal.size_from(first_missing.unwrap_or(first));
             tracing::warn!(
-                member = format_args!("{id:x}"),
+                member = %id,
                 entries = missing.entries,
                 bytes = missing.bytes,
                 "a member is further behind than the log retention allows: the log is purged, and the member needs a snapshot"

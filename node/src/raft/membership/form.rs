@@ -32,7 +32,7 @@ pub(crate) async fn initialize(core: &Core, members: Vec<MemberAddress>) -> Resu
                 return Ok(());
             }
             Err(InitializeError::Conflict {
-                members: formed.iter().map(|member| format!("{:x}", member.id)).collect(),
+                members: formed.iter().map(|member| member.id.to_string()).collect(),
             })
         }
         Err(RaftError::APIError(RaftInitializeError::NotInMembers(_))) => Err(InitializeError::InvalidMembers { id }),

@@ -46,7 +46,7 @@ pub(crate) async fn detect_removal(core: Arc<Core>, status: Arc<StatusWatch>) {
             };
             if is_removed_by(&core, &committed) {
                 tracing::warn!(
-                    reported_by = format_args!("{:x}", peer.id),
+                    reported_by = %peer.id,
                     "this member was removed from its group; its data is obsolete"
                 );
                 core.raft.runtime_config().elect(false);

@@ -97,14 +97,14 @@ fn release_blocker(core: &Core, current: &RaftMetrics<Types>, old: u64, committe
     let max_age = core.settings.recent_ack();
     let age = |id: &u64| acked.get(id).and_then(Option::as_ref).map(|at| at.elapsed());
     if age(&old).is_some_and(|age| age <= max_age) {
-        return Some(format!("member {old:x} is still active: stop it before it is replaced"));
+        return Some(format!("member {old} is still active: stop it before it is replaced"));
     }
     voters.iter().filter(|id| **id != old && **id != core.settings.id).find_map(|id| {
         if age(id).is_none_or(|age| age > max_age) {
-            return Some(format!("member {id:x} is not responding: the group cannot spare another copy"));
+            return Some(format!("member {id} is not responding: the group cannot spare another copy"));
         }
         let behind = matched.get(id).and_then(Option::as_ref).map(|matched| matched.index) < committed.map(|id| id.index);
-        behind.then(|| format!("member {id:x} has not caught up: the group cannot spare another copy"))
+        behind.then(|| format!("member {id} has not caught up: the group cannot spare another copy"))
     })
 }
 

@@ -74,7 +74,7 @@ pub(crate) async fn receive(
             core.fail(error.to_string());
         }
         if let SnapshotResponse::Refused(reason) = &response {
-            tracing::warn!(sender = format_args!("{:x}", request.sender), reason, "a snapshot is refused");
+            tracing::warn!(sender = %request.sender, reason, "a snapshot is refused");
             current = None;
         }
         reply.send(response.encode());

@@ -30,7 +30,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 pub(crate) enum SendError {
     #[error("another snapshot is being sent")]
     Busy,
-    #[error("the last snapshot to member {target:x} failed; backing off")]
+    #[error("the last snapshot to member {target} failed; backing off")]
     BackingOff { target: u64 },
     #[error(transparent)]
     Read(#[from] SnapshotError),
@@ -38,7 +38,7 @@ pub(crate) enum SendError {
     Call(#[from] CallError),
     #[error("cannot decode the response: {0}")]
     Decode(#[from] WireError),
-    #[error("member {target:x} refused the snapshot: {reason}")]
+    #[error("member {target} refused the snapshot: {reason}")]
     Refused { target: u64, reason: String },
     #[error("the member is shutting down")]
     ShuttingDown,
@@ -60,7 +60,7 @@ impl SnapshotTransfers {
             return Err(SendError::NotLocal);
         };
         let applied = view.applied();
-        tracing::info!(member = format_args!("{:x}", peer.id), ?applied, "sending a snapshot");
+        tracing::info!(member = %peer.id, ?applied, "sending a snapshot");
         let started = Instant::now();
         let log_hold = LogHold {
             transfers: self,
@@ -88,7 +88,7 @@ impl SnapshotTransfers {
                 self.end_back_off(peer.id);
                 self.sent.fetch_add(1, Ordering::Relaxed);
                 tracing::info!(
-                    member = format_args!("{:x}", peer.id),
+                    member = %peer.id,
                     ?applied,
                     bytes = transfer.bytes,
                     took = ?started.elapsed(),
@@ -100,7 +100,7 @@ impl SnapshotTransfers {
             }
             Err(error) => {
                 self.back_off(peer.id);
-                tracing::warn!(member = format_args!("{:x}", peer.id), %error, bytes = transfer.bytes, "a snapshot was not sent");
+                tracing::warn!(member = %peer.id, %error, bytes = transfer.bytes, "a snapshot was not sent");
             }
         }
         sent

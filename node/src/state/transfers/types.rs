@@ -125,6 +125,13 @@ pub struct Commit {
 
 message!(Commit { 1 = name, 2 = storage_id, 3 = newest_revision, 4 = target, 5 = summary });
 
+impl Commit {
+    /// Whether it creates a grant that requires several claims.
+    pub fn has_several_claims(&self) -> bool {
+        matches!(&self.target, Target::Missing(tenant) if tenant.access.has_several_claims())
+    }
+}
+
 /// The tenant that a commit expects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {

@@ -111,7 +111,8 @@ impl SecretManager<'_> {
         });
         let levels = levels(observed);
         let stored = serde_json::from_str(&peer.text(file::SETTINGS).unwrap_or_default()).unwrap_or_default();
-        let issuers = issuers::current(self.context, observed, &stored).await;
+        let mut issuers = issuers::current(self.context, observed, &stored).await;
+        issuers.limit_to(&levels, &stored);
         let mut files = self.settings_file(plan.served.mode, levels.len(), &issuers);
         if let Some(served) = &plan.served.certificate {
             let Pair { certificate, key } = served.pair();
@@ -147,6 +148,7 @@ impl SecretManager<'_> {
         settings.tls = tls::member_mode(mode);
         settings.shards = u32::try_from(shards).unwrap_or(u32::MAX);
         (settings.kubernetes, settings.issuers) = (issuers.kubernetes.clone(), issuers.oidc.clone());
+        settings.previous_kubernetes.clone_from(&issuers.previous_kubernetes);
         let text = serde_json::to_string(&settings).expect("the settings have only string keys");
         bytes([(file::SETTINGS, text)])
     }

@@ -157,7 +157,9 @@ fn from_secret(secret: Option<&Secret>, hosts: &[String], now: i64) -> Result<Se
             hosts.join(", ")
         ));
     }
-    Ok(certificate)
+    certificate
+        .with_roots(webpki_root_certs::TLS_SERVER_ROOT_CERTS, now)
+        .map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

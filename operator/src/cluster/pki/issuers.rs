@@ -2,11 +2,12 @@
 //!
 //! The stored file is the only durable copy of the last good keys. They are used while there are no fresh ones, as after a restart.
 
-use kvfleet_api::access::{AccessSettings, Issuer};
+use kvfleet_api::access::{AccessSettings, Issuer, LEVEL_CLAIMS, PreviousIssuer};
 use kvfleet_crds::{
     KvCluster,
     cluster::{AuthStatus, IssuerStatus, KUBERNETES_ISSUER, OidcIssuer},
 };
+use kvfleet_identity::ExternalKeys;
 use serde_json::Value;
 
 use crate::{
@@ -18,19 +19,69 @@ use crate::{
     },
 };
 
+/// The longest lifetime of a token that members accept.
+const PREVIOUS_ISSUER_SECONDS: u64 = 24 * 3_600;
+const MAX_PREVIOUS_ISSUERS: usize = 4;
+
 /// The issuers of one cluster. An issuer without keys appears only in `status`.
 #[derive(Debug)]
 pub struct ResolvedIssuers {
     pub kubernetes: Option<Issuer>,
+    pub previous_kubernetes: Vec<PreviousIssuer>,
     pub oidc: Vec<Issuer>,
     pub status: AuthStatus,
+}
+
+impl ResolvedIssuers {
+    /// Keeps earlier URLs of Kubernetes valid for as long as their tokens last. `now` is in Unix seconds.
+    fn keep_previous(&mut self, stored: &AccessSettings, now: u64) {
+        let Some(current) = &self.kubernetes else { return };
+        let last = stored
+            .kubernetes
+            .iter()
+            .map(|last| PreviousIssuer::new(&last.url, now + PREVIOUS_ISSUER_SECONDS));
+        let all = last.chain(stored.previous_kubernetes.iter().cloned());
+        let valid = all.filter(|previous| previous.url != current.url && now < previous.valid_until);
+        self.previous_kubernetes = valid.take(MAX_PREVIOUS_ISSUERS).collect();
+    }
+
+    /// Withholds what a member of 0.3.0 cannot load, because it would reject the whole file. `levels` has the feature level of each shard.
+    pub fn limit_to(&mut self, levels: &[Option<u32>], stored: &AccessSettings) {
+        let has_level = |level: &Option<u32>| *level >= Some(LEVEL_CLAIMS);
+        // A shard that is being added must not invalidate the tokens in use.
+        let is_in_use = !stored.previous_kubernetes.is_empty() || stored.kubernetes.iter().chain(&stored.issuers).any(needs_level);
+        if levels.iter().all(has_level) || (is_in_use && levels.iter().any(has_level)) {
+            return;
+        }
+        self.previous_kubernetes.clear();
+        let kubernetes = self.kubernetes.take_if(|issuer| needs_level(issuer));
+        for issuer in self.oidc.extract_if(.., |issuer| needs_level(issuer)).chain(kubernetes) {
+            if let Some(status) = self.status.issuers.iter_mut().find(|status| status.name == issuer.name) {
+                status.keys = 0;
+                // The level of a new cluster is unknown.
+                status.error = levels.iter().all(Option::is_some).then(|| {
+                    format!(
+                        "its audienceClaim or its signature algorithm needs feature level {LEVEL_CLAIMS}: upgrade the image, and clear \
+                     maintenance.holdLevel"
+                    )
+                });
+            }
+        }
+    }
+}
+
+fn needs_level(issuer: &Issuer) -> bool {
+    let has_basic_key = |keys: ExternalKeys| ["RS256", "ES256", "EdDSA"].iter().any(|algorithm| keys.allows(algorithm));
+    issuer.audience_claim.is_some() || !ExternalKeys::from_jwks(&issuer.jwks).is_ok_and(has_basic_key)
 }
 
 /// Returns the cluster's issuers with the latest keys. `stored` is the current content of `access.json`.
 pub(super) async fn current(context: &Context, observed: &Observed, stored: &AccessSettings) -> ResolvedIssuers {
     context.issuers.wait_for_kubernetes().await;
     let fetched = |source| context.issuers.get(&observed.key(), source);
-    resolve(&observed.cluster, stored, observed.status.auth.as_ref(), fetched)
+    let mut issuers = resolve(&observed.cluster, stored, observed.status.auth.as_ref(), fetched);
+    issuers.keep_previous(stored, observed.now.as_second().cast_unsigned());
+    issuers
 }
 
 /// Whether an accepted Tenant of the cluster has a grant for a ServiceAccount.
@@ -78,10 +129,13 @@ fn resolve(
     let oidc = cluster.spec.auth.issuers.iter().filter_map(|issuer| {
         let stored = stored.issuers.iter().find(|stored| stored.url == issuer.url);
         let current = Source::of(issuer).map_or_else(|| inline_keys(issuer), &fetched);
-        choose(&issuer.name, Some(&issuer.url), &issuer.audience, current, stored)
+        let mut chosen = choose(&issuer.name, Some(&issuer.url), &issuer.audience, current, stored)?;
+        chosen.audience_claim = issuer.audience_claim.clone().filter(|claim| claim != "aud");
+        Some(chosen)
     });
     ResolvedIssuers {
         kubernetes,
+        previous_kubernetes: Vec::new(),
         oidc: oidc.collect(),
         status,
     }
@@ -157,6 +211,56 @@ mod tests {
         let fresh = Fetched { keys, error: None };
         let recovered = resolve(&corp(URL), &stored, Some(&failed.status), |_| fresh.clone());
         assert_eq!((&recovered.oidc[0].jwks, &recovered.status.issuers[1].error), (&jwks, &None));
+    }
+
+    #[test]
+    fn previous_issuer_of_kubernetes_stays_for_a_day() {
+        let mut stored = stored();
+        let old = || vec![PreviousIssuer::new("https://kubernetes", 86_500)];
+        for (url, now, expected) in [
+            ("https://kubernetes", 0, Vec::new()),
+            ("https://new", 100, old()),
+            ("https://new", 86_499, old()),
+            ("https://new", 86_500, Vec::new()),
+        ] {
+            let keys = Some(
+                IssuerKeys {
+                    url: url.to_owned(),
+                    jwks: new_jwks(),
+                }
+                .into(),
+            );
+            let mut resolved = resolve(&corp(URL), &stored, None, |_| Fetched {
+                keys: keys.clone(),
+                error: None,
+            });
+            resolved.keep_previous(&stored, now);
+            assert_eq!(resolved.previous_kubernetes, expected, "{now}");
+            (stored.kubernetes, stored.previous_kubernetes) = (resolved.kubernetes, resolved.previous_kubernetes);
+        }
+    }
+
+    #[test]
+    fn issuer_that_older_members_cannot_load_waits_for_the_level() {
+        let p384 = json!({ "keys": [{ "kty": "EC", "crv": "P-384", "x": "B".repeat(64), "y": "B".repeat(64) }] });
+        let cluster = cluster(json!([
+            { "name": "corp", "url": URL, "audience": "a" },
+            { "name": "machines", "url": URL, "audience": "b", "audienceClaim": "client_id" },
+            { "name": "p384", "url": URL, "audience": "c", "jwks": p384.to_string() },
+        ]));
+        let mut stored = stored();
+        for (levels, issuers, errors) in [
+            ([None, None], 1, 0),
+            ([Some(7), Some(6)], 1, 2),
+            ([Some(7); 2], 3, 0),
+            ([Some(7), None], 3, 0),
+        ] {
+            let mut resolved = resolve(&cluster, &stored, None, |_| Fetched::default());
+            resolved.limit_to(&levels, &stored);
+            let reported = resolved.status.issuers.iter().filter(|issuer| issuer.error.is_some()).count();
+            assert_eq!((resolved.oidc.len(), reported), (issuers, errors), "{levels:?}");
+            stored.issuers = resolved.oidc;
+        }
     }
 
     #[test]

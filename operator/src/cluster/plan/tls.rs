@@ -141,6 +141,7 @@ pub fn next(input: &TlsInput) -> TlsPlan {
         );
         Some((step, Some(at)))
     } else {
+        status.overlap_ends_at = pending.map(|(_, at)| time(at));
         pending.map(|(_, at)| {
             let step = format!(
                 "clients are following their Secrets: members change to the new certificate at {}",
@@ -176,8 +177,8 @@ fn served_mode(input: &TlsInput, advertised: TlsMode, mode_time: Option<i64>) ->
 
 /// Returns the time at which members change from `own` to `target`.
 fn switch_time(input: &TlsInput, before: &TlsStatus, since: Option<i64>, own: &ServerCertificate, target: &ServerCertificate) -> i64 {
-    let is_public = own.authorities().is_empty() && target.authorities().is_empty();
-    let is_trusted = is_public || target.verify(&issuers(own, input.now), input.now).is_ok();
+    let only_gains_authorities = own.authorities().is_empty() && own.leaf() == target.leaf();
+    let is_trusted = only_gains_authorities || target.verify(&issuers(own, input.now), input.now).is_ok();
     let keeps_host = host_of(before).is_none_or(|host| target.covers(host) || !own.covers(host));
     if (is_trusted && keeps_host) || own.check(input.now).is_err() {
         return input.now;
@@ -199,11 +200,17 @@ fn advertise(input: &TlsInput, before: &TlsStatus, served: &Served, pending: Opt
     let own = match &served.certificate {
         _ if mode == TlsMode::Off => return TlsStatus::default(),
         Some(own) => own,
-        None => return TlsStatus { mode, ..before.clone() },
+        None => {
+            return TlsStatus {
+                mode,
+                overlap_ends_at: None,
+                ..before.clone()
+            };
+        }
     };
     let mut bundle = match pending {
-        Some(target) if !(own.authorities().is_empty() && target.authorities().is_empty()) => [anchors(own), anchors(target)].concat(),
-        _ => own.authorities().to_vec(),
+        Some(target) => [anchors(own), target.authorities()].concat(),
+        None => own.authorities().to_vec(),
     };
     if !all_have_loaded {
         let previous = Certificate::all_in(before.ca_bundle.as_deref().unwrap_or_default());
@@ -228,8 +235,8 @@ fn advertise(input: &TlsInput, before: &TlsStatus, served: &Served, pending: Opt
     }
 }
 
-/// Returns the certificates that make a client accept `certificate`. If its issuer is public, the end of its chain stands in for the CA,
-/// because a client with a `ca.crt` ignores its system's CAs.
+/// Returns the certificates that make a client accept `certificate`. One that 0.3.0 stored may have no CA. The end of its chain then
+/// stands in, because a client with a `ca.crt` ignores its system's CAs.
 fn anchors(certificate: &ServerCertificate) -> &[Certificate] {
     match certificate.authorities() {
         [] => std::slice::from_ref(certificate.top()),

@@ -57,7 +57,12 @@ impl MaintenanceState {
             },
             rebuild_rejection: rejected.map(|record| record.message),
             rotation: trust.and_then(|trust| trust.rotation.clone()).filter(|_| observed.shard == 0),
-            tls_step: tls.as_ref().and_then(|tls| tls.step.clone()).filter(|_| observed.shard == 0),
+            // The overlap lasts a day and needs no work, so the cluster is Ready meanwhile.
+            tls_step: tls
+                .as_ref()
+                .filter(|tls| tls.overlap_ends_at.is_none())
+                .and_then(|tls| tls.step.clone())
+                .filter(|_| observed.shard == 0),
             tls_problem: outcome.tls.as_ref().and_then(|tls| tls.problem.clone()),
         }
     }

@@ -12,7 +12,7 @@ use k8s_openapi::api::{
 use kube::{Api, Client, Resource, api::PartialObjectMeta, runtime::reflector::ObjectRef};
 use kvfleet_crds::{
     KvBackup, KvCluster, KvRestore, Tenant,
-    names::{LABEL_APPLICATION, LABEL_INSTANCE, LABEL_MANAGED_BY, MANAGER, NODE_APPLICATION},
+    names::{LABEL_APPLICATION, LABEL_INSTANCE, LABEL_MANAGED_BY, LAST_APPLIED, MANAGER, NODE_APPLICATION},
 };
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -169,7 +169,7 @@ fn strip_managed_fields<K: Resource>(object: &mut K) {
     let metadata = object.meta_mut();
     metadata.managed_fields = None;
     if let Some(annotations) = &mut metadata.annotations {
-        annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
+        annotations.remove(LAST_APPLIED);
     }
 }
 

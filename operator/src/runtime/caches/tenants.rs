@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use kube::ResourceExt;
-use kvfleet_crds::Tenant;
+use kvfleet_crds::{Tenant, names::LAST_APPLIED};
 
 use super::typed::Presence;
 use crate::runtime::key::{Key, key};
@@ -27,11 +27,16 @@ pub fn tenant_name(tenant: &Tenant) -> String {
     tenant.spec.tenant_name.clone().unwrap_or_else(|| tenant.name_any())
 }
 
-/// Drops metadata that is never read. The annotation of `kubectl apply` alone is as large as the spec.
+/// Drops metadata that is never read. The annotation of `kubectl apply` alone is as large as the spec, so it is kept only if it
+/// shows a rule that lost its prefix.
 pub fn trim(tenant: &mut Tenant) {
     let metadata = &mut tenant.metadata;
     (metadata.managed_fields, metadata.owner_references) = (None, None);
-    (metadata.annotations, metadata.labels) = (None, None);
+    metadata.labels = None;
+    let applied = metadata.annotations.take().and_then(|mut all| all.remove_entry(LAST_APPLIED));
+    metadata.annotations = applied
+        .filter(|(_, manifest)| manifest.contains(r#""prefix":null"#))
+        .map(|entry| [entry].into());
 }
 
 impl TenantIndex {

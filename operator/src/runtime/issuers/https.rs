@@ -2,7 +2,7 @@
 //!
 //! It connects only to allowed hosts, follows no redirect, and bounds the size and duration of a response. No error quotes a response.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, net::IpAddr, sync::Arc, time::Duration};
 
 use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
 use hyper::{
@@ -10,13 +10,20 @@ use hyper::{
     body::Bytes,
     header::{ACCEPT, HOST, USER_AGENT},
 };
-use hyper_util::rt::TokioIo;
+use hyper_util::{
+    client::{
+        legacy::connect::{HttpConnector, proxy::Tunnel},
+        proxy::matcher::Matcher,
+    },
+    rt::TokioIo,
+};
 use rustls::{
     CertificateError, ClientConfig, RootCertStore,
     pki_types::{CertificateDer, ServerName, pem::PemObject},
 };
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use tower::Service;
 
 pub(super) const MAX_BODY_BYTES: usize = 256 * 1_024;
 /// Covers one request, from name resolution to the end of the body.
@@ -33,6 +40,8 @@ pub enum HttpsError {
     CaBundle,
     #[error("the connection failed ({0}): check the host name, and the NetworkPolicies of the operator")]
     Connect(io::ErrorKind),
+    #[error("the operator's HTTPS_PROXY cannot be used ({0}): correct it, or add the issuer's host to NO_PROXY")]
+    Proxy(String),
     #[error("the server's certificate {0}")]
     Certificate(&'static str),
     #[error("the server does not speak HTTP/1.1 over TLS, or closed the connection: check the host and port")]
@@ -99,13 +108,13 @@ impl<'a> HttpsClient<'a> {
             .header(USER_AGENT, "kvfleet-operator")
             .body(Empty::new())
             .map_err(|_| HttpsError::NotHttps)?;
-        let response = Box::pin(self.send(host.trim_matches(['[', ']']), port, request));
+        let response = Box::pin(self.send(&uri, host.trim_matches(['[', ']']), port, request));
         tokio::time::timeout(TIMEOUT, response).await.map_err(|_| HttpsError::Timeout)?
     }
 
-    async fn send(&self, host: &str, port: u16, request: Request<Empty<Bytes>>) -> Result<Bytes, HttpsError> {
+    async fn send(&self, uri: &Uri, host: &str, port: u16, request: Request<Empty<Bytes>>) -> Result<Bytes, HttpsError> {
         let name = ServerName::try_from(host.to_owned()).map_err(|_| HttpsError::NotHttps)?;
-        let stream = TcpStream::connect((host, port)).await.map_err(connect_error)?;
+        let stream = connect(uri, host, port).await?;
         let stream = self.connector.connect(name, stream).await.map_err(handshake_error)?;
         let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream));
         let (mut sender, connection) = handshake.await.map_err(|_| HttpsError::Protocol)?;
@@ -129,6 +138,24 @@ impl<'a> HttpsClient<'a> {
             _ = connection => response.await,
         }
     }
+}
+
+/// Connects through the proxy of the environment, if one applies. Like Go's HTTP client, it never uses one for loopback.
+async fn connect(uri: &Uri, host: &str, port: u16) -> Result<TcpStream, HttpsError> {
+    let is_loopback = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+    let Some(proxy) = Matcher::from_env().intercept(uri).filter(|_| !is_loopback) else {
+        return TcpStream::connect((host, port)).await.map_err(connect_error);
+    };
+    if proxy.uri().scheme_str() != Some("http") {
+        return Err(HttpsError::Proxy("its URL must start with http://".to_owned()));
+    }
+    let mut tunnel = Tunnel::new(proxy.uri().clone(), HttpConnector::new());
+    if let Some(credentials) = proxy.basic_auth() {
+        tunnel = tunnel.with_auth(credentials.clone());
+    }
+    // The connector is always ready, and the tunnel's errors are fixed texts.
+    let stream = tunnel.call(uri.clone()).await;
+    Ok(stream.map_err(|error| HttpsError::Proxy(error.to_string()))?.into_inner())
 }
 
 fn connect_error(error: io::Error) -> HttpsError {

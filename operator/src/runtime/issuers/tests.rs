@@ -185,6 +185,15 @@ async fn cache_shares_fetches_keeps_good_keys_and_notifies_only_of_changes() {
         seconds(61).await;
         assert_eq!((get("one"), counts().1), ((Some(json!(2)), false), 6));
 
+        *served.lock() = Some(json!(3));
+        let (url, before) = ("https://id.example.org".to_owned(), counts().0);
+        let source = Source::Oidc { url, ca_bundle: None };
+        for _ in 0..250 {
+            assert_eq!(cache.refresh(&source).await.unwrap().jwks, json!(3));
+            sleep(Duration::from_millis(100)).await;
+        }
+        assert_eq!(counts().0 - before, 3, "requested fetches in 25 s");
+
         clusters.is_deleted.store(true, SeqCst);
         seconds(61).await;
         assert_eq!(cache.entries.lock().keys().collect::<Vec<_>>(), [&Source::Kubernetes]);

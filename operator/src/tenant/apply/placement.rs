@@ -127,6 +127,7 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
     }
     let tokens = rotation::desired(tenant, observed.lookup.stored(), Timestamp::now());
     let access = grants::resolve(tenant, &stored_access(own)).access;
+    observed.input.shared.context.note_grants(cluster, &access);
     let (rate_limit, weight) = (validated.limits.rate_limit, validated.weight);
     let desired = DesiredConfig { validated, tokens, access };
     match store_config(observed.input, &desired, members, stored).await {
@@ -382,6 +383,9 @@ async fn put_or_postpone(
         };
         let rotated = own_status.filter(|own| desired.tokens.previous.is_some() && desired.tokens != ValidTokens::of(own));
         match (source.code(), rotated) {
+            (Some(Code::NotYetSupported), _) if desired.access.has_several_claims() && !own_access.has_several_claims() => {
+                desired.access.grants.retain(|grant| !grant.holder.has_several_claims());
+            }
             (Some(Code::NotYetSupported), _) if desired.validated.weight != own_weight => desired.validated.weight = own_weight,
             (Some(Code::NotYetSupported), _) if desired.access != own_access => desired.access = own_access.clone(),
             (Some(Code::NotYetSupported | Code::InvalidBody), Some(own)) => desired.tokens = ValidTokens::of(own),

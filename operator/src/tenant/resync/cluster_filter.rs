@@ -7,7 +7,7 @@ use std::{
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{ResourceExt, runtime::reflector::ObjectRef};
-use kvfleet_api::access::LEVEL_ACCESS;
+use kvfleet_api::access::{LEVEL_ACCESS, LEVEL_CLAIMS};
 use kvfleet_crds::{
     KvCluster, KvRestore,
     cluster::{Tenancy, TlsMode},
@@ -48,6 +48,7 @@ struct ShardSummary {
     /// The member that formed the group. A different id means a new group with a new log.
     bootstrap_id: Option<String>,
     supports_grants: bool,
+    supports_claims: bool,
     available: Option<String>,
     /// Detects that `Available` changed and changed back between two events, so that Tenants that saw the first change are requeued.
     available_since: Option<Time>,
@@ -127,6 +128,7 @@ impl ShardSummary {
         ShardSummary {
             bootstrap_id: own.and_then(|shard| shard.bootstrap_id.clone()),
             supports_grants: own.is_some_and(|shard| shard.level >= Some(LEVEL_ACCESS)),
+            supports_claims: own.is_some_and(|shard| shard.level >= Some(LEVEL_CLAIMS)),
             available_since: available.map(|condition| condition.last_transition_time.clone()),
             available: available.map(|condition| condition.status.clone()),
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kvfleet_api::access::{Holder, LEVEL_ACCESS, TenantReport};
+use kvfleet_api::access::{Holder, LEVEL_ACCESS, LEVEL_CLAIMS, Permissions, Rule, Scope, TenantReport};
 use kvfleet_crds::{
     KvCluster, Tenant,
     conditions::Reason,
@@ -39,6 +39,7 @@ pub fn report(tenant: &Tenant, cluster: &KvCluster, stored: &TenantReport, secre
             name: spec.name.clone(),
             state: problem.as_ref().map_or(GrantState::Active, |(state, ..)| *state),
             message: problem.map(|(.., message)| message),
+            allows: in_force.map(|grant| describe(&grant.permissions())),
             expires_at: expires_at.map(Time),
             secret_name,
             generation,
@@ -53,11 +54,30 @@ pub fn report(tenant: &Tenant, cluster: &KvCluster, stored: &TenantReport, secre
             state: GrantState::ApplyFailed,
             message: Some(message.clone()),
             generation: None,
+            allows: None,
             ..old.clone()
         }));
         report.problem.get_or_insert((Reason::APPLY_FAILED, message));
     }
     report
+}
+
+fn describe(permissions: &Permissions) -> String {
+    if permissions.admin {
+        return "read and write all keys; manage tokens and users".to_owned();
+    }
+    let rule = |rule: &Rule| {
+        let verbs: Vec<_> = rule
+            .scopes
+            .iter()
+            .map(|scope| if *scope == Scope::Read { "read" } else { "write" })
+            .collect();
+        match rule.prefix.as_str() {
+            "" => format!("{} all keys", verbs.join(" and ")),
+            prefix => format!("{} keys that start with {prefix:?}", verbs.join(" and ")),
+        }
+    };
+    permissions.rules.iter().map(rule).collect::<Vec<_>>().join("; ")
 }
 
 fn previous<'a>(tenant: &'a Tenant, name: &str) -> Option<&'a GrantStatus> {
@@ -66,8 +86,8 @@ fn previous<'a>(tenant: &'a Tenant, name: &str) -> Option<&'a GrantStatus> {
 
 fn level_too_low() -> String {
     format!(
-        "grants and credentials.token: false need feature level {LEVEL_ACCESS}, and are applied once the shard reaches it: upgrade the \
-         KvCluster's image and clear its maintenance.holdLevel; until then the Tenant's own token stays valid"
+        "grants and credentials.token: false need feature level {LEVEL_ACCESS}, and oidc.requiredClaims level {LEVEL_CLAIMS}: upgrade the \
+         KvCluster's image and clear its maintenance.holdLevel; below level {LEVEL_ACCESS} the Tenant's own token stays valid"
     )
 }
 

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use kvfleet_api::access::{Grant, Holder, InvalidField, Permissions, Rule, Scope, TenantAccess};
-use kvfleet_crds::{Tenant, tenant as spec};
+use kvfleet_api::access::{Grant, Holder, InvalidField, Permissions, RequiredClaim, Rule, Scope, TenantAccess};
+use kvfleet_crds::{Tenant, names::LAST_APPLIED, tenant as spec};
+use serde_json::Value;
 
 #[derive(Debug)]
 pub struct ResolvedGrants {
@@ -22,7 +23,13 @@ pub struct ResolvedGrants {
 pub fn resolve(tenant: &Tenant, stored: &TenantAccess) -> ResolvedGrants {
     let namespace = tenant.namespace().unwrap_or_default();
     let specs = &tenant.spec.grants;
-    let converted: Vec<_> = specs.iter().map(|spec| convert(spec, &namespace)).collect();
+    let applied = tenant
+        .annotations()
+        .get(LAST_APPLIED)
+        .and_then(|text| serde_json::from_str(text).ok())
+        .unwrap_or_default();
+    let checked = |spec| check_applied(spec, &applied).and_then(|()| convert(spec, &namespace));
+    let converted: Vec<_> = specs.iter().map(checked).collect();
     let mut access = TenantAccess::new(converted.iter().flatten().cloned().collect());
     let mut errors = BTreeMap::new();
     if access.grants.len() < specs.len() || access.validate().is_err() {
@@ -58,6 +65,22 @@ fn with_grant(access: &TenantAccess, grant: Grant) -> Result<TenantAccess, Inval
     edited.validate().map(|()| edited)
 }
 
+/// Rejects a rule whose prefix is null in the `applied` manifest. `kubectl apply` drops a null before the API server can validate it.
+fn check_applied(spec: &spec::Grant, applied: &Value) -> Result<(), InvalidField> {
+    let mut grants = applied.pointer("/spec/grants").and_then(Value::as_array).into_iter().flatten();
+    let Some(grant) = grants.find(|grant| grant.get("name").is_some_and(|name| *name == spec.name)) else {
+        return Ok(());
+    };
+    for (index, rule) in spec.rules.iter().enumerate() {
+        let pointer = format!("/rules/{index}/prefix");
+        if rule.prefix.is_empty() && grant.pointer(&pointer).is_some_and(Value::is_null) {
+            let detail = "has no value in the applied manifest; give it one, or write \"\" for all keys, and run kubectl apply again";
+            return Err(InvalidField::new(pointer, detail));
+        }
+    }
+    Ok(())
+}
+
 /// Converts and validates one grant. The error's pointer is relative to the grant.
 fn convert(spec: &spec::Grant, namespace: &str) -> Result<Grant, InvalidField> {
     let permissions = Permissions::new(spec.admin, spec.rules.iter().map(rule).collect());
@@ -82,7 +105,10 @@ fn holder(spec: &spec::Grant, own_namespace: &str) -> Result<Holder, InvalidFiel
                 name: name.to_owned(),
             })
         }
-        (None, None, Some(spec::OidcHolder { issuer, claim, value })) => Ok(Holder::Oidc { issuer, claim, value }),
+        (None, None, Some(oidc)) => {
+            let others = oidc.required_claims.into_iter().map(|one| RequiredClaim::new(one.claim, one.value));
+            Ok(Holder::oidc(oidc.issuer, RequiredClaim::new(oidc.claim, oidc.value), others))
+        }
         _ => Err(InvalidField::new("", "set exactly one of secretName, serviceAccount and oidc")),
     }
 }

@@ -33,7 +33,7 @@ pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &V
         ("GET", ["members"]) if release_0_1::runs_in(process) => return Ok(release_0_1::report(&report(state, process))),
         ("GET", ["members"]) => return Ok(report(state, process)),
         ("GET", ["access"]) if access::is_supported(process) => return Ok(access::report(process)),
-        ("GET", ["access"]) => return reject(Code::RouteNotFound, "no such route"),
+        ("GET", ["access", ..]) => return reject(Code::RouteNotFound, "no such route"),
         ("POST", ["membership", "initialize"]) => return initialize(state, process, body),
         ("POST", ["membership", "rebuild"]) => return rebuild(state, process, body),
         _ => {}

@@ -67,14 +67,14 @@ pub(super) fn token(body: &[u8]) -> Result<TokenRequest, Failure> {
 
 /// Returns the name, the password and the permissions of a new user.
 pub(super) fn registration(body: &[u8]) -> Result<(String, Secret, Permissions), Failure> {
-    let body: RegisterBody = json::parse(body)?;
+    let body: RegisterBody = json::parse_confidential(body)?;
     check_name("/username", &body.username).map_err(invalid)?;
     check_password(&body.password)?;
     Ok((body.username, body.password, permissions(body.admin, body.rules)?))
 }
 
 pub(super) fn user_change(body: &[u8]) -> Result<UserChange, Failure> {
-    let body: UpdateBody = json::parse(body)?;
+    let body: UpdateBody = json::parse_confidential(body)?;
     let has_permissions = body.admin.is_some() || body.rules.is_some();
     if body.password.is_none() && !has_permissions {
         return Err(json::invalid("", "changes nothing; give `password`, `rules` or `admin`"));
@@ -89,7 +89,7 @@ pub(super) fn user_change(body: &[u8]) -> Result<UserChange, Failure> {
 
 /// Ignores case and surrounding spaces in the names. A name that cannot exist becomes empty, and fails like any other wrong name.
 pub(super) fn login(body: &[u8]) -> Result<Login, Failure> {
-    let login: Login = json::parse(body)?;
+    let login: Login = json::parse_confidential(body)?;
     let name = |text: &str| {
         Some(text.trim().to_ascii_lowercase())
             .filter(|name| check_name("", name).is_ok())

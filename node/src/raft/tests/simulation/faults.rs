@@ -143,7 +143,7 @@ impl Faults {
             cluster.members[idx].store.power_cycle(rng);
         }
         cluster.trace(format!(
-            "m{idx} ({:x}) {}",
+            "m{idx} ({}) {}",
             id(idx),
             if power_loss { "loses power" } else { "is killed" }
         ));

@@ -28,11 +28,19 @@ fn private() -> ServerCertificate {
     issue(&authority(), 86_400 * 90)
 }
 
-/// Returns a certificate without `ca.crt` and without the Service's name. Clients trust the end of its chain by default.
-fn public() -> ServerCertificate {
+/// Returns a certificate without the Service's name, and with its CA only in the chain.
+fn without_ca() -> ServerCertificate {
     let authority = authority();
     let pair = authority.issue("kvfleet://test/data", &[EXTERNAL.to_owned()], None).unwrap();
     ServerCertificate::from_pem(&(pair.certificate + &authority.pair().certificate), &pair.key, "").unwrap()
+}
+
+fn completed(certificate: ServerCertificate) -> ServerCertificate {
+    certificate.with_roots(&[], Timestamp::now().as_second()).unwrap()
+}
+
+fn public() -> ServerCertificate {
+    completed(without_ca())
 }
 
 /// A cluster with three members, and the values that clients may still hold.
@@ -75,6 +83,7 @@ impl World {
         TlsStatus {
             advertised_at: None,
             expires_at: None,
+            overlap_ends_at: None,
             step: None,
             ..self.status()
         }
@@ -150,7 +159,7 @@ impl World {
                         Ok(()),
                         "{context}"
                     ),
-                    None => assert!(own.authorities().is_empty(), "{context}: the client has no CA"),
+                    None => assert!(own.top() != own.leaf(), "{context}: the client has no CA"),
                 }
             }
         }
@@ -235,25 +244,31 @@ fn outdated_tenant_secret_holds_back_the_change() {
 #[test]
 fn renewal_by_the_same_ca_is_immediate() {
     let authority = authority();
-    for (old, new) in [(issue(&authority, 86_400), issue(&authority, 2 * 86_400)), (public(), public())] {
-        let mut world = World::new(Required, old);
-        let before = world.advertised();
-        world.input.target = Some(new);
-        assert_eq!((world.settle().0, world.advertised()), (0, before));
-        assert!(world.input.served.certificate == world.input.target);
-    }
+    let mut world = World::new(Required, issue(&authority, 86_400));
+    let before = world.advertised();
+    world.input.target = Some(issue(&authority, 2 * 86_400));
+    assert_eq!((world.settle().0, world.advertised()), (0, before));
+    assert!(world.input.served.certificate == world.input.target);
+}
+
+#[test]
+fn ca_of_a_certificate_that_was_stored_without_one_is_advertised_at_once() {
+    let mut world = World::new(Required, without_ca());
+    world.input.target = world.input.target.map(completed);
+    assert_eq!(world.settle(), (0, vec!["Required Required 1".to_owned()]));
 }
 
 #[test]
 fn new_ca_is_advertised_for_the_overlap_before_it_is_served() {
-    for (old, new, authorities, host) in [
-        (private(), private(), 1, SERVICE),
-        (private(), public(), 0, EXTERNAL),
-        (public(), private(), 1, SERVICE),
+    for (old, new, host) in [
+        (private(), private(), SERVICE),
+        (private(), public(), EXTERNAL),
+        (without_ca(), private(), SERVICE),
+        (public(), private(), SERVICE),
     ] {
         let mut world = World::new(Required, old);
         world.input.target = Some(new);
-        let expected = vec!["Required Required 2".to_owned(), format!("Required Required {authorities}")];
+        let expected = vec!["Required Required 2".to_owned(), "Required Required 1".to_owned()];
         assert_eq!(world.settle(), (OVERLAP, expected));
         assert!(world.input.served.certificate == world.input.target);
         assert_eq!(host_of(&world.status()), Some(host));

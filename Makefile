@@ -110,7 +110,7 @@ uninstall: ## uninstall the chart from the cluster of $KUBECONFIG; CRDs and data
 	@dev/cluster/uninstall
 
 .PHONY: backup-tools unit test-libraries test-processes test-doc t test-scripts test-interop interop-rust interop-clients interop-cli interop-clouds
-.PHONY: fuzz integration test-api test-fleet test-manifests
+.PHONY: fuzz integration test-api test-fleet test-manifests test-access
 backup-tools:
 	@for tool in versitygw age age-keygen; do dev/tool $$tool > /dev/null; done
 unit: ## run the Rust tests that need only loopback
@@ -146,14 +146,17 @@ fuzz: ## fuzz each parser for SECONDS=2, or 5 with FULL=yes (PARSERS='patch curs
 	@dev/preflight rust fuzz
 	@fuzz/run $(or $(SECONDS),$(call unless_full,2),5) $(PARSERS)
 integration: ## test the operator against a temporary Kubernetes API server
-	@dev/preflight rust python api
-	@dev/cluster/build helm kube-apiserver kube-controller-manager etcd
+	@dev/preflight rust python api interop
+	@dev/cluster/build helm kubectl kube-apiserver kube-controller-manager etcd
 	$(TEST) --quiet $(call select,$(INTEGRATION_PROGRAMS)) --no-run
-	@dev/steps --keep-going test-fleet+test-api,test-manifests
+	@dev/steps --keep-going test-fleet+test-api,test-manifests+test-access
 test-api:
 	@dev/cluster/api-server run $(TEST) --no-fail-fast $(call select,$(filter-out fleet,$(INTEGRATION_PROGRAMS))) -- --test-threads=6 $(call skip_slow,api)
 test-fleet:
 	@$(HELM) $(TIERED_TEST) --test fleet -- --test-threads=4 $(call skip_slow,fleet)
+test-access: programs
+	dev/cargo build --bin secret-client
+	$(PROOF)/access
 test-manifests:
 	@dev/cluster/api-server run clients/tests/run "$(CURDIR)/compat/tests/api"
 

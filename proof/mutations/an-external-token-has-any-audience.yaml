@@ -1,5 +1,5 @@
 proves: an external token must name the configured audience
 file: identity/src/external.rs
-find: "validation.set_audience(&[audience]);"
-replace: "validation.validate_aud = audience.is_empty();"
+find: "one == audience"
+replace: "one == audience || one.is_string()"
 check: [cargo, test, --locked, -p, kvfleet-identity, --lib, --, "external::"]

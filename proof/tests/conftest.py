@@ -1,3 +1,3 @@
 import pytest
 
-pytest.register_assert_rewrite("model.reads", "model.writes", "backups.site")
+pytest.register_assert_rewrite("access.load", "model.reads", "model.writes", "backups.site")

@@ -1,0 +1,124 @@
+"""A KvCluster of one real member, with the real operator and API server. This module plays the kubelet."""
+
+import base64
+import contextlib
+import json
+import secrets
+import ssl
+import subprocess
+import threading
+
+import httpx
+import yaml
+from harness.kubernetes import api_server, resource
+from harness.programs import ROOT, TIMEOUT, built, wait_for
+
+POD = "prod-s0-0"
+PORTS = {"listen": 8080, "health-listen": 8081, "metrics-listen": 9090, "admin-listen": 9443, "peer-listen": 7400}
+
+
+def mount(link, files):
+    """Replaces all files of a directory at once."""
+    if link.exists() and files == {file.name: file.read_text() for file in link.iterdir()}:
+        return
+    directory = link.with_name(f"{link.name}-{secrets.token_hex(4)}")
+    directory.mkdir()
+    for name, text in files.items():
+        (directory / name).write_text(text)
+    link.with_suffix(".new").symlink_to(directory)
+    link.with_suffix(".new").replace(link)
+
+
+class Cluster(contextlib.ExitStack):
+    def start(self, directory, environment):
+        # The operator expects fixed ports, so the member gets a loopback address of its own.
+        self.address = "127." + ".".join(str(1 + secrets.randbelow(250)) for _ in range(3))
+        self.directory, self.client_secret, self.paused = directory, directory / "client", threading.Lock()
+        self.api = self.enter_context(api_server(directory / "api"))
+        subprocess.run([ROOT / "dev/cluster/api-server", "control", directory / "api"], check=True)
+        config = yaml.safe_load(self.api.kubeconfig.read_text())
+        server, token = config["clusters"][0]["cluster"], config["users"][0]["user"]["token"]
+        tls = ssl.create_default_context(cadata=base64.b64decode(server["certificate-authority-data"]).decode())
+        options = {"verify": tls, "headers": {"authorization": f"Bearer {token}"}, "trust_env": False, "timeout": TIMEOUT}
+        self.http = self.enter_context(httpx.Client(base_url=server["server"], **options))
+        flags = ["--node-image=kvnode:0.4.0", "--backup-image=kvbackup:0.4.0", "--watch-namespaces=default", "--namespace=default"]
+        flags += ["--service-account=operator", "--pod-name=operator", "--health-listen=127.0.0.1:0", "--metrics-listen=127.0.0.1:0"]
+        self.run("kvfleet-operator", flags, {"KUBECONFIG": self.api.kubeconfig, **environment})
+        self.api.apply(
+            "default",
+            resource("KvCluster", "prod", {"replicas": 1, "storage": {"size": "1Gi"}}),
+            resource("Tenant", "acme", {"clusterRef": {"name": "prod"}}),
+        )
+        self.start_member(wait_for(f"the pod; see {directory}", lambda: self.get(f"pods/{POD}")))
+        stop = threading.Event()
+
+        def sync():
+            while not stop.wait(0.2):
+                with self.paused:
+                    self.mount_secrets()
+
+        kubelet = threading.Thread(target=sync)
+        kubelet.start()
+        self.callback(kubelet.join)
+        self.callback(stop.set)
+        self.wait_until_ready()
+        wait_for("the Tenant's Secret", self.client_secret.exists)
+
+    def run(self, program, flags, environment):
+        with (self.directory / f"{program}.log").open("w") as log:
+            process = self.enter_context(subprocess.Popen([built(program), *flags], env=environment, stdout=log, stderr=log))
+        self.callback(process.kill)
+
+    def start_member(self, pod):
+        wait_for("the members' Secret", lambda: self.secret("prod-peer-tls"))
+        self.mount_secrets()
+        (name,) = (volume["configMap"]["name"] for volume in pod["spec"]["volumes"] if "configMap" in volume)
+        cluster_id = json.loads(self.get(f"configmaps/{name}")["data"]["node.yaml"])["clusterId"]
+        paths = {"data-dir": "data", "tls-dir": "prod-peer-tls", "token-keys": "prod-jwt/jwks.json"}
+        flags = [f"--name={POD}", f"--cluster-id={cluster_id}", f"--peer-advertise={POD}.prod-peers.default.svc:7400", "--disk-reserve=16Mi"]
+        flags += [f"--{flag}={self.directory / path}" for flag, path in paths.items()]
+        self.run("kvnode", [*flags, *(f"--{flag}={self.address}:{port}" for flag, port in PORTS.items())], {})
+        container = {"name": "kvnode", "image": "kvnode:0.4.0", "imageID": "", "ready": True, "restartCount": 0, "state": {"running": {}}}
+        ready = {"type": "Ready", "status": "True", "lastTransitionTime": pod["metadata"]["creationTimestamp"]}
+        self.patch(f"pods/{POD}/status", status={"phase": "Running", "podIP": self.address, "conditions": [ready], "containerStatuses": [container]})
+        self.patch(f"persistentvolumeclaims/data-{POD}/status", status={"phase": "Bound", "capacity": {"storage": "1Gi"}})
+
+    def mount_secrets(self):
+        for name in ("prod-peer-tls", "prod-jwt"):
+            mount(self.directory / name, self.secret(name))
+        # There is no cluster DNS.
+        if files := {key: text.replace("prod.default.svc", self.address) for key, text in self.secret("acme-kv-credentials").items()}:
+            mount(self.client_secret, files)
+
+    def url(self, path):
+        group = "apis/kvfleet.dev/v1alpha1" if path.startswith(("kvclusters", "tenants")) else "api/v1"
+        return f"/{group}/namespaces/default/{path}"
+
+    def get(self, path):
+        response = self.http.get(self.url(path))
+        return {} if response.status_code == 404 else response.raise_for_status().json()
+
+    def patch(self, path, **change):
+        response = self.http.patch(self.url(path), json=change, headers={"content-type": "application/merge-patch+json"})
+        assert response.is_success, response.text
+
+    def secret(self, name):
+        return {key: base64.b64decode(text).decode() for key, text in self.get(f"secrets/{name}").get("data", {}).items()}
+
+    def wait_for_condition(self, path, kind, status="True"):
+        seen = {}
+
+        def find():
+            seen.update(self.get(path))
+            wanted = (kind, status, seen["metadata"]["generation"])
+            return [one for one in seen["status"].get("conditions", []) if (one["type"], one["status"], one["observedGeneration"]) == wanted]
+
+        try:
+            return wait_for(f"{kind}={status} of {path}", find)[0]
+        except TimeoutError:
+            print(yaml.safe_dump(seen["status"]))
+            raise
+
+    def wait_until_ready(self):
+        for path in ("kvclusters/prod", "tenants/acme"):
+            self.wait_for_condition(path, "Ready")

@@ -1,0 +1,168 @@
+"""Changes of grants, token keys and certificates, through the operator. The tests share one cluster."""
+
+import concurrent.futures
+import itertools
+import json
+import secrets
+import time
+
+import pytest
+from access.cluster import Cluster
+from access.issuers import Certificate, Provider, proxy_to
+from access.load import both_clients
+from harness.kubernetes import resource
+from harness.programs import wait_for
+from kvfleet import Client, Refused
+
+
+@pytest.fixture(scope="module")
+def provider(tmp_path_factory):
+    with Provider(tmp_path_factory.mktemp("provider"), "id.localhost") as started:
+        yield started
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory, provider):
+    with proxy_to(provider.port) as (proxy, requests), Cluster() as cluster:
+        cluster.proxied = requests
+        environment = {"HTTPS_PROXY": proxy, "NO_PROXY": "127.0.0.1", "KVFLEET_OIDC_ALLOWED_HOSTS": f"id.localhost:{provider.port}"}
+        cluster.start(tmp_path_factory.mktemp("cluster"), environment)
+        yield cluster
+
+
+def tenant(name, **grant):
+    return json.dumps(resource("Tenant", name, {"clusterRef": {"name": "prod"}, "grants": [{"name": "web", **grant}]}))
+
+
+READ = {"scopes": ["read"]}
+
+
+@pytest.mark.parametrize(
+    "grant",
+    [
+        {"serviceAccount": "web", "rules": [{**READ, "prefix": None}]},
+        {"serviceAccount": "web", "rules": [{**READ, "prefixes": ["carts/"]}]},
+        {"serviceAccount": "web", "rules": [READ], "prefix": "carts/"},
+        {"serviceAccount": "web", "rules": [READ], "expires": "2027-01-01T00:00:00Z"},
+        {"oidc": {"issuer": "corp", "claim": "a", "value": "b", "claims": [{"claim": "c", "value": "d"}]}, "rules": [READ]},
+    ],
+)
+def test_mistake_that_would_widen_a_grant_is_refused_without_strict_validation(cluster, grant):
+    response = cluster.http.post(cluster.url("tenants?dryRun=All"), json=json.loads(tenant("slip", **grant)))
+    assert (response.status_code, "has an unknown field" in response.text) == (422, True), response.text
+
+
+def test_prefix_that_kubectl_drops_does_not_open_all_keys(cluster):
+    carts = 'read keys that start with "carts/"'
+    for rule, state, allows in [
+        ({"prefix": None}, "Invalid", None),
+        ({"prefix": "carts/"}, "Active", carts),
+        ({"prefix": None}, "Invalid", carts),
+        ({}, "Active", "read all keys"),
+    ]:
+        cluster.api.kubectl("apply", "--validate=false", "-f", "-", stdin=tenant("shop", serviceAccount="web", rules=[{**READ, **rule}]))
+
+        def is_reported(expected=(state, allows)):
+            return [(one["state"], one.get("allows")) for one in cluster.get("tenants/shop")["status"].get("grants", [])] == [expected]
+
+        wait_for(f"{state} for {rule}", is_reported)
+        cluster.wait_for_condition("tenants/shop", "Ready", str(state == "Active"))
+
+
+def test_login_works_across_key_rotations_and_bad_tokens_cause_few_fetches(cluster, provider):
+    def accepts(token):
+        with Client(f"http://{cluster.address}:8080/api/v1/tenants/acme", token) as client:
+            try:
+                return client.caller().subject == "grant:ada"
+            except Refused as error:
+                assert error.code == "token-invalid"
+                return False
+
+    issuer = {"name": "corp", "url": provider.url, "audience": "kvfleet", "caBundle": provider.ca.pem}
+    holder = {"issuer": "corp", "claim": "sub", "value": "ada", "requiredClaims": [{"claim": "aud", "value": "kvfleet"}]}
+    cluster.patch("kvclusters/prod", spec={"auth": {"issuers": [issuer]}})
+    cluster.patch("tenants/acme", spec={"grants": [{"name": "ada", "oidc": holder, "admin": True}]})
+    cluster.wait_until_ready()
+    tokens = [provider.login("ada")]
+    assert accepts(tokens[0])
+    assert set(cluster.proxied) == {(f"id.localhost:{provider.port}", "Basic dXNlcjpzZWNyZXQ=")}
+
+    def rotate(algorithm):
+        provider.call("rotate", algorithm)
+        tokens.append(provider.login("ada"))
+        start, attempts = time.monotonic(), itertools.count(1)
+        wait_for("the new key", lambda: next(attempts) and accepts(tokens[-1]))
+        print(f"{algorithm}: accepted after {time.monotonic() - start:.2f} s, at attempt {next(attempts) - 1}")
+
+    earlier = len(provider.call("fetches"))
+    # The kubelet delivers nothing.
+    with cluster.paused, concurrent.futures.ThreadPoolExecutor(40) as pool:
+        rotate("RS256")
+        flood = pool.map(accepts, [provider.sign({"kid": secrets.token_hex(4)}, sub="ada") for _ in range(200)])
+        rotate("ES384")
+        assert not any(flood)
+    gaps = [later - first for first, later in itertools.pairwise(provider.call("fetches")[earlier:])]
+    print(f"seconds between fetches: {gaps}")
+    assert min(gaps) >= 10
+    wait_for("the key in the Secret", lambda: "P-384" in (cluster.directory / "prod-peer-tls/access.json").read_text())
+    assert all(map(accepts, tokens))
+
+
+def test_no_request_fails_while_the_mode_and_the_issuer_change(cluster, tmp_path):
+    root, other_root = Certificate(tmp_path), Certificate(tmp_path)
+    first, second, third = (Certificate(tmp_path, issuer) for issuer in (other_root, other_root, root))
+    client_ca, served = cluster.client_secret / "ca.crt", cluster.directory / "prod-peer-tls/data.crt"
+
+    def set_tls(**fields):
+        cluster.patch("kvclusters/prod", spec={"tls": fields})
+
+    def status():
+        return cluster.get("kvclusters/prod")["status"].get("tls", {})
+
+    def issue(issuer, chain, ca):
+        leaf, name = Certificate(tmp_path, issuer, f"IP:{cluster.address}"), f"tls-{secrets.token_hex(4)}"
+        files = {"tls.crt": "".join(one.pem for one in [leaf, *chain]), "tls.key": leaf.key, **({"ca.crt": ca.pem} if ca else {})}
+        secret = {"metadata": {"name": name}, "type": "kubernetes.io/tls", "stringData": files}
+        cluster.http.post(cluster.url("secrets"), json=secret).raise_for_status()
+        set_tls(secretName=name)
+        return leaf
+
+    with both_clients(cluster.client_secret) as exchange:
+
+        def until(description, condition):
+            wait_for(description, lambda: exchange() and condition())
+
+        def follow(has_secret):
+            """Ends the overlap once the clients have the Secret, and have had their second to read it."""
+            until("the clients' Secret", has_secret)
+            since = time.monotonic()
+            until("the clients' poll", lambda: time.monotonic() > since + 1)
+            set_tls(caOverlap="0s")
+            until("the end of the change", lambda: "step" not in status())
+            set_tls(caOverlap="24h")
+
+        def change(issuer, chain, ca, published):
+            leaf = issue(issuer, chain, ca)
+            until("the overlap", lambda: "overlapEndsAt" in status())
+            cluster.wait_until_ready()
+            follow(lambda: published.pem in client_ca.read_text())
+            until("the new CA alone", lambda: client_ca.read_text() == published.pem and leaf.pem in served.read_text())
+
+        exchange()
+        set_tls(mode="Required", dnsNames=[cluster.address])
+        follow(client_ca.exists)
+        change(root, [], root, published=root)
+        change(first, [], first, published=first)
+        # As from ACME: no ca.crt, and another intermediate at the renewal.
+        change(second, [second], None, published=second)
+        change(third, [third, root], None, published=root)
+
+        before = (served.read_text(), client_ca.read_text())
+        issue(other_root, [], None)
+        degraded = cluster.wait_for_condition("kvclusters/prod", "Degraded")
+        assert (degraded["reason"], "add ca.crt" in degraded["message"]) == ("CertificateUnusable", True)
+        assert (served.read_text(), client_ca.read_text()) == before
+
+        set_tls(mode="Off", secretName=None, dnsNames=None)
+        follow(lambda: not client_ca.exists())
+        print(f"{4 * exchange()} requests")

@@ -1,4 +1,4 @@
-//! The events, tenants and backups of a cluster. Each list can be forbidden by itself.
+//! The events and tenants of a cluster. Each list can be forbidden by itself.
 
 use std::{cmp::Reverse, time::Duration};
 
@@ -6,7 +6,7 @@ use k8s_openapi::{api::core::v1::Event, apimachinery::pkg::apis::meta::v1::Condi
 use kube::{Resource, ResourceExt, api::ListParams, core::DeserializeGuard};
 use kvfleet_api::tenant::TenantState;
 use kvfleet_crds::{
-    KvBackup, Tenant,
+    Tenant,
     conditions::{self, ConditionType},
 };
 use serde::Serialize;
@@ -70,21 +70,8 @@ pub struct Tenants {
     pub incomplete: Option<String>,
 }
 
-#[derive(Clone, Debug, Default, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct BackupSummary {
-    pub name: String,
-    #[serde(flatten)]
-    pub readiness: Readiness,
-    pub last_full: Option<Timestamp>,
-    /// The last drill that passed.
-    pub last_drill: Option<Timestamp>,
-    /// Set while the backup is not current.
-    pub behind_since: Option<Timestamp>,
-}
-
 impl Readiness {
-    fn of(conditions: &[Condition], generation: Option<i64>) -> Self {
+    pub(super) fn of(conditions: &[Condition], generation: Option<i64>) -> Self {
         let (reason, message) = match conditions::find(conditions, ConditionType::READY) {
             None => ("NoStatus", "the operator has not reported a status"),
             Some(ready) if ready.status == "True" && ready.observed_generation != generation => {
@@ -243,36 +230,4 @@ pub async fn admin_tenants(admin: &Admin, reports: &AdminReports) -> Tenants {
     }
     tenants.items.sort_by(|a, b| a.name.cmp(&b.name));
     tenants
-}
-
-/// Lists the KvBackups of a cluster. One that cannot be parsed is listed as not ready, because its cluster is not known.
-pub async fn backups(kubernetes: &Kubernetes, namespace: &str, cluster: &str) -> Result<Vec<BackupSummary>> {
-    let listed = kubernetes.list::<DeserializeGuard<KvBackup>>(Scope::Namespace(namespace), ListParams::default());
-    let summarise = |object: DeserializeGuard<KvBackup>| {
-        let name = object.name_any();
-        let backup = match object.0 {
-            Ok(backup) => Some(backup).filter(|backup| backup.spec.cluster_ref.name == cluster)?,
-            Err(invalid) => {
-                let readiness = Readiness {
-                    ready: false,
-                    reason: "Unreadable".to_owned(),
-                    message: invalid.error,
-                };
-                return Some(BackupSummary {
-                    name,
-                    readiness,
-                    ..BackupSummary::default()
-                });
-            }
-        };
-        let status = backup.status.unwrap_or_default();
-        Some(BackupSummary {
-            name,
-            readiness: Readiness::of(&status.conditions, backup.metadata.generation),
-            last_full: status.last_full.map(|time| time.0),
-            last_drill: status.last_drill.map(|drill| drill.time.0),
-            behind_since: status.behind_since.map(|time| time.0),
-        })
-    };
-    Ok(listed.await?.into_iter().filter_map(summarise).collect())
 }

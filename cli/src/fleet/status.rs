@@ -7,7 +7,7 @@ mod report;
 
 pub use self::report::StatusReport;
 use super::{
-    summary,
+    summary::{self, BackupSummary},
     target::{self, Access, Target, TargetOptions},
 };
 use crate::{
@@ -31,7 +31,9 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
     } else {
         let kubernetes = target::kubernetes(context).await?;
         if args.all_namespaces {
-            return list::print(&summary::list(kubernetes, Scope::AllNamespaces).await?, context.output);
+            let scope = Scope::AllNamespaces;
+            let (clusters, backups) = tokio::join!(summary::list(kubernetes, scope), BackupSummary::list(kubernetes, scope));
+            return list::print(clusters?, backups, context.output);
         }
         let namespace = &kubernetes.namespace;
         let listed = summary::list(kubernetes, Scope::Namespace(namespace)).await;
@@ -40,7 +42,8 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
             _ => error,
         })?;
         if clusters.len() > 1 {
-            return list::print(&clusters, context.output);
+            let backups = BackupSummary::list(kubernetes, Scope::Namespace(namespace)).await;
+            return list::print(clusters, backups, context.output);
         }
         let missing = || {
             Error::not_found(format!(

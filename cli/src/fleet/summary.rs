@@ -1,5 +1,6 @@
 //! The health of a cluster, from the status of its KvCluster or from the reports of its members.
 
+mod backups;
 mod health;
 mod model;
 mod reports;
@@ -7,6 +8,6 @@ mod resource;
 
 pub use self::{
     health::Health,
-    model::{CertificateSummary, ClusterSummary, MemberSummary, ShardSummary},
+    model::{BackupSummary, CertificateSummary, ClusterSummary, MemberSummary, ShardSummary},
     resource::list,
 };

@@ -10,8 +10,8 @@ use crate::{
     fleet::{
         members,
         page::{Page, Row, Tone, age, number, or_unknown, relative, share},
-        related::{BackupSummary, EventSummary, Readiness, TenantSummary},
-        summary::ShardSummary,
+        related::{EventSummary, Readiness, TenantSummary},
+        summary::{BackupSummary, ShardSummary},
     },
     output,
 };
@@ -51,8 +51,8 @@ pub fn page(report: &StatusReport) -> Page {
         );
     }
 
-    let rows = report.backups.iter().flatten().map(backup).collect();
-    page.section(&["BACKUP", "LAST FULL", "LAST DRILL", "BEHIND", "STATE"], rows);
+    let rows = cluster.backups.iter().flatten().map(backup).collect();
+    page.section(&["BACKUP", "LAST FULL", "LAST DRILL", "LAG", "STATE"], rows);
     page.section(
         &["EVENT", "TYPE", "AGE", "OBJECT", "MESSAGE"],
         events(report.events.as_deref().unwrap_or_default()),
@@ -135,10 +135,10 @@ fn backup(backup: &BackupSummary) -> Row {
         backup.name.clone(),
         or_unknown(backup.last_full.map(relative)),
         or_unknown(backup.last_drill.map(relative)),
-        backup.behind_since.map(age).unwrap_or_default(),
+        or_unknown(backup.lag.as_ref()),
         state,
     ];
-    (tone, cells)
+    (if backup.failure.is_some() { Tone::Bad } else { tone }, cells)
 }
 
 /// Selects the newest warnings and events of the KvCluster. The kubelet's normal events would displace them.

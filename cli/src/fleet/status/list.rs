@@ -6,7 +6,7 @@ use crate::{
     error::Result,
     fleet::{
         page::{Page, Row, Tone, age, or_unknown},
-        summary::{ClusterSummary, Health},
+        summary::{BackupSummary, ClusterSummary, Health},
     },
     output::{self, Output},
 };
@@ -24,16 +24,37 @@ const HEADER: [&str; 9] = [
 ];
 const DETAIL_WIDTH: usize = 100;
 
-pub fn print(clusters: &[ClusterSummary], output: Output) -> Result<()> {
+pub fn print(mut clusters: Vec<ClusterSummary>, backups: Result<Vec<BackupSummary>>, output: Output) -> Result<()> {
+    let warnings = match backups {
+        Ok(backups) => {
+            for cluster in &mut clusters {
+                cluster.add_backups(&backups);
+            }
+            backups.iter().filter_map(|backup| orphan_warning(backup, &clusters)).collect()
+        }
+        Err(error) => vec![format!("the health does not include backups: {error}")],
+    };
+    ClusterSummary::sort(&mut clusters);
     if output.is_json() {
-        return output.json(&json!({"items": clusters}));
+        return output.json(&json!({"items": clusters, "warnings": warnings}));
     }
     if clusters.is_empty() {
         output.note("No KvCluster was found.");
     }
     let mut page = Page::default();
     page.table(&HEADER, clusters.iter().map(row).collect());
-    page.print(output)
+    page.print(output)?;
+    for warning in warnings {
+        output.note(format_args!("warning: {}", output::escape(&warning)));
+    }
+    Ok(())
+}
+
+/// Reports a backup whose cluster does not exist, because no row would show it.
+fn orphan_warning(backup: &BackupSummary, clusters: &[ClusterSummary]) -> Option<String> {
+    let (namespace, name, cluster) = (backup.namespace.as_ref()?, &backup.name, backup.cluster.as_ref()?);
+    let is_orphan = backup.failure.is_some() && !clusters.iter().any(|cluster| backup.is_of(cluster));
+    is_orphan.then(|| format!("backup {namespace}/{name} is failing: its KvCluster {cluster} does not exist"))
 }
 
 fn row(cluster: &ClusterSummary) -> Row {

@@ -157,7 +157,7 @@ fn tenants(report: &StatusReport) -> Fact {
 }
 
 fn backups(report: &StatusReport) -> Fact {
-    let Some(backups) = &report.backups else {
+    let Some(backups) = &report.cluster.backups else {
         return report.missing.get("backups").map(|reason| not_listed(reason));
     };
     Some(readiness(

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::{
+    connect::Scope,
     error::Result,
     fleet::{
-        related::{self, BackupSummary, EventSummary, TenantSummary},
-        summary::ClusterSummary,
+        related::{self, EventSummary, TenantSummary},
+        summary::{BackupSummary, ClusterSummary},
         target::{Access, Target},
     },
 };
@@ -20,9 +21,7 @@ pub struct StatusReport {
     #[serde(flatten)]
     pub cluster: ClusterSummary,
     pub tenants: Vec<TenantSummary>,
-    /// `None` without Kubernetes, or if they cannot be listed. The same holds for `events`.
-    pub backups: Option<Vec<BackupSummary>>,
-    /// Newest first.
+    /// Newest first. `None` without Kubernetes, or if they cannot be listed.
     pub events: Option<Vec<EventSummary>>,
     /// The reason why `tenants`, `backups` or `events` is absent or incomplete.
     pub missing: BTreeMap<&'static str, String>,
@@ -37,7 +36,7 @@ impl StatusReport {
             };
             let namespace = &kubernetes.namespace;
             Some(tokio::join!(
-                related::backups(kubernetes, namespace, name),
+                BackupSummary::list(kubernetes, Scope::Namespace(namespace)),
                 related::events(kubernetes, namespace, name)
             ))
         };
@@ -48,10 +47,13 @@ impl StatusReport {
             ("backups", backups.as_ref().and_then(|list| Some(list.as_ref().err()?.to_string()))),
             ("events", events.as_ref().and_then(|list| Some(list.as_ref().err()?.to_string()))),
         ];
+        let mut cluster = target.summary.clone();
+        if let Some(Ok(backups)) = &backups {
+            cluster.add_backups(backups);
+        }
         StatusReport {
-            cluster: target.summary.clone(),
+            cluster,
             tenants: tenants.items,
-            backups: backups.and_then(Result::ok),
             events: events
                 .and_then(Result::ok)
                 .map(|events| events.into_iter().take(MAX_EVENTS).collect()),

@@ -14,7 +14,7 @@ use serde::Serialize;
 pub enum Health {
     /// A shard does not serve.
     Unavailable,
-    /// Something is missing or stuck.
+    /// Something is missing or stuck, or a backup is failing.
     Degraded,
     /// The status is absent, stale or unreadable, or the members cannot be observed.
     #[default]

@@ -5,6 +5,7 @@ use kvfleet_crds::cluster::{MemberRole, RestartStatus, StuckStatus, WindowStatus
 use serde::Serialize;
 
 use super::health::Verdict;
+use crate::fleet::related::Readiness;
 
 /// Built by `of` from a KvCluster, or by `of_reports` from admin ports.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -37,6 +38,8 @@ pub struct ClusterSummary {
     pub conditions: Vec<Condition>,
     pub certificates: Vec<CertificateSummary>,
     pub shards: Vec<ShardSummary>,
+    /// Set by `add_backups`. `None` without Kubernetes, or if they cannot be listed.
+    pub backups: Option<Vec<BackupSummary>>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -90,6 +93,34 @@ pub struct MemberSummary {
     pub version: Option<String>,
     /// The address of the peer port.
     pub peer: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupSummary {
+    pub namespace: Option<String>,
+    pub name: String,
+    /// `None` if the KvBackup cannot be parsed.
+    pub cluster: Option<String>,
+    #[serde(flatten)]
+    pub readiness: Readiness,
+    /// `None` while it is ready, suspended or making its first copy, and while it has no status.
+    pub failure: Option<BackupFailure>,
+    pub last_full: Option<Timestamp>,
+    /// The last drill that passed.
+    pub last_drill: Option<Timestamp>,
+    /// Set while the backup is not current.
+    pub behind_since: Option<Timestamp>,
+    /// For display: `<1m` while the backup is within `maxLag`, or else an age such as `3h`. `None` without a recovery point.
+    pub lag: Option<String>,
+}
+
+/// The first condition of a KvBackup that reports a fault.
+#[derive(Clone, Debug, Serialize)]
+pub struct BackupFailure {
+    pub reason: String,
+    pub message: String,
+    pub since: Timestamp,
 }
 
 impl ClusterSummary {

@@ -24,12 +24,10 @@ use crate::{
 /// The operator renews a certificate long before this.
 const EXPIRY_WARNING: SignedDuration = SignedDuration::from_hours(7 * 24);
 
-/// Lists clusters, the least healthy first. One that cannot be parsed is listed as `Unknown`.
+/// Lists clusters, without their backups. One that cannot be parsed is listed as `Unknown`.
 pub async fn list(kubernetes: &Kubernetes, scope: Scope<'_>) -> Result<Vec<ClusterSummary>> {
     let objects = kubernetes.list::<DeserializeGuard<KvCluster>>(scope, ListParams::default()).await?;
-    let mut clusters: Vec<_> = objects.iter().map(ClusterSummary::of_guarded).collect();
-    ClusterSummary::sort(&mut clusters);
-    Ok(clusters)
+    Ok(objects.iter().map(ClusterSummary::of_guarded).collect())
 }
 
 impl ClusterSummary {

@@ -16,11 +16,7 @@ use self::{
     archive::{Archive, Entry},
     collector::Collector,
 };
-use super::{
-    interrupt,
-    status::StatusReport,
-    target::{Access, Target, find_cluster},
-};
+use super::{interrupt, status::StatusReport, target::Target};
 use crate::{
     context::Context,
     error::{Error, Result},
@@ -32,7 +28,7 @@ const CONCURRENT_PODS: usize = 12;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The KvCluster. Default: the only one in the namespace
+    /// The KvCluster. Default: that of -t, or the only one in the namespace
     cluster: Option<String>,
     /// The archive to create. Default: kvfleet-NAMESPACE-CLUSTER-TIME.tar.gz
     #[arg(short, long, value_name = "FILE")]
@@ -54,10 +50,16 @@ fn timeout(text: &str) -> std::result::Result<Duration, String> {
 pub async fn run(args: &Args, context: &Context) -> Result<()> {
     let (deadline, output) = (Instant::now() + args.timeout, context.output);
     let kubernetes = context.kubernetes().await?;
-    let target = Target {
-        summary: find_cluster(kubernetes, args.cluster.as_deref()).await?,
-        access: Access::Kubernetes(kubernetes),
-    };
+    let mut target = Box::pin(Target::in_kubernetes(
+        kubernetes,
+        args.cluster.as_deref(),
+        context.options.tenant.as_deref(),
+    ))
+    .await?;
+    // `-t` only selects the cluster, which may be in another namespace.
+    target.tenant = None;
+    let mut kubernetes = kubernetes.clone();
+    kubernetes.namespace = target.namespace().to_owned();
     let cluster = target.summary.name.as_str();
     let name = format!(
         "kvfleet-{}-{cluster}-{}",
@@ -68,7 +70,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
     let interrupted = interrupt::listen()?;
     let mut archive = Archive::create(&file, &name)?;
     let collector = Collector {
-        kubernetes,
+        kubernetes: &kubernetes,
         cluster,
         request_timeout: context.options.request_timeout,
         deadline,

@@ -57,12 +57,17 @@ impl Page {
 
     /// Adds aligned columns, without those whose cells are all empty. An empty `header` is omitted.
     pub fn table(&mut self, header: &[&str], rows: Vec<Row>) {
+        self.table_with_gap(header, rows, output::COLUMN_GAP);
+    }
+
+    /// Like [`Page::table`], with `gap` spaces between columns.
+    pub fn table_with_gap(&mut self, header: &[&str], rows: Vec<Row>, gap: usize) {
         let (tones, rows): (Vec<_>, Vec<_>) = rows.into_iter().unzip();
         let is_used = |column: usize| rows.iter().any(|row| row.get(column).is_some_and(|cell| !cell.is_empty()));
         let columns: Vec<_> = (0..rows.first().map_or(0, Vec::len)).filter(|column| is_used(*column)).collect();
         let header: Vec<_> = columns.iter().filter_map(|column| header.get(*column).copied()).collect();
         let used = |row: &Vec<String>| columns.iter().filter_map(|column| row.get(*column).cloned()).collect();
-        let text = output::table(&header, &rows.iter().map(used).collect::<Vec<_>>());
+        let text = output::table_with_gap(&header, &rows.iter().map(used).collect::<Vec<_>>(), gap);
         let tones = (!header.is_empty()).then_some(Tone::Heading).into_iter().chain(tones);
         self.lines.extend(tones.zip(text.lines().map(str::to_owned)));
     }

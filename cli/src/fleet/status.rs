@@ -26,7 +26,11 @@ pub struct Args {
 }
 
 pub async fn run(args: &Args, context: &Context) -> Result<()> {
-    let target = if args.target.cluster.is_some() || args.target.admin.is_given() {
+    let has_tenant = context.options.tenant.is_some();
+    if args.all_namespaces && has_tenant {
+        return Err(Error::usage("-t selects one cluster, and -A all; remove one of them"));
+    }
+    let target = if has_tenant || args.target.cluster.is_some() || args.target.admin.is_given() {
         args.target.find(context).await?
     } else {
         let kubernetes = target::kubernetes(context).await?;
@@ -53,6 +57,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
         Target {
             summary: clusters.pop().ok_or_else(missing)?,
             access: Access::Kubernetes(kubernetes),
+            tenant: None,
         }
     };
     let report = Box::pin(StatusReport::gather(&target)).await;

@@ -4,18 +4,19 @@ use kube::core::DeserializeGuard;
 use kvfleet_crds::KvCluster;
 
 use super::{
-    related::{self, Tenants},
+    related::{self, TenantSummary, Tenants},
     summary::ClusterSummary,
 };
 use crate::{
     connect::{Admin, AdminOptions, AdminReports, Kubernetes},
     context::Context,
     error::{Error, Result},
+    output,
 };
 
 #[derive(Debug, clap::Args)]
 pub struct TargetOptions {
-    /// The KvCluster. Default: the only one in the namespace
+    /// The KvCluster. Default: that of -t, or the only one in the namespace
     #[arg(conflicts_with = "admin")]
     pub cluster: Option<String>,
     #[command(flatten)]
@@ -26,10 +27,11 @@ pub struct TargetOptions {
 pub struct Target<'a> {
     pub summary: ClusterSummary,
     pub access: Access<'a>,
+    /// The tenant of `-t`. Without Kubernetes, only its name is set.
+    pub tenant: Option<TenantSummary>,
 }
 
 pub enum Access<'a> {
-    /// The KvCluster is in the client's namespace.
     Kubernetes(&'a Kubernetes),
     Admin(Admin, AdminReports),
 }
@@ -38,17 +40,35 @@ impl TargetOptions {
     pub async fn find<'a>(&self, context: &'a Context) -> Result<Target<'a>> {
         if let Some(admin) = self.admin.connect(context.options.request_timeout)? {
             let reports = admin.reports().await?;
-            return Ok(Target {
+            let mut target = Target {
                 summary: ClusterSummary::of_reports(&reports),
                 access: Access::Admin(admin, reports),
-            });
+                tenant: None,
+            };
+            if let Some(name) = &context.options.tenant {
+                target.tenant = Some(select_tenant(target.tenants().await, name.trim())?);
+            }
+            return Ok(target);
         }
-        let kubernetes = kubernetes(context).await?;
-        Ok(Target {
-            summary: find_cluster(kubernetes, self.cluster.as_deref()).await?,
-            access: Access::Kubernetes(kubernetes),
-        })
+        Box::pin(Target::in_kubernetes(
+            kubernetes(context).await?,
+            self.cluster.as_deref(),
+            context.options.tenant.as_deref(),
+        ))
+        .await
     }
+}
+
+/// Fails only if the list is complete, so that `-t` also works without a quorum.
+fn select_tenant(tenants: Tenants, name: &str) -> Result<TenantSummary> {
+    if tenants.incomplete.is_none() && tenants.items.iter().all(|tenant| tenant.name != name) {
+        let remedy = output::alternatives(name, tenants.items.into_iter().map(|tenant| tenant.name));
+        return Err(Error::not_found(format!("-t: the members have no tenant {name:?}; {remedy}")));
+    }
+    Ok(TenantSummary {
+        name: name.to_owned(),
+        ..TenantSummary::default()
+    })
 }
 
 /// Returns the client of the API server, or an error that offers `--admin`, because `--endpoint` does not reach a cluster's status.
@@ -59,19 +79,53 @@ pub async fn kubernetes(context: &Context) -> Result<&Kubernetes> {
     })
 }
 
-pub async fn find_cluster(kubernetes: &Kubernetes, name: Option<&str>) -> Result<ClusterSummary> {
-    let object = kubernetes.named_or_only::<DeserializeGuard<KvCluster>>(name, "the argument CLUSTER");
-    Ok(ClusterSummary::of_guarded(&Box::pin(object).await?))
-}
+impl<'a> Target<'a> {
+    /// Finds the cluster of the Tenant, which may be in another namespace, or else the named or the only one.
+    pub async fn in_kubernetes(kubernetes: &'a Kubernetes, cluster: Option<&str>, tenant: Option<&str>) -> Result<Self> {
+        let (object, tenant): (DeserializeGuard<KvCluster>, _) = if tenant.is_some() {
+            let tenant = Box::pin(kubernetes.named_or_only(tenant, "-t NAME")).await?;
+            (
+                Box::pin(kubernetes.cluster_of_tenant(&tenant, cluster)).await?,
+                Some(TenantSummary::of(&tenant)),
+            )
+        } else {
+            (Box::pin(kubernetes.named_or_only(cluster, "the argument CLUSTER")).await?, None)
+        };
+        Ok(Target {
+            summary: ClusterSummary::of_guarded(&object),
+            access: Access::Kubernetes(kubernetes),
+            tenant,
+        })
+    }
 
-impl Target<'_> {
-    /// Lists the tenants. An error makes the list incomplete.
+    /// Returns the namespace of the KvCluster, which is empty without Kubernetes.
+    pub fn namespace(&self) -> &str {
+        self.summary.namespace.as_deref().unwrap_or_default()
+    }
+
+    /// Whether `-t` is absent, or selects the tenant with this name in URLs.
+    pub fn includes(&self, name: &str) -> bool {
+        self.tenant.as_ref().is_none_or(|tenant| tenant.name == name)
+    }
+
+    /// Lists the tenants, or only that of `-t`. An error makes the list incomplete.
     pub async fn tenants(&self) -> Tenants {
         let kubernetes = match &self.access {
-            Access::Admin(admin, reports) => return related::admin_tenants(admin, reports).await,
+            Access::Admin(admin, reports) => {
+                let mut tenants = related::admin_tenants(admin, reports).await;
+                tenants.items.retain(|tenant| self.includes(&tenant.name));
+                return tenants;
+            }
             Access::Kubernetes(kubernetes) => kubernetes,
         };
-        match related::tenants(kubernetes, &kubernetes.namespace, &self.summary.name).await {
+        let listed = match self.tenant.as_ref().and_then(|tenant| tenant.object.as_ref()) {
+            Some(name) => kubernetes.get(&kubernetes.namespace, name).await.map(|tenant| Tenants {
+                items: vec![TenantSummary::of(&tenant)],
+                incomplete: None,
+            }),
+            None => related::tenants(kubernetes, self.namespace(), &self.summary.name).await,
+        };
+        match listed {
             Ok(mut tenants) => {
                 // The cluster's own count can show that no other namespace has any.
                 let placed = tenants.items.iter().filter(|tenant| tenant.shard.is_some()).count() as u64;

@@ -1,14 +1,19 @@
 //! `top`: the load of members and tenants, once, as a stream, or live on a terminal.
 
+mod fit;
 mod frame;
+mod keyboard;
 mod layout;
 
 use std::time::Duration;
 
-use self::frame::{Frame, Frames};
+use self::{
+    fit::FittedPage,
+    frame::{Frame, Frames},
+};
 use super::{
     interrupt,
-    page::{Page, Tone, age},
+    page::{Tone, age},
     target::TargetOptions,
 };
 use crate::{
@@ -57,7 +62,10 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
         }
     };
     tokio::select! {
+        // The keyboard is set up before the first frame is drawn.
+        biased;
         () = interrupted => Ok(()),
+        () = keyboard::quit(), if is_live => Ok(()),
         result = Box::pin(endless) => result,
     }
 }
@@ -65,7 +73,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<()> {
 fn print_once(frame: &Frame, output: Output) -> Result<()> {
     match output.is_json() {
         true => output.json(frame)?,
-        false => layout::page(frame, Page::default()).print(output)?,
+        false => layout::page(frame, FittedPage::new(output)).print(output)?,
     }
     match frame.members.iter().all(|member| member.error.is_some()) {
         true => Err(Error::unavailable("no member responded; see `kubectl kv status`")),
@@ -77,7 +85,9 @@ async fn stream(frames: &mut Frames<'_>, output: Output) -> Result<()> {
     loop {
         match frames.next().await {
             Ok(frame) if output.is_json() => output.json_line(&frame)?,
-            Ok(frame) => layout::page(&frame, Page::default()).print(output).and_then(|()| output.text(""))?,
+            Ok(frame) => layout::page(&frame, FittedPage::new(output))
+                .print(output)
+                .and_then(|()| output.text(""))?,
             Err(error) if error.kind == ErrorKind::Unavailable => output.note(format_args!("warning: no sample: {error}")),
             Err(error) => return Err(error),
         }
@@ -97,12 +107,17 @@ impl Drop for AlternateScreen {
 async fn draw_live(frames: &mut Frames<'_>, mut frame: Frame, output: Output) -> Result<()> {
     output.raw(ENTER_ALTERNATE_SCREEN)?;
     let _screen = AlternateScreen(output);
-    let mut banner = Page::default();
+    let mut failure: Option<Error> = None;
     loop {
-        layout::page(&frame, std::mem::take(&mut banner)).draw(output)?;
+        let mut banner = FittedPage::new(output);
+        banner.line(Tone::Plain, "Press q to quit.");
+        if let Some(error) = failure.take() {
+            banner.line(Tone::Bad, format_args!("This sample is {} old: {error}", age(frame.time)));
+        }
+        layout::page(&frame, banner).draw(output)?;
         match frames.next().await {
             Ok(next) => frame = next,
-            Err(error) => banner.line(Tone::Bad, format_args!("This sample is {} old: {error}", age(frame.time))),
+            Err(error) => failure = Some(error),
         }
     }
 }

@@ -149,6 +149,9 @@ fn readiness(total: usize, ready: usize) -> (Tone, String) {
 
 fn tenants(report: &StatusReport) -> Fact {
     let Some(reason) = report.missing.get("tenants") else {
+        if let Some(name) = &report.tenant {
+            return Some((Tone::Plain, format!("only {name} is shown; omit -t for all")));
+        }
         let ready = report.tenants.iter().filter(|tenant| tenant.readiness.ready).count();
         return Some(readiness(report.tenants.len(), ready));
     };

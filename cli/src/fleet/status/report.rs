@@ -20,6 +20,9 @@ const MAX_EVENTS: usize = 100;
 pub struct StatusReport {
     #[serde(flatten)]
     pub cluster: ClusterSummary,
+    /// The name of the tenant of `-t`, to which `tenants` is limited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
     pub tenants: Vec<TenantSummary>,
     /// Newest first. `None` without Kubernetes, or if they cannot be listed.
     pub events: Option<Vec<EventSummary>>,
@@ -34,7 +37,7 @@ impl StatusReport {
             let Access::Kubernetes(kubernetes) = target.access else {
                 return None;
             };
-            let namespace = &kubernetes.namespace;
+            let namespace = target.namespace();
             Some(tokio::join!(
                 BackupSummary::list(kubernetes, Scope::Namespace(namespace)),
                 related::events(kubernetes, namespace, name)
@@ -53,6 +56,7 @@ impl StatusReport {
         }
         StatusReport {
             cluster,
+            tenant: target.tenant.as_ref().map(|tenant| tenant.name.clone()),
             tenants: tenants.items,
             events: events
                 .and_then(Result::ok)

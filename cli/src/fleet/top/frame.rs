@@ -9,7 +9,8 @@ use crate::{
     error::Result,
     fleet::{
         related::{TenantSummary, Tenants},
-        target::{Access, Target, find_cluster},
+        summary::ClusterSummary,
+        target::{Access, Target},
     },
     metrics::{MemberSample, OTHER_TENANTS, Rates, Sample, Sampler, TenantMetrics},
 };
@@ -57,7 +58,7 @@ pub struct Frames<'a> {
 impl<'a> Frames<'a> {
     pub fn new(target: Target<'a>, interval: Duration) -> Self {
         let sampler = match &target.access {
-            Access::Kubernetes(kubernetes) => Sampler::of_cluster(kubernetes, &kubernetes.namespace, &target.summary.name),
+            Access::Kubernetes(kubernetes) => Sampler::of_cluster(kubernetes, target.namespace(), &target.summary.name),
             Access::Admin(admin, _) => Sampler::of_admin(admin),
         };
         Frames {
@@ -93,6 +94,8 @@ impl<'a> Frames<'a> {
             .incomplete
             .as_ref()
             .map(|reason| format!("the usage of tenants is incomplete: {reason}"));
+        let mut tenants = join(&self.tenants.items, &sample);
+        tenants.retain(|tenant| self.target.includes(&tenant.name));
         Ok(Frame {
             namespace: self.target.summary.namespace.clone(),
             name: self.target.summary.name.clone(),
@@ -100,7 +103,7 @@ impl<'a> Frames<'a> {
             complete: sample.complete,
             total: sample.total,
             tenant_metrics: sample.tenant_metrics,
-            tenants: join(&self.tenants.items, &sample),
+            tenants,
             members: sample.members,
             warnings: sample.warnings.into_iter().chain(incomplete).collect(),
         })
@@ -115,9 +118,9 @@ async fn refresh(target: &mut Target<'_>) {
                 *reports = current;
             }
         }
-        Access::Kubernetes(kubernetes) => {
-            if let Ok(current) = find_cluster(kubernetes, Some(&target.summary.name)).await {
-                target.summary = current;
+        &mut Access::Kubernetes(kubernetes) => {
+            if let Ok(current) = kubernetes.get(target.namespace(), &target.summary.name).await {
+                target.summary = ClusterSummary::of_guarded(&current);
             }
         }
     }

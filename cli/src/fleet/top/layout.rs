@@ -1,19 +1,24 @@
 //! Lays out one frame of `top`.
 
-use super::frame::{Frame, TenantLoad};
+use super::{
+    fit::FittedPage,
+    frame::{Frame, TenantLoad},
+};
 use crate::{
     fleet::page::{Page, Row, Tone, UNKNOWN, number, or_unknown, share},
     metrics::{MemberSample, Rates, TenantMetrics},
-    output,
 };
 
 const MEMBER_HEADER: [&str; 11] = [
     "MEMBER", "STATE", "REQ/S", "5XX/S", "429/S", "P99", "LAG", "USED", "FREE", "CPU", "MEMORY",
 ];
 const TENANT_HEADER: [&str; 9] = ["TENANT", "NAMESPACE", "REQ/S", "5XX/S", "429/S", "P99", "4XX/S", "STORAGE", "KEYS"];
+/// The columns that a narrow terminal hides, in this order.
+const MEMBER_OPTIONAL: [&str; 6] = ["USED", "MEMORY", "CPU", "429/S", "FREE", "LAG"];
+const TENANT_OPTIONAL: [&str; 5] = ["NAMESPACE", "4XX/S", "KEYS", "STORAGE", "429/S"];
 
 /// Appends the frame to `page`. Notes precede the tables, so that a small terminal shows them.
-pub fn page(frame: &Frame, mut page: Page) -> Page {
+pub fn page(frame: &Frame, mut page: FittedPage) -> Page {
     let name = frame
         .namespace
         .iter()
@@ -48,12 +53,13 @@ pub fn page(frame: &Frame, mut page: Page) -> Page {
     if frame.namespace.is_some() && !frame.tenants.is_empty() {
         page.line(Tone::Plain, "STORAGE and KEYS move in steps of 1% of the quota.");
     }
-    page.section(&MEMBER_HEADER, frame.members.iter().map(member).collect());
+    page.section(&MEMBER_HEADER, frame.members.iter().map(member).collect(), &MEMBER_OPTIONAL);
     page.section(
         &TENANT_HEADER,
         frame.tenants.iter().map(|load| tenant(load, frame.tenant_metrics)).collect(),
+        &TENANT_OPTIONAL,
     );
-    page
+    page.page
 }
 
 fn hint(frame: &Frame) -> Option<&'static str> {
@@ -75,6 +81,18 @@ fn rate(per_second: f64) -> String {
         ..100.0 => format!("{per_second:.1}"),
         _ => number(per_second.round() as u64),
     }
+}
+
+/// Formats bytes in at most five characters, such as `1.5Gi` or `120Mi`.
+fn size(bytes: u64) -> String {
+    let (mut value, mut unit) = (bytes as f64, "");
+    for larger in ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"] {
+        if value >= 999.5 {
+            (value, unit) = (value / 1024.0, larger);
+        }
+    }
+    let decimals = usize::from(value < 9.95 && !unit.is_empty());
+    format!("{value:.decimals$}{unit}")
 }
 
 fn latency(seconds: f64) -> String {
@@ -110,12 +128,12 @@ fn member(member: &MemberSample) -> Row {
     cells.extend(rate_cells(member.rates));
     cells.extend([
         or_unknown(member.lag.map(number)),
-        or_unknown(gauges.storage_bytes.map(output::bytes)),
-        or_unknown(gauges.free_bytes.map(output::bytes)),
+        or_unknown(gauges.storage_bytes.map(size)),
+        or_unknown(gauges.free_bytes.map(size)),
         member
             .cpu_cores
             .map_or_else(|| UNKNOWN.to_owned(), |cores| format!("{:.0}m", cores * 1e3)),
-        or_unknown(gauges.memory_bytes.map(output::bytes)),
+        or_unknown(gauges.memory_bytes.map(size)),
     ]);
     (tone, cells)
 }
@@ -128,7 +146,7 @@ fn tenant(load: &TenantLoad, metrics: TenantMetrics) -> Row {
     }
     let mut cells = vec![load.name.clone(), load.namespace.clone().unwrap_or_default()];
     cells.extend(rates);
-    cells.push(share(load.storage_bytes, load.storage_quota_bytes, output::bytes));
+    cells.push(share(load.storage_bytes, load.storage_quota_bytes, size));
     cells.push(share(load.keys, load.key_quota, number));
     (tone(load.rates), cells)
 }

@@ -1,0 +1,60 @@
+"""Commands for a cluster act on the target that is named, and list the alternatives to a mistyped name."""
+
+import pytest
+from harness.kubernetes import resource
+from harness.operated import CLUSTER_ID
+from harness.statuses import cluster, event, tenant
+
+
+@pytest.fixture
+def kv(command, api, namespace, tmp_path):
+    spec = {"clusterRef": {"name": "prod"}, "repository": {"volume": {"claimName": "backups"}}}
+    backup, acme = resource("KvBackup", "nightly", spec, {"clusterId": CLUSTER_ID}), tenant("acme", {"name": "prod"})
+    acme["status"] |= {"tenantName": "acme", "endpoint": "http://prod.invalid/api/v1/tenants/acme", "credentialsSecret": "acme"}
+    api.apply(namespace, cluster("prod", clusterId=CLUSTER_ID), cluster("dev"), backup, acme, tenant("blog", {"name": "prod"}))
+    return command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
+
+
+def test_tenant_selects_its_cluster_in_any_namespace(kv, api, namespace):
+    api.apply(namespace, event("own", "KvCluster", "prod", "happened", namespace=namespace))
+    with api.namespace() as team:
+        api.apply(team, cluster("decoy"), tenant("shop", {"name": "prod", "namespace": namespace}, tenantName="shop-eu"))
+        flags = ("-n", team, "-t", "shop", "-o", "json")
+        status = kv("status", *flags).json()
+        for shown in (status, kv("top", "--interval=200ms", *flags, code=6).json()):
+            assert (shown["namespace"], shown["name"], [one["name"] for one in shown["tenants"]]) == (namespace, "prod", ["shop-eu"])
+        assert (len(status["backups"]), len(status["events"])) == (1, 1)
+        assert kv("members", *flags).json()["items"][0]["name"] == "prod-s0-0"
+        assert f"{namespace}-prod" in kv("support-bundle", *flags).json()["file"]
+    assert "is on KvCluster prod" in kv("status", "dev", "-t", "acme", code=2).stderr
+    for name in ("status", "backups"):
+        kv("-t", "acme", name, "-A", code=2)
+
+
+def test_mistyped_object_lists_the_alternatives(kv, api, namespace, tmp_path):
+    restore = ("restore", "prod", "--dry-run")
+    for arguments, code, message in [
+        *(((name, "prdo"), 3, "choose one of prod, dev") for name in ("status", "failover", "restart", "backups")),
+        (("members", "Prod"), 2, "choose one of prod, dev"),
+        (("ls", "-t", "blgo"), 3, "choose one of blog, acme"),
+        (("status", "prod", "-n", "mistyped"), 3, " -n "),
+        (("failover", "prod", "--to", "prod-1"), 3, "prod-s0-1"),
+        ((*restore, "--all", "--backup", "nighty"), 3, "the only one is nightly"),
+        ((*restore, "--only", "acme", "--into", "blgo"), 3, "choose one of blog, acme"),
+        ((*restore, "--only", "acne"), 0, "choose one of acme, blog"),
+        ((*restore, "--all", "--cluster-id", CLUSTER_ID[:-1]), 0, f"the only one is {CLUSTER_ID}"),
+    ]:
+        assert message in kv(*arguments, code=code).stderr
+    rules = [{"apiGroups": ["kvfleet.dev"], "resources": ["kvclusters"], "verbs": ["get"]}]
+    assert "choose" not in kv.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, rules))("status", "prdo", code=3).stderr
+
+
+def test_restore_does_not_count_keys_at_an_endpoint_of_the_environment(kv, api, namespace, group):
+    """The member stands for another cluster, whose tenant of the same name is empty and accepts the same token."""
+    api.apply(namespace, {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "acme"}, "stringData": {"token": group.token()}})
+    for token in (None, group.token()):
+        other = kv.with_env(KVFLEET_ENDPOINT=group.endpoint(), KVFLEET_TOKEN=token)
+        assert other("ls", "--count", "-t", "acme").text == "0\n"
+        result = other("restore", "-t", "acme", "--dry-run", "-o", "json")
+        assert "about 1,200 keys (from status)" in result.stderr
+        assert result.json()["spec"]["acknowledgeDataLoss"] == CLUSTER_ID

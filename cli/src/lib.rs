@@ -4,6 +4,7 @@
 //! console calls the same functions as the commands.
 
 mod accounts;
+mod ack;
 mod atomic_file;
 mod completion;
 mod connect;

@@ -1,12 +1,17 @@
 //! Commands that read and write the records of a tenant.
 
 mod delete;
+mod denial;
 mod export;
+mod flags;
 mod get;
+mod get_many;
+mod input;
 mod list;
 mod pages;
 mod put;
 mod resume;
+mod update;
 mod usage;
 mod watch;
 
@@ -18,6 +23,8 @@ pub enum Command {
     ///
     /// A pipe or a file gets the exact bytes. On a terminal, control characters and binary data are escaped.
     Get(get::Args),
+    /// Print several records from one snapshot
+    Mget(get_many::Args),
     /// Create or replace a record
     #[command(alias = "set")]
     Put(put::Args),
@@ -27,24 +34,58 @@ pub enum Command {
     /// List keys and folders
     #[command(alias = "list")]
     Ls(list::Args),
+    /// Change fields of a JSON value, or the value, metadata or expiry of a record, and keep the rest
+    Patch(update::patch::Args),
+    /// Show when a key expires
+    Ttl(get::Args),
+    /// Set the TTL of a key
+    Expire(update::ttl::ExpireArgs),
+    /// Remove the TTL of a key
+    Persist(update::ttl::PersistArgs),
+    /// Add to a counter, and print its new value. A missing counter starts at 0
+    #[command(alias = "add")]
+    Incr(update::counter::Args),
+    /// Add elements to a list, and create it if needed
+    Push(update::list::PushArgs),
+    /// Remove elements from a list, and print them. Exits with 3 if there are none
+    Pop(update::list::PopArgs),
+    /// Apply several operations in one write
+    #[command(after_help = r#"Example: {"ops": [{"op": "put", "key": "a", "value": "1"}, {"op": "delete", "key": "b"}]}"#)]
+    Batch(update::batch::Args),
+    /// Apply operations if conditions hold. Otherwise apply others, and exit with 4
+    #[command(after_help = r#"Example: {"if": [{"key": "a", "exists": true}], "then": [{"op": "delete", "key": "b"}], "else": []}"#)]
+    Txn(update::batch::Args),
     /// Print changes as they happen
     Watch(watch::Args),
     /// Write records as NDJSON, which `import` reads
     Export(export::Args),
     /// Show the tenant's usage, quotas and limits
-    Usage,
+    Usage(flags::ReadFlags),
 }
 
 pub async fn run(command: Command, context: &Context) -> Result<()> {
     let (tenant, output) = (context.tenant().await?, context.output);
     let result = match command {
         Command::Get(args) => get::run(&args, &tenant, output).await,
+        Command::Mget(args) => get_many::run(&args, &tenant, output).await,
         Command::Put(args) => put::run(&args, &tenant, output).await,
         Command::Del(args) => delete::run(&args, &tenant, output).await,
         Command::Ls(args) => list::run(&args, &tenant, output).await,
+        Command::Patch(args) => update::patch::run(&args, &tenant, output).await,
+        Command::Ttl(args) => update::ttl::show(&args, &tenant, output).await,
+        Command::Expire(args) => update::ttl::expire(args, &tenant, output).await,
+        Command::Persist(args) => update::ttl::persist(&args, &tenant, output).await,
+        Command::Incr(args) => update::counter::run(&args, &tenant, output).await,
+        Command::Push(args) => update::list::push(&args, &tenant, output).await,
+        Command::Pop(args) => update::list::pop(&args, &tenant, output).await,
+        Command::Batch(args) => update::batch::batch(&args, &tenant, output).await,
+        Command::Txn(args) => update::batch::transaction(&args, &tenant, output).await,
         Command::Watch(args) => watch::run(&args, &tenant, output).await,
         Command::Export(args) => export::run(&args, &tenant, output).await,
-        Command::Usage => usage::run(&tenant, output).await,
+        Command::Usage(flags) => usage::run(&flags, &tenant, output).await,
     };
-    result.map_err(|error| tenant.explain(error))
+    match result {
+        Ok(()) => Ok(()),
+        Err(error) => Err(Box::pin(denial::explain(tenant.explain(error), &tenant)).await),
+    }
 }

@@ -2,7 +2,10 @@
 
 use kvfleet_api::access::{Permissions, Rule, Scope, bounds, check_name};
 
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    output::{self, Output},
+};
 
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
@@ -16,13 +19,25 @@ pub struct PermissionFlags {
 }
 
 impl PermissionFlags {
-    pub fn permissions(self) -> Result<Permissions> {
+    /// Warns about each rule that may have lost its prefix, or a part of it.
+    pub fn permissions(self, output: Output) -> Result<Permissions> {
         if self.allow.len() > bounds::RULES {
             let message = format!(
                 "--allow may be given {} times; use shorter prefixes that cover several",
                 bounds::RULES
             );
             return Err(Error::usage(message));
+        }
+        for rule in &self.allow {
+            let described = describe(&Permissions::rules([rule.clone()]));
+            if rule.prefix.is_empty() {
+                output.note(format_args!("warning: --allow without a prefix gives {described} of the tenant"));
+            } else if !rule.prefix.contains(char::is_alphanumeric) {
+                // `rw:$APP/` becomes `rw:/`, which covers every key that is written as a path.
+                output.note(format_args!(
+                    "warning: the prefix of --allow {described} has no name; check for an unset shell variable"
+                ));
+            }
         }
         Ok(Permissions::new(self.admin_rights, self.allow))
     }
@@ -59,15 +74,19 @@ pub fn parse_name(text: &str) -> std::result::Result<String, String> {
     Ok(name)
 }
 
-/// Formats permissions as `admin`, or in the notation of `--allow`.
+/// Formats permissions as `admin`, or in the notation of `--allow`. A rule without a prefix says that it covers all keys.
 pub fn describe(permissions: &Permissions) -> String {
     if permissions.admin {
         return "admin".to_owned();
     }
     let rule = |rule: &Rule| {
         let letter = |scope, letter| if rule.scopes.contains(&scope) { letter } else { "" };
-        let colon = if rule.prefix.is_empty() { "" } else { ":" };
-        format!("{}{}{colon}{}", letter(Scope::Read, "r"), letter(Scope::Write, "w"), rule.prefix)
+        let access = format!("{}{}", letter(Scope::Read, "r"), letter(Scope::Write, "w"));
+        match rule.prefix.as_str() {
+            "" => format!("{access} on all keys"),
+            prefix if prefix.contains(' ') => format!("{access}:{}", output::quoted(prefix)),
+            prefix => format!("{access}:{}", output::key(prefix)),
+        }
     };
     permissions.rules.iter().map(rule).collect::<Vec<_>>().join(", ")
 }
@@ -78,7 +97,7 @@ mod tests {
 
     #[test]
     fn rule_is_printed_as_it_is_written() {
-        for text in ["r", "w:a", "rw:orders/", "r:user:1,2:", "rw:é "] {
+        for text in ["w:a", "rw:orders/", "r:user:1,2:", "rw:é"] {
             assert_eq!(describe(&Permissions::rules([parse_rule(text).unwrap()])), text);
         }
         assert_eq!(parse_rule("Read:A"), Ok(Rule::read("A")));

@@ -14,8 +14,9 @@ use super::{
     permissions::{PermissionFlags, describe, parse_name},
 };
 use crate::{
+    ack::AckFlag,
     connect::TenantConnection,
-    error::{Error, ErrorKind, Result},
+    error::{Error, Result},
     output::{self, Confirmation, Output, escape, whole_seconds},
 };
 
@@ -49,6 +50,8 @@ pub enum Command {
         all: bool,
         #[command(flatten)]
         confirmation: Confirmation,
+        #[command(flatten)]
+        ack: AckFlag,
     },
 }
 
@@ -62,7 +65,7 @@ fn parse_lifetime(text: &str) -> std::result::Result<Duration, String> {
 pub async fn run(command: Command, tenant: &TenantConnection, output: Output) -> Result<()> {
     match command {
         Command::Create { name, permissions, ttl } => {
-            let token = NewToken::new(name, permissions.permissions()?);
+            let token = NewToken::new(name, permissions.permissions(output)?);
             create(&ttl.into_iter().fold(token, NewToken::with_ttl), tenant, output).await
         }
         Command::Ls => {
@@ -73,7 +76,9 @@ pub async fn run(command: Command, tenant: &TenantConnection, output: Output) ->
                 [token.name.clone(), token.id.clone(), permissions, token.created_by.clone(), expires]
             })
         }
-        Command::Revoke { token, confirmation, .. } => revoke(token.as_deref(), confirmation, tenant, output).await,
+        Command::Revoke {
+            token, confirmation, ack, ..
+        } => revoke(token.as_deref(), ack.level, confirmation, tenant, output).await,
     }
 }
 
@@ -92,18 +97,18 @@ async fn create(token: &NewToken, tenant: &TenantConnection, output: Output) -> 
 }
 
 /// Revokes the token with this ID or name, or all tokens.
-async fn revoke(selector: Option<&str>, confirmation: Confirmation, tenant: &TenantConnection, output: Output) -> Result<()> {
+async fn revoke(selector: Option<&str>, ack: Ack, confirmation: Confirmation, tenant: &TenantConnection, output: Output) -> Result<()> {
     let mut tokens: Vec<TokenInfo> = listing::read(tenant, "tokens", listing::ALL).await?;
     if let Some(selector) = selector {
-        tokens = vec![select(tokens, selector)?];
+        tokens = vec![select(&tokens, selector)?];
     }
     let count = output::count(tokens.len() as u64, "token");
     if let Some(first) = tokens.first() {
         confirmation.ask(&format!("revoke {count} of {}: {}", tenant.label(), summaries(&tokens)))?;
         let client = tenant.client().await?;
         let revoked = match selector {
-            Some(_) => client.revoke_token(&first.id, Ack::Quorum).await,
-            None => client.revoke_all_tokens(Ack::Quorum).await,
+            Some(_) => client.revoke_token(&first.id, ack).await,
+            None => client.revoke_all_tokens(ack).await,
         };
         revoked.map_err(Error::of_write)?;
     }
@@ -115,9 +120,9 @@ async fn revoke(selector: Option<&str>, confirmation: Confirmation, tenant: &Ten
     output.result(&json!({"revoked": tokens}), format_args!("revoked {count}{names}"))
 }
 
-fn select(mut tokens: Vec<TokenInfo>, selector: &str) -> Result<TokenInfo> {
+fn select(all: &[TokenInfo], selector: &str) -> Result<TokenInfo> {
     // The argument is not quoted, because it is a secret.
-    if selector.trim().starts_with("eyJ") {
+    if selector.contains("eyJ") {
         return Err(Error::usage(
             "pass the token's ID or name, not the token; `kubectl kv token ls` lists them",
         ));
@@ -125,14 +130,21 @@ fn select(mut tokens: Vec<TokenInfo>, selector: &str) -> Result<TokenInfo> {
     let selector = selector.trim().to_lowercase();
     // The audit trail and `whoami` write `token:ID`.
     let id = selector.strip_prefix("token:").unwrap_or(&selector);
-    let is_id = tokens.iter().any(|token| token.id == id);
+    let is_id = all.iter().any(|token| token.id == id);
+    let mut tokens = all.to_vec();
     tokens.retain(|token| if is_id { token.id == id } else { token.name == selector });
     if tokens.len() > 1 {
         let message = format!("{} tokens have this name; pass the ID of one: {}", tokens.len(), summaries(&tokens));
         return Err(Error::usage(message));
     }
-    let missing = || format!("no token has the ID or name {selector:?}; `kubectl kv token ls` lists them");
-    tokens.pop().ok_or_else(|| Error::new(ErrorKind::NotFound, missing()))
+    tokens.pop().ok_or_else(|| {
+        let looks_like_id = id.len() >= 8 && id.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
+        let existing = all.iter().map(|token| if looks_like_id { &token.id } else { &token.name });
+        Error::not_found(format!(
+            "no token has the ID or name {selector:?}; {}",
+            output::alternatives(id, existing.cloned())
+        ))
+    })
 }
 
 fn summary(token: &TokenInfo) -> String {

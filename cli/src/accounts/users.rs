@@ -1,6 +1,7 @@
 //! `user`: adds, lists, changes and removes users.
 
 use kvfleet_api::{
+    access::Permissions,
     account::{NewUser, UserInfo, UserUpdate},
     record::Ack,
 };
@@ -13,9 +14,10 @@ use super::{
     permissions::{PermissionFlags, describe, parse_name},
 };
 use crate::{
+    ack::AckFlag,
     connect::TenantConnection,
     error::{Error, ErrorKind, Result},
-    output::{Confirmation, Output, escape, whole_seconds},
+    output::{Confirmation, Output, alternatives, escape, whole_seconds},
 };
 
 #[derive(Debug, clap::Subcommand)]
@@ -34,6 +36,18 @@ pub enum Command {
     /// List the users
     #[command(alias = "list")]
     Ls,
+    /// Replace all permissions of a user, and end the user's sessions
+    Update {
+        /// The user's name
+        #[arg(value_parser = parse_name)]
+        user: String,
+        #[command(flatten)]
+        permissions: PermissionFlags,
+        #[command(flatten)]
+        confirmation: Confirmation,
+        #[command(flatten)]
+        ack: AckFlag,
+    },
     /// Change a password, and end the user's sessions
     ///
     /// A user who is not an admin must also give the current password. With --password-stdin, it is the line before the new one.
@@ -43,6 +57,8 @@ pub enum Command {
         user: Option<String>,
         #[command(flatten)]
         password: PasswordFlags,
+        #[command(flatten)]
+        ack: AckFlag,
     },
     /// Remove a user, and end the user's sessions
     #[command(alias = "delete")]
@@ -52,6 +68,8 @@ pub enum Command {
         user: String,
         #[command(flatten)]
         confirmation: Confirmation,
+        #[command(flatten)]
+        ack: AckFlag,
     },
 }
 
@@ -62,7 +80,7 @@ pub async fn run(command: Command, tenant: &TenantConnection, output: Output) ->
             permissions,
             password,
         } => {
-            let permissions = permissions.permissions()?;
+            let permissions = permissions.permissions(output)?;
             let [password] = password.source(tenant)?.read([Purpose::New])?;
             let user = NewUser::new(user, password, permissions);
             let user = tenant.client().await?.register_user(&user).await.map_err(Error::of_write)?;
@@ -74,8 +92,30 @@ pub async fn run(command: Command, tenant: &TenantConnection, output: Output) ->
                 [user.username.clone(), describe(&user.permissions), whole_seconds(&user.created_at)]
             })
         }
-        Command::Passwd { user, password } => change_password(user.as_deref(), password, tenant, output).await,
-        Command::Rm { user, confirmation } => {
+        Command::Update {
+            user,
+            permissions,
+            confirmation,
+            ack,
+        } => {
+            let (permissions, old) = (permissions.permissions(output)?, find(tenant, &user).await?);
+            if opens_all_keys(&old.permissions, &permissions) {
+                confirmation.ask(&format!(
+                    "give {} of {} the rules: {}",
+                    summary(&old),
+                    tenant.label(),
+                    describe(&permissions)
+                ))?;
+            }
+            let (client, update) = (tenant.client().await?, UserUpdate::default().with_permissions(permissions));
+            let new = client.update_user(&user, &update, ack.level).await.map_err(Error::of_write)?;
+            output.result(
+                &new,
+                format_args!("updated {}; the permissions were: {}", summary(&new), describe(&old.permissions)),
+            )
+        }
+        Command::Passwd { user, password, ack } => change_password(user.as_deref(), password, ack.level, tenant, output).await,
+        Command::Rm { user, confirmation, ack } => {
             let user = find(tenant, &user).await?;
             confirmation.ask(&format!(
                 "remove {} of {}, and end the user's sessions",
@@ -83,23 +123,34 @@ pub async fn run(command: Command, tenant: &TenantConnection, output: Output) ->
                 tenant.label()
             ))?;
             let client = tenant.client().await?;
-            client.delete_user(&user.username, Ack::Quorum).await.map_err(Error::of_write)?;
+            client.delete_user(&user.username, ack.level).await.map_err(Error::of_write)?;
             output.result(&json!({"removed": user}), format_args!("removed {}", summary(&user)))
         }
     }
 }
 
+/// Whether a new rule without a prefix gives a scope that the user did not have on all keys.
+fn opens_all_keys(old: &Permissions, new: &Permissions) -> bool {
+    let [had, gets] = [old, new].map(|permissions| {
+        let unlimited = permissions.rules.iter().filter(|rule| rule.prefix.is_empty());
+        unlimited.flat_map(|rule| &rule.scopes).collect::<Vec<_>>()
+    });
+    !old.admin && gets.iter().any(|scope| !had.contains(scope))
+}
+
 async fn find(tenant: &TenantConnection, name: &str) -> Result<UserInfo> {
     let users: Vec<UserInfo> = listing::read(tenant, "users", listing::ALL).await?;
-    let missing = || Error::not_found(format!("user {name} does not exist; `kubectl kv user ls` lists the users"));
-    users.into_iter().find(|user| user.username == name).ok_or_else(missing)
+    users.iter().find(|user| user.username == name).cloned().ok_or_else(|| {
+        let remedy = alternatives(name, users.into_iter().map(|user| user.username));
+        Error::not_found(format!("user {name} does not exist; {remedy}"))
+    })
 }
 
 fn summary(user: &UserInfo) -> String {
     format!("user {} ({})", user.username, escape(&describe(&user.permissions)))
 }
 
-async fn change_password(name: Option<&str>, flags: PasswordFlags, tenant: &TenantConnection, output: Output) -> Result<()> {
+async fn change_password(name: Option<&str>, flags: PasswordFlags, ack: Ack, tenant: &TenantConnection, output: Output) -> Result<()> {
     let source = flags.source(tenant)?;
     let caller = tenant.client().await?.caller().await?;
     let own_name = caller.subject.strip_prefix("user:");
@@ -118,7 +169,7 @@ async fn change_password(name: Option<&str>, flags: PasswordFlags, tenant: &Tena
         return Err(Error::new(ErrorKind::Denied, message));
     };
     let (client, update) = (tenant.client().await?, update.with_password(password.clone()));
-    let user = client.update_user(name, &update, Ack::Quorum).await.map_err(Error::of_write)?;
+    let user = client.update_user(name, &update, ack).await.map_err(Error::of_write)?;
     // The change has ended the session that made it.
     if own_name == Some(name)
         && tenant.uses_session()

@@ -14,7 +14,7 @@ pub async fn run(tenant: &TenantConnection, output: Output) -> Result<()> {
     }
     // Members of earlier releases know only the tenant's own token, and report only its scopes.
     let (subject, permissions) = match caller.subject.as_str() {
-        "" => ("tenant", caller.whoami.scope.join(", ")),
+        "" => ("tenant", caller.whoami.scope.join(", ") + " on all keys"),
         subject => (subject, describe(&caller.permissions)),
     };
     let rows = [

@@ -1,20 +1,32 @@
 //! `del`: deletes a key, or a range after showing it.
 
+use std::time::{Duration, Instant};
+
 use clap::builder::NonEmptyStringValueParser;
-use kvfleet_api::header;
+use kvfleet_api::{
+    header,
+    range::{RangeDeleted, RangeLeft},
+};
 use kvfleet_client::data::{Client, ScanOptions};
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
 
-use super::put::{at_revision, revision_of};
+use super::{
+    flags::WriteFlags,
+    put::{at_revision, revision_of},
+};
 use crate::{
     connect::TenantConnection,
     error::{Error, ErrorKind, Result},
-    output::{self, Confirmation, Output, escape},
+    output::{self, Confirmation, Output},
 };
 
 /// The number of keys that are shown before a range is deleted.
 const EXAMPLES: u32 = 5;
+const WAIT_INTERVAL: Duration = Duration::from_millis(250);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// The flags that apply only to the delete of one key.
+const CONDITIONS: [&str; 3] = ["if_revision", "if_exists", "timestamp"];
 
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("selection").required(true))]
@@ -23,17 +35,19 @@ pub struct Args {
     #[arg(group = "selection", allow_negative_numbers = true, value_parser = NonEmptyStringValueParser::new())]
     key: Option<String>,
     /// Delete all keys that start with this text
-    #[arg(long, group = "selection", value_parser = parse_prefix)]
+    #[arg(long, group = "selection", conflicts_with_all = CONDITIONS, value_parser = parse_prefix)]
     prefix: Option<String>,
     /// Delete all keys of the tenant
-    #[arg(long, group = "selection")]
+    #[arg(long, group = "selection", conflicts_with_all = CONDITIONS)]
     all: bool,
     /// Show what would be deleted, and change nothing
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = CONDITIONS)]
     dry_run: bool,
-    /// Delete the key only if it has this revision
-    #[arg(long, value_name = "REVISION", conflicts_with_all = ["prefix", "all", "dry_run"])]
-    if_revision: Option<u64>,
+    #[command(flatten)]
+    write: WriteFlags,
+    /// After deleting more than 1,000 keys, wait until their share of the quota is free
+    #[arg(long, conflicts_with_all = ["key", "dry_run"])]
+    wait: bool,
     /// Succeed if the key does not exist
     #[arg(long)]
     ignore_not_found: bool,
@@ -58,16 +72,13 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
             result => result.map(|_| (true, None))?,
         }
     } else {
-        let build = |request: RequestBuilder| match args.if_revision {
-            Some(revision) => request.query(&[("key", key)]).header(header::IF_REVISION, revision),
-            None => request.query(&[("key", key)]),
-        };
+        let build = |request| args.write.apply(request, key);
         let response = tenant.write(Method::DELETE, "keys", build).await?;
         let existed = response.headers().get(header::EXISTED).is_none_or(|existed| existed != "false");
         (existed, revision_of(&response).filter(|_| existed))
     };
     if !existed && !args.ignore_not_found {
-        return Err(Error::not_found(format!("key {key:?} does not exist")));
+        return Err(Error::not_found(format!("key {} does not exist", output::quoted(key))));
     }
     let action = match (existed, args.dry_run) {
         (false, _) => "does not exist".to_owned(),
@@ -79,13 +90,16 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
     } else {
         json!({"deleted": u8::from(existed), "revision": revision})
     };
-    output.result(&document, format_args!("{} {action}", escape(key)))
+    output.result(&document, format_args!("{} {action}", output::key(key)))
 }
 
 async fn delete_range(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
     let client = tenant.client().await?;
     let (count, examples) = preview(&client, args.prefix.as_deref()).await?;
-    let selection = args.prefix.as_ref().map(|prefix| format!(" with the prefix {prefix:?}"));
+    let selection = args
+        .prefix
+        .as_ref()
+        .map(|prefix| format!(" with the prefix {}", output::quoted(prefix)));
     let describe = |count| {
         let (keys, selection) = (output::count(count, "key"), selection.as_deref().unwrap_or_default());
         format!("{keys}{selection} of {}", tenant.label())
@@ -99,19 +113,33 @@ async fn delete_range(args: &Args, tenant: &TenantConnection, output: Output) ->
     }
     let all = if args.all { "all " } else { "" };
     args.confirmation.ask(&format!("delete {all}{}{examples}", describe(count)))?;
-    // The question may have outlasted the token.
-    let client = tenant.client().await?;
-    let deletion = match &args.prefix {
-        Some(prefix) => client.delete_range(prefix).await,
-        None => client.delete_all().await,
-    };
-    let deletion = deletion.map_err(Error::of_write)?;
+    let selector = args.prefix.as_deref().map_or(("all", "true"), |prefix| ("prefix", prefix));
+    let build = |request: RequestBuilder| request.query(&[selector]).query(&args.write.ack.query());
+    let response = tenant.write(Method::DELETE, "keys", build).await?;
+    let deletion: RangeDeleted = response.json().await.map_err(|error| Error::of_write(error.into()))?;
+    if let Some(revision) = deletion.revision.filter(|_| args.wait && deletion.progress.is_some()) {
+        // Not `Unavailable`, which would invite a second delete.
+        let failed = |error| Error::other(format!("the keys were deleted at revision {revision}, but --wait failed: {error}"));
+        await_removal(tenant, revision).await.map_err(failed)?;
+    }
     // A member does not count a large range, so the preview's count is the best that is known.
     let deleted = deletion.deleted.map_or_else(|| format!("about {}", describe(count)), describe);
     output.result(
         &json!({"deleted": deletion.deleted, "revision": deletion.revision}),
         format_args!("deleted {deleted}{}", at_revision(deletion.revision)),
     )
+}
+
+async fn await_removal(tenant: &TenantConnection, revision: u64) -> Result<()> {
+    let start = Instant::now();
+    while start.elapsed() < WAIT_TIMEOUT {
+        let RangeLeft { left, more } = tenant.read_json(&format!("deletions/{revision}"), &()).await?;
+        if left == 0 && !more {
+            return Ok(());
+        }
+        tokio::time::sleep(WAIT_INTERVAL).await;
+    }
+    Err(Error::other("their space is not free after an hour; see `kubectl kv usage`"))
 }
 
 /// Counts the keys of a range, and names the first ones in parentheses if the caller may read them.
@@ -131,7 +159,7 @@ async fn preview(client: &Client, prefix: Option<&str>) -> Result<(u64, String)>
         (page, _) => page?,
     };
     let count = client.count(&options).await?;
-    let mut keys: Vec<_> = page.items.iter().map(|record| escape(&record.key)).collect();
+    let mut keys: Vec<_> = page.items.iter().map(|record| output::key(&record.key)).collect();
     if keys.is_empty() {
         return Ok((count, String::new()));
     }

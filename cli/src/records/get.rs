@@ -2,12 +2,14 @@
 
 use std::fmt::Write;
 
+use bytes::Bytes;
 use clap::builder::NonEmptyStringValueParser;
 
+use super::flags::ReadFlags;
 use crate::{
     connect::TenantConnection,
     error::{Error, Result},
-    output::{Output, escape_lines},
+    output::{Output, escape_lines, quoted},
 };
 
 #[derive(Debug, clap::Args)]
@@ -15,15 +17,24 @@ pub struct Args {
     /// The key. Put `--` before one that starts with `-`
     #[arg(allow_negative_numbers = true, value_parser = NonEmptyStringValueParser::new())]
     key: String,
+    #[command(flatten)]
+    flags: ReadFlags,
+}
+
+impl Args {
+    /// Returns the value, or the envelope with the view `item`.
+    pub(super) async fn read(&self, tenant: &TenantConnection, view: Option<&str>) -> Result<Bytes> {
+        let query = self
+            .flags
+            .query([("key", Some(self.key.clone())), ("view", view.map(str::to_owned))]);
+        tenant.read("keys", &query).await.map_err(|error| name_key(error, &self.key))
+    }
 }
 
 pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
-    let mut query = vec![("key", args.key.as_str())];
-    query.extend(output.is_json().then_some(("view", "item")));
-    let body = tenant.read("keys", &query).await.map_err(|error| name_key(error, &args.key))?;
+    let body = args.read(tenant, output.is_json().then_some("item")).await?;
     if output.is_json() {
-        // A JSON value is embedded as it was written. Its carriage returns are white space.
-        output.json_text(&String::from_utf8_lossy(&body).replace('\r', ""))
+        output.json_response(&body)
     } else if output.is_terminal() {
         let text = printable(&body);
         output.text(text.strip_suffix('\n').unwrap_or(&text))
@@ -33,15 +44,15 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
 }
 
 /// Adds the key to the message that it does not exist.
-fn name_key(mut error: Error, key: &str) -> Error {
+pub(super) fn name_key(mut error: Error, key: &str) -> Error {
     if error.is_missing_key() {
-        error.message = format!("key {key:?} does not exist");
+        error.message = format!("key {} does not exist", quoted(key));
     }
     error
 }
 
 /// Escapes bytes that are not UTF-8, and control characters except line feeds and tabs.
-fn printable(value: &[u8]) -> String {
+pub(super) fn printable(value: &[u8]) -> String {
     let mut text = String::with_capacity(value.len());
     for chunk in value.utf8_chunks() {
         text.push_str(&escape_lines(chunk.valid()));

@@ -3,15 +3,17 @@
 use std::num::NonZeroU64;
 
 use clap::builder::NonEmptyStringValueParser;
-use kvfleet_client::data::ScanOptions;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::pages::ScanPage;
+use super::{
+    flags::{Parameter, ReadFlags},
+    pages::ScanPage,
+};
 use crate::{
     connect::{TenantConnection, parse_response},
     error::Result,
-    output::{Output, escape, whole_seconds},
+    output::{self, Output, whole_seconds},
 };
 
 const PAGE_SIZE: u64 = 1_000;
@@ -31,11 +33,45 @@ pub struct Args {
     #[arg(short, long)]
     long: bool,
     /// Print only the number of keys, including those in folders
-    #[arg(long, conflicts_with_all = ["long", "limit", "delimiter"])]
+    #[arg(long, conflicts_with_all = ["long", "limit", "delimiter", "reverse"])]
     count: bool,
     /// Stop after this many entries
     #[arg(long, value_name = "N", value_parser = limit)]
     limit: Option<NonZeroU64>,
+    /// List only keys from this one on
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    start: Option<String>,
+    /// List only keys below this one
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    end: Option<String>,
+    /// Continue a list after this key
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    start_after: Option<String>,
+    /// List in descending order
+    #[arg(long)]
+    reverse: bool,
+    #[command(flatten)]
+    read: ReadFlags,
+}
+
+impl Args {
+    /// Returns the parameters that select the keys, and those of one `page`.
+    fn query(&self, page: impl IntoIterator<Item = Parameter>) -> Vec<Parameter> {
+        let range = [
+            ("prefix", self.prefix.clone()),
+            ("start", self.start.clone()),
+            ("end", self.end.clone()),
+            ("start_after", self.start_after.clone()),
+            ("reverse", self.reverse.then(|| "true".to_owned())),
+        ];
+        self.read.query(range.into_iter().chain(page))
+    }
+}
+
+#[derive(Deserialize)]
+struct CountPage {
+    count: u64,
+    cursor: Option<String>,
 }
 
 /// A record, or a folder, which has only its name.
@@ -55,11 +91,7 @@ fn limit(text: &str) -> std::result::Result<NonZeroU64, &'static str> {
 
 pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
     if args.count {
-        let options = ScanOptions {
-            prefix: args.prefix.clone(),
-            ..ScanOptions::default()
-        };
-        let count = tenant.client().await?.count(&options).await?;
+        let count = count(args, tenant).await?;
         return output.result(&json!({"count": count}), count);
     }
     let limit = args.limit.map_or(u64::MAX, NonZeroU64::get);
@@ -68,17 +100,19 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         // One more than the limit shows whether the list is cut short.
         let page_size = (limit - listed).saturating_add(1).min(PAGE_SIZE);
         let query = [
-            ("prefix", args.prefix.clone()),
             ("delimiter", (!args.recursive).then(|| args.delimiter.clone())),
             ("keys_only", Some("true".to_owned())),
             ("limit", Some(page_size.to_string())),
             ("cursor", cursor),
         ];
-        let page: ScanPage = tenant.read_json("keys", &query).await?;
+        let page: ScanPage = tenant.read_json("keys", &args.query(query)).await?;
         let entries = page.items.iter().chain(&page.prefixes);
         let entries = entries.map(|json| Ok((parse_response::<Entry>(json.get().as_bytes())?, json.get())));
         let mut entries = entries.collect::<Result<Vec<_>>>()?;
         entries.sort_by(|(left, _), (right, _)| left.key.cmp(&right.key));
+        if args.reverse {
+            entries.reverse();
+        }
         let is_cut = entries.len() as u64 > limit - listed;
         entries.truncate(usize::try_from(limit - listed).unwrap_or(usize::MAX));
         if listed == 0 && !entries.is_empty() && args.long && !output.is_json() {
@@ -98,13 +132,25 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
     }
 }
 
+async fn count(args: &Args, tenant: &TenantConnection) -> Result<u64> {
+    let (mut cursor, mut total) = (None, 0);
+    loop {
+        let query = args.query([("count", Some("true".to_owned())), ("cursor", cursor)]);
+        let page: CountPage = tenant.read_json("keys", &query).await?;
+        (cursor, total) = (page.cursor, total + page.count);
+        if cursor.is_none() {
+            return Ok(total);
+        }
+    }
+}
+
 fn print(entries: &[(Entry, &str)], args: &Args, output: Output) -> Result<()> {
     let join = |line: &dyn Fn(&Entry, &str) -> String| entries.iter().map(|(entry, json)| line(entry, json)).collect::<Vec<_>>().join("\n");
     match entries {
         [] => Ok(()),
         _ if output.is_json() => output.json_text(&join(&|_, json| json.to_owned())),
         _ if args.long => output.text(join(&|entry, _| long_row(entry))),
-        _ => output.text(join(&|entry, _| escape(&entry.key).into_owned())),
+        _ => output.text(join(&|entry, _| output::key_for_stdout(&entry.key).into_owned())),
     }
 }
 
@@ -115,7 +161,7 @@ fn long_row(entry: &Entry) -> String {
         &entry.revision.map_or("-".to_owned(), |revision| revision.to_string()),
         &time(&entry.updated_at),
         &time(&entry.expires_at),
-        &escape(&entry.key),
+        &output::key(&entry.key),
     ])
 }
 

@@ -1,23 +1,20 @@
 //! `put`: writes one record.
 
-use std::{
-    collections::BTreeMap,
-    ffi::OsString,
-    fs::File,
-    io::{self, IsTerminal, Read},
-    path::PathBuf,
-    time::Duration,
-};
+use std::{ffi::OsString, path::PathBuf};
 
 use bytes::Bytes;
 use clap::builder::NonEmptyStringValueParser;
-use kvfleet_api::{header, record::Kind, tenant::bounds::VALUE_SIZE_MAX};
+use kvfleet_api::{header, record::Kind};
 use reqwest::{
     Method, RequestBuilder, Response, StatusCode,
     header::{CONTENT_TYPE, HeaderValue},
 };
 use serde_json::json;
 
+use super::{
+    flags::{ExpiryFlags, Metadata, WriteFlags},
+    input::Input,
+};
 use crate::{
     connect::TenantConnection,
     error::{Error, Result},
@@ -35,20 +32,18 @@ pub struct Args {
     /// Read the value from a file
     #[arg(short, long, conflicts_with = "value")]
     file: Option<PathBuf>,
-    /// Expire after this time, such as 90s, 12h or 7d; 0 is never. Default: the tenant's
-    #[arg(long, value_name = "DURATION", allow_hyphen_values = true, value_parser = parse_ttl)]
-    ttl: Option<Duration>,
+    #[command(flatten)]
+    expiry: ExpiryFlags,
     /// string, json, bytes, counter, list, or a media type. Default: string for UTF-8, otherwise bytes
     #[arg(long = "type", value_name = "TYPE", value_parser = parse_type)]
     value_type: Option<ValueType>,
     /// A metadata entry. Repeatable
-    #[arg(long, value_name = "NAME=TEXT", value_parser = parse_entry)]
+    #[arg(long, value_name = "NAME=TEXT", value_parser = Metadata::parse_entry)]
     meta: Vec<(String, String)>,
-    /// Write only if the record has this revision
-    #[arg(long, value_name = "REVISION")]
-    if_revision: Option<u64>,
+    #[command(flatten)]
+    write: WriteFlags,
     /// Write only if the key does not exist
-    #[arg(long, conflicts_with = "if_revision")]
+    #[arg(long, conflicts_with_all = ["if_revision", "if_exists"])]
     if_absent: bool,
 }
 
@@ -59,11 +54,6 @@ enum ValueType {
     Media(HeaderValue),
 }
 
-fn parse_ttl(text: &str) -> std::result::Result<Duration, String> {
-    let seconds = text.trim().parse::<u32>().map(|seconds| Duration::from_secs(seconds.into()));
-    seconds.or_else(|_| kvfleet_units::duration::parse(text.trim()).map_err(|error| error.to_string()))
-}
-
 fn parse_type(text: &str) -> std::result::Result<ValueType, &'static str> {
     let name = text.trim().to_lowercase();
     let kind = Kind::parse(if name == "text" { "string" } else { &name }).map(ValueType::Kind);
@@ -72,19 +62,12 @@ fn parse_type(text: &str) -> std::result::Result<ValueType, &'static str> {
         .ok_or("use string, json, bytes, counter, list, or a media type such as image/png")
 }
 
-fn parse_entry(text: &str) -> std::result::Result<(String, String), &'static str> {
-    let (name, value) = text.split_once('=').filter(|(name, _)| !name.is_empty()).ok_or("write NAME=TEXT")?;
-    Ok((name.to_ascii_lowercase(), value.to_owned()))
-}
-
 pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
-    let mut meta = BTreeMap::new();
-    for (name, text) in &args.meta {
-        if meta.insert(name.as_str(), text.as_str()).is_some() {
-            return Err(Error::usage(format!("--meta has the name {name:?} twice; remove one")));
-        }
-    }
-    let value = read_value(args, output)?;
+    let meta = Metadata::new(&args.meta)?;
+    let missing = || Error::usage("the value is missing: pass VALUE, -f FILE or `-` for stdin, or '' for an empty value");
+    let value = Input::VALUE
+        .read(args.value.as_deref(), args.file.as_deref(), output)?
+        .ok_or_else(missing)?;
     let detected = ValueType::Kind(if str::from_utf8(&value).is_ok() {
         Kind::String
     } else {
@@ -95,19 +78,18 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         _ => value.into(),
     };
     let build = |request: RequestBuilder| {
-        let ttl = args.ttl.map(|ttl| format!("{}ms", ttl.as_millis()));
-        let mut request = request.query(&[("key", Some(&args.key)), ("ttl", ttl.as_ref())]);
-        if let Some(revision) = args.if_revision.or(args.if_absent.then_some(0)) {
-            request = request.header(header::IF_REVISION, revision);
+        let mut request = args.write.apply(request, &args.key).query(&args.expiry.parameters());
+        if args.if_absent {
+            request = request.header(header::IF_REVISION, 0);
         }
-        with_type(with_meta(request, &meta), args.value_type.as_ref().unwrap_or(&detected)).body(value.clone())
+        with_type(meta.apply(request), args.value_type.as_ref().unwrap_or(&detected)).body(value.clone())
     };
     let response = tenant.write(Method::PUT, "keys", build).await?;
     let (revision, created) = (revision_of(&response), response.status() == StatusCode::CREATED);
     let action = if created { "created" } else { "replaced" };
     output.result(
         &json!({"key": args.key, "revision": revision, "created": created}),
-        format_args!("{} {action}{}", output::escape(&args.key), at_revision(revision)),
+        format_args!("{} {action}{}", output::key(&args.key), at_revision(revision)),
     )
 }
 
@@ -120,41 +102,10 @@ pub(super) fn at_revision(revision: Option<u64>) -> String {
     revision.map(|revision| format!(" at revision {revision}")).unwrap_or_default()
 }
 
-fn read_value(args: &Args, output: Output) -> Result<Vec<u8>> {
-    let missing = || Error::usage("the value is missing: pass VALUE, -f FILE or `-` for stdin, or '' for an empty value");
-    match (&args.value, &args.file) {
-        (Some(value), _) if value != "-" => Ok(value.as_encoded_bytes().to_vec()),
-        (_, Some(path)) if path.as_os_str() != "-" => read_bounded(&format!("-f {}", path.display()), File::open(path)),
-        (None, None) if io::stdin().is_terminal() => Err(missing()),
-        // An unset shell variable must not overwrite a value with nothing.
-        (None, None) => Some(read_bounded("stdin", Ok(io::stdin()))?)
-            .filter(|value| !value.is_empty())
-            .ok_or_else(missing),
-        _ => {
-            if io::stdin().is_terminal() {
-                output.note("Type the value, and end it with Ctrl-D.");
-            }
-            read_bounded("stdin", Ok(io::stdin()))
-        }
-    }
-}
-
-fn read_bounded(name: &str, source: io::Result<impl Read>) -> Result<Vec<u8>> {
-    let mut value = Vec::new();
-    let read = source.and_then(|source| source.take(VALUE_SIZE_MAX + 1).read_to_end(&mut value));
-    if read.map_err(|error| Error::usage(format!("cannot read {name}: {error}")))? as u64 > VALUE_SIZE_MAX {
-        let limit = output::bytes(VALUE_SIZE_MAX);
-        let message = format!("{name} is larger than {limit}, the maximum of any value; `kubectl kv usage` shows this tenant's limit");
-        return Err(Error::usage(message));
-    }
-    Ok(value)
-}
-
 /// Converts text with a byte order mark to plain UTF-8, and removes the white space around a counter.
 fn normalize(mut value: Vec<u8>, kind: Kind) -> Result<Bytes> {
     if kind != Kind::Bytes && matches!(value.as_slice(), [0xEF, 0xBB, 0xBF, ..] | [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..]) {
-        let text = kvfleet_units::encoding::decode(&value).map_err(|problem| Error::usage(format!("the value {problem}")))?;
-        value = text.into_bytes();
+        value = Input::VALUE.decode(&value)?.into_bytes();
     }
     Ok(if kind == Kind::Counter {
         value.trim_ascii().to_vec()
@@ -172,17 +123,4 @@ fn with_type(request: RequestBuilder, value_type: &ValueType) -> RequestBuilder 
         ValueType::Kind(Kind::Bytes) => request.header(CONTENT_TYPE, "application/octet-stream"),
         ValueType::Kind(kind) => request.header(header::KIND, kind.as_str()),
     }
-}
-
-/// Sends a header for each entry, which every release accepts, unless HTTP or a proxy would change an entry.
-fn with_meta(request: RequestBuilder, meta: &BTreeMap<&str, &str>) -> RequestBuilder {
-    let is_plain = |(name, text): (&&str, &&str)| {
-        name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') && text.trim() == *text && !text.contains(char::is_control)
-    };
-    if !meta.iter().all(is_plain) {
-        return request.header(header::METADATA, output::escape_json(&json!(meta).to_string()).as_bytes());
-    }
-    meta.iter().fold(request, |request, (name, text)| {
-        request.header(format!("{}{name}", header::META_PREFIX), text.as_bytes())
-    })
 }

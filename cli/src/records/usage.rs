@@ -4,14 +4,15 @@ use indicatif::HumanCount;
 use kvfleet_api::usage::{Gauge, Usage};
 use kvfleet_units::duration;
 
+use super::flags::ReadFlags;
 use crate::{
     connect::{TenantConnection, parse_response},
     error::Result,
     output::{Output, bytes, count},
 };
 
-pub async fn run(tenant: &TenantConnection, output: Output) -> Result<()> {
-    let body = tenant.read("usage", &()).await?;
+pub async fn run(flags: &ReadFlags, tenant: &TenantConnection, output: Output) -> Result<()> {
+    let body = tenant.read("usage", &flags.query([])).await?;
     let usage: Usage = parse_response(&body)?;
     if output.is_json() {
         // The member's own document, which may have fields of a later release.

@@ -7,7 +7,7 @@ from harness.examples import run_page
 from harness.programs import ROOT
 
 
-@pytest.mark.parametrize("page", ["records.md", "accounts.md", "import.md"])
+@pytest.mark.parametrize("page", ["records.md", "updates.md", "accounts.md", "import.md"])
 def test_page_works_as_pasted(kv, page):
     assert run_page(page, kv)
 

@@ -1,0 +1,131 @@
+//! Sends a write with an `Idempotency-Key`, and retries it with the same key.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use clap::builder::NonEmptyStringValueParser;
+use kvfleet_api::header;
+use kvfleet_client::data;
+use reqwest::{Method, RequestBuilder};
+use ring::rand::{SystemRandom, generate};
+use serde_json::{Map, Value};
+
+use crate::{
+    connect::{Backoff, TenantConnection, send},
+    error::{Error, ErrorKind, Result},
+    records::{
+        flags::{ExpiryFlags, WriteFlags},
+        get::name_key,
+        put::revision_of,
+    },
+};
+
+/// A retry after the cluster has dropped the key would be applied again. The default retention is 10 minutes.
+const MAX_RETRY_TIME: Duration = Duration::from_secs(60);
+/// The last attempt may outlast the deadline, so that its outcome is known.
+const MIN_ATTEMPT: Duration = Duration::from_secs(1);
+
+#[derive(Debug, clap::Args)]
+pub struct Idempotency {
+    /// Apply the change only once, even if the command is repeated with this ID. Default: a random one
+    #[arg(long, value_name = "ID", value_parser = parse_id)]
+    idempotency_key: Option<String>,
+}
+
+/// The key and the flags of a change of one record.
+#[derive(Debug, clap::Args)]
+pub struct RecordUpdate {
+    /// The key. Put `--` before an argument that starts with `-` and is not a number
+    #[arg(allow_negative_numbers = true, value_parser = NonEmptyStringValueParser::new())]
+    pub key: String,
+    #[command(flatten)]
+    write: WriteFlags,
+    #[command(flatten)]
+    idempotency: Idempotency,
+}
+
+pub struct UpdateResponse {
+    pub revision: Option<u64>,
+    /// Empty if a patched record could not be read back.
+    pub body: Bytes,
+}
+
+fn parse_id(text: &str) -> std::result::Result<String, &'static str> {
+    let is_valid = (1..=255).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic() && !b"\"\\".contains(&byte));
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or("use 1 to 255 ASCII characters, without spaces, double quotes and backslashes")
+}
+
+fn random_id() -> Result<String> {
+    let random = generate(&SystemRandom::new()).map_err(|_| Error::other("the system has no random numbers; pass --idempotency-key"))?;
+    Ok(format!("{:032x}", u128::from_le_bytes(random.expose())))
+}
+
+impl Idempotency {
+    /// Once an attempt may have taken effect, the result is either a response or an unknown outcome.
+    pub async fn send(
+        &self,
+        tenant: &TenantConnection,
+        method: Method,
+        resource: &str,
+        build: impl Fn(RequestBuilder) -> RequestBuilder,
+    ) -> Result<UpdateResponse> {
+        let (id, start) = (self.idempotency_key.clone().map_or_else(random_id, Ok)?, Instant::now());
+        let attempt = async || {
+            let request = build(tenant.request(method.clone(), resource).await?);
+            let request = request.header(header::IDEMPOTENCY_KEY, format!("\"{id}\""));
+            let timeout = tenant.timeout().saturating_sub(start.elapsed()).max(MIN_ATTEMPT);
+            exchange(request.timeout(timeout)).await.map_err(Error::of_write)
+        };
+        let (mut backoff, mut uncertain) = (Backoff::new(tenant.timeout().min(MAX_RETRY_TIME)), None);
+        let last = loop {
+            let mut error = match attempt().await {
+                Ok(response) => return Ok(response),
+                Err(error) => error,
+            };
+            if error.kind == ErrorKind::OutcomeUnknown {
+                uncertain = Some(error.clone());
+                error.kind = ErrorKind::Unavailable;
+            }
+            if let Err(error) = backoff.wait(error).await {
+                break error;
+            }
+        };
+        Err(uncertain.map_or(last, |error| Error {
+            message: format!("{error}, or repeat the command now with --idempotency-key {id}"),
+            ..error
+        }))
+    }
+}
+
+async fn exchange(request: RequestBuilder) -> std::result::Result<UpdateResponse, data::Error> {
+    let response = send(request).await?;
+    Ok(UpdateResponse {
+        revision: revision_of(&response),
+        body: response.bytes().await?,
+    })
+}
+
+impl RecordUpdate {
+    pub async fn patch(&self, tenant: &TenantConnection, build: impl Fn(RequestBuilder) -> RequestBuilder) -> Result<UpdateResponse> {
+        let build = |request| build(self.write.apply(request, &self.key));
+        let response = self.idempotency.send(tenant, Method::PATCH, "keys", build).await;
+        response.map_err(|error| name_key(error, &self.key))
+    }
+
+    /// Posts the expiry and those `fields` that are not null, and returns the response's body.
+    pub async fn post(&self, tenant: &TenantConnection, resource: &str, fields: &[(&str, Value)], expiry: &ExpiryFlags) -> Result<Bytes> {
+        let fields = fields
+            .iter()
+            .cloned()
+            .chain(expiry.parameters().map(|(name, text)| (name, text.into())));
+        let body: Map<_, _> = fields
+            .filter(|(_, value)| !value.is_null())
+            .map(|(name, value)| (name.to_owned(), value))
+            .collect();
+        let build = |request| self.write.apply(request, &self.key).json(&body);
+        let response = self.idempotency.send(tenant, Method::POST, resource, build).await;
+        Ok(response.map_err(|error| name_key(error, &self.key))?.body)
+    }
+}

@@ -36,6 +36,9 @@ pub struct Args {
     /// Start after this revision. Default: now
     #[arg(long, value_name = "REVISION")]
     since: Option<u64>,
+    /// Start at this time: RFC 3339 or Unix milliseconds
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["since", "initial"])]
+    since_time: Option<String>,
     /// First print every current record
     #[arg(long, conflicts_with = "since")]
     initial: bool,
@@ -109,6 +112,9 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         output.note(format_args!(
             "warning: --since {since} is ahead of the current revision {now}; check that it is from this tenant"
         ));
+    }
+    if let Some(time) = &args.since_time {
+        watch.revision = super::pages::revision_before(tenant, prefix, time).await?;
     }
     output.note(format_args!("Watching for changes after revision {}.", watch.revision));
     let result = tokio::select! {
@@ -235,7 +241,7 @@ fn text_line(revision: u64, kind: &str, key: &str, record: Option<&Record>) -> S
         (None, None) => "(value unchanged)".to_owned(),
     });
     let value = value.map(|value| format!("\t{value}")).unwrap_or_default();
-    format!("{revision}\t{kind}\t{}{value}", escape(key))
+    format!("{revision}\t{kind}\t{}{value}", output::key_for_stdout(key))
 }
 
 /// Completes when the reader of a pipe has gone, so that `watch | head -1` does not wait for a second change.

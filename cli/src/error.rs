@@ -172,6 +172,7 @@ fn in_command_terms(detail: &str) -> String {
         ("GET /api/v1/whoami shows", "`kubectl kv whoami` shows"),
         ("every key under `prefix`", "every key with this prefix"),
         ("send it with KV-Kind: string", "pass --type string"),
+        ("by PUT with KV-Kind", "with `kubectl kv put --type`"),
         ("change that user with PATCH", "change that user with `kubectl kv user update`"),
     ];
     terms

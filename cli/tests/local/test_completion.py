@@ -38,7 +38,7 @@ def test_install_is_repeatable_and_replaces_no_other_program(command, links):
 
 def test_kubectl_gets_commands_and_flags(command, links):
     assert for_kubectl(command, links, "sup") == ["support-bundle", ":4"]
-    assert for_kubectl(command, links, "put", "--if-") == ["--if-revision", "--if-absent", ":4"]
+    assert for_kubectl(command, links, "put", "--if-") == ["--if-revision", "--if-exists", "--if-absent", ":4"]
     assert for_kubectl(command, links, "get", "-o", "j") == ["json", ":4"]
 
 

@@ -46,10 +46,10 @@ def test_export_fails_if_the_reader_of_its_file_ends(kv, tmp_path):
 def test_advice_names_commands_and_flags(kv):
     assert "pass --type string" in kv("put", "a", "{x", "--type", "json", code=2).stderr
     reader = kv.with_env(KVFLEET_TOKEN=kv("token", "create", "reader", "--allow", "r:a/").text)
-    assert "`kubectl kv whoami` shows" in reader("ls", code=5).stderr
+    assert 'you may read the prefix "a/"' in reader("ls", code=5).stderr
     add = ("user", "add", "ada", "--allow", "r", "--password-stdin")
     kv(*add, stdin="staple of the day")
-    assert "`kubectl kv user rm`" in kv(*add, stdin="staple of the day", code=4).stderr
+    assert "`kubectl kv user update`" in kv(*add, stdin="staple of the day", code=4).stderr
     assert "1 or more" in kv("ls", "--limit", "0", code=2).stderr
     assert (
         "ahead of the current revision"

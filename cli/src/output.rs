@@ -1,5 +1,7 @@
 //! Writes results to stdout, and errors, notes, questions and progress to stderr.
 
+mod key;
+mod names;
 mod prompt;
 mod text;
 
@@ -14,8 +16,10 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
 pub use self::{
+    key::{key, key_for_stdout, quoted},
+    names::{alternatives, names},
     prompt::Confirmation,
-    text::{age, bytes, count, escape, escape_json, escape_lines, table, whole_seconds},
+    text::{COLUMN_GAP, age, bytes, count, escape, escape_json, escape_lines, table, table_with_gap, whole_seconds},
 };
 use crate::error::{Error, ErrorKind, Result};
 
@@ -77,6 +81,12 @@ impl Output {
     /// Writes encoded JSON and a line feed.
     pub fn json_text(self, json: &str) -> Result<()> {
         self.raw(format!("{}\n", escape_json(json.trim_end())).as_bytes())
+    }
+
+    /// Writes a member's JSON response unparsed, so that its numbers keep their digits.
+    pub fn json_response(self, body: &[u8]) -> Result<()> {
+        // A JSON value is embedded as it was written. Its carriage returns are white space.
+        self.json_text(&String::from_utf8_lossy(body).replace('\r', ""))
     }
 
     /// Writes `value` with `-o json`, and otherwise `text`.

@@ -4,6 +4,9 @@ use std::{borrow::Cow, fmt::Write, time::Duration};
 
 use indicatif::{BinaryBytes, HumanCount};
 
+/// The spaces between the columns of a table.
+pub const COLUMN_GAP: usize = 3;
+
 /// Whether a terminal would act on the character, or reorder the text around it.
 fn is_unsafe(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
@@ -52,6 +55,11 @@ pub fn escape_json(json: &str) -> Cow<'_, str> {
 
 /// Aligns columns as kubectl does, and escapes every cell. An empty `header` is omitted.
 pub fn table(header: &[&str], rows: &[Vec<String>]) -> String {
+    table_with_gap(header, rows, COLUMN_GAP)
+}
+
+/// Like [`table`], with `gap` spaces between columns.
+pub fn table_with_gap(header: &[&str], rows: &[Vec<String>], gap: usize) -> String {
     let header = (!header.is_empty()).then(|| header.iter().map(|title| Cow::from(*title)).collect());
     let cells = rows.iter().map(|row| row.iter().map(|cell| escape(cell)).collect());
     let lines: Vec<Vec<Cow<'_, str>>> = header.into_iter().chain(cells).collect();
@@ -69,7 +77,7 @@ pub fn table(header: &[&str], rows: &[Vec<String>]) -> String {
                 text.extend(std::iter::repeat_n(' ', std::mem::take(&mut padding)));
                 text.push_str(cell);
             }
-            padding += width + 3 - terminal::measure_text_width(cell);
+            padding += width + gap - terminal::measure_text_width(cell);
         }
         text.push('\n');
     }

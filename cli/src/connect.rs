@@ -5,6 +5,7 @@
 mod admin;
 mod kubernetes;
 mod location;
+mod names;
 mod options;
 mod retry;
 mod session;

@@ -213,7 +213,7 @@ impl Kubernetes {
             // `kubectl get -o name` prints `kind.group/name`.
             let (prefix, rest) = name.trim().split_once('/').unwrap_or(("", name.trim()));
             let is_kind = prefix.is_empty() || prefix.to_lowercase().starts_with(&kind.to_lowercase());
-            return self.get(namespace, if is_kind { rest } else { name }).await;
+            return self.get_or_suggest(namespace, if is_kind { rest } else { name }).await;
         }
         let listed = self.list::<K>(Scope::Namespace(namespace), ListParams::default()).await;
         let mut objects = listed.map_err(|error| match error.kind {

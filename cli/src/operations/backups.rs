@@ -18,7 +18,7 @@ use super::cluster::{self, true_condition};
 use crate::{
     connect::{Kubernetes, Scope},
     context::Context,
-    error::Result,
+    error::{Error, Result},
     output::{age, count, escape, table},
 };
 
@@ -39,7 +39,7 @@ pub struct Args {
     /// Show only the backups of this KvCluster
     cluster: Option<String>,
     /// Show the backups of all namespaces
-    #[arg(short = 'A', long, conflicts_with_all = ["cluster", "tenant"])]
+    #[arg(short = 'A', long, conflicts_with = "cluster")]
     all_namespaces: bool,
 }
 
@@ -57,6 +57,9 @@ struct BackupSummary {
 
 pub async fn run(args: Args, context: &Context) -> Result<()> {
     let (kubernetes, output) = (context.kubernetes().await?, context.output);
+    if args.all_namespaces && context.options.tenant.is_some() {
+        return Err(Error::usage("-t selects one cluster, and -A all; remove one of them"));
+    }
     let tenant = cluster::selected_tenant(context).await?;
     let (backups, scope) = if args.all_namespaces {
         let backups = kubernetes.list(Scope::AllNamespaces, ListParams::default()).await?;

@@ -18,7 +18,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
-    connect::{ApiCall, Kubernetes, Scope, cluster_of},
+    connect::{ApiCall, Kubernetes, Scope},
     context::Context,
     error::{Error, ErrorKind, Result},
 };
@@ -44,14 +44,7 @@ pub async fn select(kubernetes: &Kubernetes, name: Option<&str>, tenant: Option<
     let Some(tenant) = tenant else {
         return kubernetes.named_or_only(name, "the argument CLUSTER").await;
     };
-    let (namespace, own) = cluster_of(tenant);
-    if let Some(name) = name.filter(|name| name.trim().rsplit('/').next() != Some(own)) {
-        let tenant = tenant.name_any();
-        return Err(Error::usage(format!(
-            "Tenant {tenant} is on KvCluster {own}, not on {name}; remove CLUSTER or -t"
-        )));
-    }
-    kubernetes.get(&namespace, own).await
+    kubernetes.cluster_of_tenant(tenant, name).await
 }
 
 /// Returns `KvCluster namespace/name`.

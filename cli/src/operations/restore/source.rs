@@ -13,13 +13,15 @@ use crate::{
         backups,
         cluster::{label, refusal},
     },
-    output::age,
+    output::{age, alternatives},
 };
 
 /// Returns the named KvBackup of the cluster's namespace, or the cluster's only one.
 pub(super) async fn select(kubernetes: &Kubernetes, cluster: &KvCluster, name: Option<&str>) -> Result<KvBackup> {
     if let Some(name) = name {
-        return kubernetes.get(&cluster.namespace().unwrap_or_default(), name.trim()).await;
+        return kubernetes
+            .get_or_suggest(&cluster.namespace().unwrap_or_default(), name.trim())
+            .await;
     }
     let (mut backups, label) = (backups::of_cluster(kubernetes, cluster).await?, label(cluster));
     if backups.len() > 1 {
@@ -59,6 +61,20 @@ pub(super) fn check_time(backup: &KvBackup, from: &RestoreSource, time: Option<T
     }
 }
 
+/// Warns about a `--cluster-id` that may be mistyped. The repository can have more clusters than the status lists.
+fn unknown_cluster(backup: &KvBackup, from: &RestoreSource) -> Option<String> {
+    let (typed, status) = (from.cluster_id.as_ref()?, backup.status.as_ref()?);
+    let earlier = status.earlier_clusters.iter().map(|earlier| &earlier.cluster_id);
+    let known: Vec<_> = earlier.chain(&status.cluster_id).cloned().collect();
+    let is_unknown = !known.is_empty() && !known.contains(typed);
+    is_unknown.then(|| {
+        format!(
+            "Warning:         the KvBackup lists no such cluster; {}\n",
+            alternatives(typed, known)
+        )
+    })
+}
+
 pub(super) fn describe(backup: &KvBackup, from: &RestoreSource, time: Option<Timestamp>, now: Timestamp) -> String {
     let dated = |time: Timestamp| {
         format!(
@@ -80,6 +96,7 @@ pub(super) fn describe(backup: &KvBackup, from: &RestoreSource, time: Option<Tim
     let details: String = chosen
         .into_iter()
         .flatten()
+        .chain(unknown_cluster(backup, from))
         .chain(earlier.map(|line| format!("Note:            {line}\n")))
         .collect();
     let behind = status_of(backup, from).and_then(|status| status.behind_since.as_ref());

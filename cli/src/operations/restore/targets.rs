@@ -9,7 +9,7 @@ use crate::{
     context::Context,
     error::{Error, ErrorKind, Result},
     operations::cluster::label,
-    output::{count, table},
+    output::{alternatives, count, table},
 };
 
 /// Each exact count opens a port-forward.
@@ -58,11 +58,16 @@ impl Targets {
         for RestoredTenant { name, into } in selection.unwrap_or_default() {
             let target = into.as_ref().unwrap_or(name);
             let tenant = tenants.iter().find(|tenant| tenant_name(tenant) == *target);
-            if tenant.is_none() && into.is_some() && is_complete {
-                let label = label(cluster);
-                return Err(Error::not_found(format!(
-                    "--into {target}: {label} has no tenant of that name in its URLs; create the Tenant, and wait until it is ready"
-                )));
+            if tenant.is_none() && is_complete {
+                let (label, existing) = (label(cluster), alternatives(target, tenants.iter().map(tenant_name)));
+                if into.is_some() {
+                    return Err(Error::not_found(format!(
+                        "--into {target}: {label} has no tenant of that name in its URLs ({existing}); for a new one, create the Tenant first"
+                    )));
+                }
+                context.output.note(format_args!(
+                    "warning: {label} has no tenant {target:?} ({existing}); it is created if the backup has it"
+                ));
             }
             pairs.push((name.clone(), target.clone(), tenant));
         }

@@ -82,6 +82,7 @@ class Group:
             "log-format": "text",
             "disk-reserve": "16Mi",
         }
+        settings = {name: value for name, value in settings.items() if not any(flag.startswith(f"--{name}=") for flag in self.flags)}
         command = [built("kvnode"), *(f"--{name}={value}" for name, value in settings.items()), *self.flags]
         with (self.directory / f"{member.name}.log").open("a") as log:
             member.process = subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT)

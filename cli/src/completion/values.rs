@@ -86,7 +86,11 @@ fn connect_options(words: &[OsString]) -> Option<ConnectOptions> {
     let mut kept = Vec::new();
     while let Some(word) = words.next() {
         let has_value = |flag: &String| word.strip_prefix(flag).is_some_and(|rest| rest.starts_with('=') || flag.len() == 2);
-        if flags.iter().any(|flag| flag == word) {
+        if ["--insecure-skip-tls-verify", "--disable-compression"].contains(&word) {
+            // These take a value only after `=`.
+            let value = words.clone().next().filter(|next| kvfleet_units::boolean::parse(next).is_ok());
+            kept.push(format!("{word}={}", value.unwrap_or("true")));
+        } else if flags.iter().any(|flag| flag == word) {
             kept.extend(words.next().map(|value| format!("{word}={value}")));
         } else if flags.iter().any(has_value) {
             kept.push(word.to_owned());

@@ -3,6 +3,7 @@
 //! Nothing here uses `pods/exec`, `pods/proxy` or a cluster's own Secrets.
 
 mod admin;
+mod kubeconfig;
 mod kubernetes;
 mod location;
 mod names;
@@ -10,6 +11,7 @@ mod options;
 mod retry;
 mod session;
 mod tenant;
+mod transport;
 mod tunnel;
 
 pub use self::{

@@ -32,11 +32,11 @@ impl Context {
     /// Connects to the tenant that the options name, or to the only one in the namespace.
     pub async fn tenant(&self) -> Result<TenantConnection> {
         if self.options.is_direct() {
-            return TenantConnection::direct(&self.options);
+            return TenantConnection::without_kubernetes(&self.options, None);
         }
         let kubernetes = match self.kubernetes().await {
             // On a machine without Kubernetes, `-t` only names the tenant at the endpoint.
-            Err(_) if self.options.may_be_direct() => return TenantConnection::direct(&self.options),
+            Err(error) if self.options.may_be_direct() => return TenantConnection::without_kubernetes(&self.options, Some(error)),
             kubernetes => kubernetes?,
         };
         let tenant = kubernetes.named_or_only(self.options.tenant.as_deref(), "-t NAME").await?;

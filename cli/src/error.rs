@@ -32,7 +32,7 @@ impl ErrorKind {
     pub fn of_status(status: u16) -> Self {
         match status {
             400 | 413..=415 | 422 => ErrorKind::Usage,
-            401 | 403 => ErrorKind::Denied,
+            401 | 403 | 407 => ErrorKind::Denied,
             404 => ErrorKind::NotFound,
             409 | 410 | 412 => ErrorKind::ConditionFailed,
             408 | 429 | 500.. => ErrorKind::Unavailable,

@@ -17,7 +17,7 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
-use super::options::read_text;
+use super::options::{ADMIN_VARIABLE, read_text};
 use crate::error::{Error, ErrorKind, Result, chain, root_cause};
 
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -28,10 +28,16 @@ const OTHER_REPORTS_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct AdminOptions {
     /// The admin port of a member without Kubernetes, as a URL or HOST[:PORT]. Repeat it for each member
-    #[arg(long, value_name = "URL", value_delimiter = ',', requires = "tls_dir")]
+    #[arg(long, value_name = "URL", value_delimiter = ',', requires = "tls_dir", env = ADMIN_VARIABLE, hide_env_values = true)]
     admin: Vec<String>,
     /// The directory of `kvnode certs`: ca.crt, with operator.crt and operator.key, or else tls.crt and tls.key
-    #[arg(long, value_name = "DIR", requires = "admin")]
+    #[arg(
+        long,
+        value_name = "DIR",
+        requires = "admin",
+        env = "KVFLEET_ADMIN_TLS_DIR",
+        hide_env_values = true
+    )]
     tls_dir: Option<PathBuf>,
 }
 

@@ -1,22 +1,18 @@
 //! The client of the API server. Its calls have a timeout, and its errors name a missing permission.
 
-use std::{fmt::Debug, time::Duration};
+use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use k8s_openapi::NamespaceResourceScope;
-use kube::{
-    Api, Client, Config, Resource, ResourceExt,
-    api::ListParams,
-    client::UpgradeConnectionError,
-    config::{KubeConfigOptions, Kubeconfig},
-};
+use kube::{Api, Client, Resource, ResourceExt, api::ListParams, client::UpgradeConnectionError};
 use serde::de::DeserializeOwned;
 
-use super::options::ConnectOptions;
-use crate::error::{Error, ErrorKind, Result, chain, root_cause};
+use super::{kubeconfig::Selection, options::ConnectOptions, transport::Transport};
+use crate::{
+    error::{Error, ErrorKind, Result, chain, root_cause},
+    output,
+};
 
 const PAGE_SIZE: u32 = 500;
-/// The number of names that an error lists.
-const LISTED_NAMES: usize = 10;
 
 /// A namespaced kind with a Rust type.
 pub trait Kind: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned {}
@@ -76,16 +72,31 @@ impl ApiCall {
 
     /// Converts the error of this call.
     pub fn error(&self, error: &kube::Error) -> Error {
+        if let kube::Error::Service(cause) = error
+            && let Some(unsent) = cause.downcast_ref::<Error>()
+        {
+            return unsent.clone().context(format_args!("cannot {}", self.action()));
+        }
         let (status, message) = match error {
             kube::Error::Api(status) => (status.code, status.message.clone()),
             kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(status)) => (status.as_u16(), status.to_string()),
             kube::Error::Auth(error) => (401, chain(error)),
+            kube::Error::Service(cause) if cause.is::<kube::client::AuthError>() => (401, "the auth-provider gave no token".to_owned()),
             kube::Error::Service(_) | kube::Error::HyperError(_) => return self.no_response(&root_cause(error)),
             error => return Error::other(format!("cannot {}: {}", self.action(), chain(error))),
         };
         let ApiCall { verb, resource, scope, .. } = self;
         let message = match status {
             401 => format!("the API server rejected your credentials ({message}); log in again, or choose another --context"),
+            403 if message.contains(" cannot impersonate ") => {
+                format!("{message}; you need that permission for --as and its related flags")
+            }
+            403 if message.contains("User \"system:anonymous\"") => {
+                format!(
+                    "cannot {} without credentials; check the context's user in the kubeconfig",
+                    self.action()
+                )
+            }
             // Admission also responds with 403.
             403 if message.contains(" cannot ") || !matches!(error, kube::Error::Api(_)) => {
                 format!("you need the permission to {verb} {resource} {scope}")
@@ -130,39 +141,28 @@ pub struct Kubernetes {
     pub namespace: String,
     /// The URL of the API server.
     pub server: String,
+    /// The name of the context. `None` without one, as in a pod.
+    pub context: Option<String>,
     pub(super) timeout: Duration,
+    transport: Arc<Transport>,
 }
 
 impl Kubernetes {
     pub async fn new(options: &ConnectOptions) -> Result<Self> {
-        let unusable = |error: &dyn std::error::Error| {
-            let remedy = "pass --kubeconfig and --context, or --endpoint to work without Kubernetes";
-            Error::usage(format!("cannot use the kubeconfig: {}; {remedy}", chain(error)))
-        };
-        let selection = KubeConfigOptions {
-            context: options.context.clone(),
-            ..KubeConfigOptions::default()
-        };
-        let config = match (&options.kubeconfig, &options.context) {
-            (Some(file), _) => {
-                let kubeconfig = Kubeconfig::read_from(file).map_err(|error| unusable(&error))?;
-                Config::from_custom_kubeconfig(kubeconfig, &selection).await
-            }
-            (None, Some(_)) => Config::from_kubeconfig(&selection).await,
-            (None, None) => match Config::from_kubeconfig(&selection).await {
-                Err(error) => Config::incluster().map_err(|_| error),
-                found => found,
-            },
-        };
-        let config = config.map_err(|error| unusable(&error))?;
+        let unusable = |error: Error| error.context("cannot use the kubeconfig");
+        let selection = Selection::load(options.kubeconfig.as_deref(), options.context.as_deref(), &options.kubectl).map_err(unusable)?;
         let namespace = options.namespace.clone().filter(|namespace| !namespace.is_empty());
-        let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
+        let namespace = namespace.unwrap_or_else(|| selection.namespace.clone());
         check_name("--namespace", &namespace)?;
+        let context = selection.context.clone();
+        let transport = Box::pin(Transport::new(selection)).await.map_err(unusable)?;
         Ok(Kubernetes {
+            client: transport.client().map_err(unusable)?,
             namespace,
-            server: config.cluster_url.to_string(),
+            server: transport.server(),
+            context,
             timeout: options.request_timeout,
-            client: Client::try_from(config).map_err(|error| unusable(&error))?,
+            transport,
         })
     }
 
@@ -175,7 +175,9 @@ impl Kubernetes {
 
     /// Awaits a request for at most `--request-timeout`.
     pub async fn call<T>(&self, call: &ApiCall, request: impl Future<Output = kube::Result<T>>) -> Result<T> {
-        match tokio::time::timeout(self.timeout, Box::pin(request)).await {
+        let request = Box::pin(request);
+        self.transport.renew().await?;
+        match tokio::time::timeout(self.timeout, request).await {
             Ok(response) => response.map_err(|error| call.error(&error)),
             Err(_) => Err(call.no_response(&format!("after {:?}", self.timeout))),
         }
@@ -221,13 +223,17 @@ impl Kubernetes {
             _ => error,
         })?;
         if objects.len() > 1 {
-            let mut names: Vec<_> = objects.iter().take(LISTED_NAMES).map(ResourceExt::name_any).collect();
-            names.extend((objects.len() > LISTED_NAMES).then(|| "…".to_owned()));
-            let (count, names) = (objects.len(), names.join(", "));
+            let names: Vec<_> = objects.iter().map(ResourceExt::name_any).collect();
+            let (count, names) = (names.len(), output::names(&names));
             let message = format!("namespace {namespace:?} has {count} {kind}s ({names}); choose one with {argument}");
             return Err(Error::usage(message));
         }
-        let missing = || Error::not_found(format!("namespace {namespace:?} has no {kind}; choose another with -n"));
+        let context = self
+            .context
+            .as_ref()
+            .map(|name| format!(" in context {name:?}"))
+            .unwrap_or_default();
+        let missing = || Error::not_found(format!("namespace {namespace:?} has no {kind}{context}; choose another with -n"));
         objects.pop().ok_or_else(missing)
     }
 }

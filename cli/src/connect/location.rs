@@ -17,6 +17,18 @@ const OWN_TENANT: &str = "@me";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Streams set their own timeouts.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(65);
+/// The interval of TCP keepalive probes on a stream's connection.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_LOST_PROBES: u32 = 3;
+
+/// What an HTTP client is used for.
+#[derive(Clone, Copy)]
+pub(super) enum Traffic {
+    /// Requests with this `--request-timeout`.
+    Requests(Duration),
+    /// Reads that can resume, and therefore give up early on a host that has disappeared.
+    Streams,
+}
 
 pub(super) struct Location {
     /// `…/api/v1/tenants/<name>`.
@@ -101,9 +113,21 @@ impl Location {
     }
 
     /// Returns the HTTP client and the URL to request. Through a tunnel the host name stays, so that TLS verifies it.
-    pub(super) fn client(&self, tunnel: Option<&Tunnel>) -> Result<(reqwest::Client, Url)> {
+    pub(super) fn client(&self, tunnel: Option<&Tunnel>, traffic: Traffic) -> Result<(reqwest::Client, Url)> {
         let builder = reqwest::Client::builder().redirect(Policy::none()).tcp_nodelay(true);
-        let mut builder = builder.connect_timeout(CONNECT_TIMEOUT).timeout(RESPONSE_TIMEOUT);
+        let builder = match traffic {
+            Traffic::Requests(timeout) => builder.timeout(RESPONSE_TIMEOUT.max(timeout)),
+            Traffic::Streams => {
+                // This option would replace the limit on lost probes.
+                #[cfg(target_os = "linux")]
+                let builder = builder.tcp_user_timeout(None);
+                builder
+                    .tcp_keepalive(PROBE_INTERVAL)
+                    .tcp_keepalive_interval(PROBE_INTERVAL)
+                    .tcp_keepalive_retries(MAX_LOST_PROBES)
+            }
+        };
+        let mut builder = builder.connect_timeout(CONNECT_TIMEOUT);
         let mut url = self.url.clone();
         if let Some(tunnel) = tunnel {
             let name = url

@@ -1,15 +1,21 @@
 //! The flags and environment variables that choose a tenant or a Kubernetes cluster.
 
 use std::{
-    env,
     path::{Path, PathBuf},
     time::Duration,
 };
 
+use clap::builder::{OsStringValueParser, TypedValueParser};
+
+use super::kubeconfig::{KubectlFlags, variable};
 use crate::error::{Error, Result};
 
 /// Tokens and CA bundles are far smaller.
 const MAX_FILE_BYTES: u64 = 4 << 20;
+/// The value of `--request-timeout=0`. Unlike `Duration::MAX`, it can be added to a time.
+pub(super) const NO_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3_600);
+const DEFAULT_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const ADMIN_VARIABLE: &str = "KVFLEET_ADMIN";
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Connection")]
@@ -21,13 +27,13 @@ pub struct ConnectOptions {
     #[arg(long, global = true, value_name = "NAME")]
     pub grant: Option<String>,
     /// The namespace. Default: that of the context
-    #[arg(short, long, global = true, value_name = "NAME")]
+    #[arg(short, long, global = true, value_name = "NAME", overrides_with = "namespace")]
     pub namespace: Option<String>,
     /// The context of the kubeconfig
-    #[arg(long, global = true, value_name = "NAME")]
+    #[arg(long, global = true, value_name = "NAME", overrides_with = "context")]
     pub context: Option<String>,
     /// The kubeconfig. Default: as for kubectl
-    #[arg(long, global = true, value_name = "FILE")]
+    #[arg(long, global = true, value_name = "FILE", overrides_with = "kubeconfig", value_parser = path_or_empty())]
     pub kubeconfig: Option<PathBuf>,
     /// Connect to this URL instead of through a port-forward [env: KVFLEET_ENDPOINT]
     #[arg(long, global = true, value_name = "URL")]
@@ -38,9 +44,12 @@ pub struct ConnectOptions {
     /// The CA of an https endpoint [env: KVFLEET_CA_FILE]
     #[arg(long, global = true, value_name = "FILE")]
     ca_file: Option<PathBuf>,
-    /// The time limit of one request, with its retries
+    /// The time limit of one request, with its retries. A number is seconds, and 0 is no limit
     #[arg(long, global = true, value_name = "DURATION", default_value = "10s", value_parser = request_timeout)]
+    #[arg(overrides_with = "request_timeout")]
     pub request_timeout: Duration,
+    #[command(flatten)]
+    pub(super) kubectl: KubectlFlags,
 }
 
 /// A token that the user has given.
@@ -51,17 +60,25 @@ pub(super) enum GivenToken {
 }
 
 fn request_timeout(text: &str) -> std::result::Result<Duration, String> {
-    let timeout = kvfleet_units::duration::parse(text).map_err(|error| error.to_string())?;
-    let is_valid = (Duration::from_millis(100)..=Duration::from_secs(3_600)).contains(&timeout);
-    is_valid.then_some(timeout).ok_or_else(|| "use 100ms to 1h".to_owned())
+    let timeout = match text.parse() {
+        Ok(seconds) => Duration::from_secs(seconds),
+        Err(_) => kvfleet_units::duration::parse(text).map_err(|error| error.to_string())?,
+    };
+    Ok(if timeout.is_zero() { NO_TIMEOUT } else { timeout.min(NO_TIMEOUT) })
 }
 
-/// An empty variable counts as unset.
-fn variable(name: &str) -> Option<String> {
-    env::var(name)
-        .ok()
-        .map(|text| text.trim().to_owned())
-        .filter(|text| !text.is_empty())
+/// Returns how long failed attempts are repeated. This is bounded even if `--request-timeout` is not.
+pub(super) fn retry_timeout(request_timeout: Duration) -> Duration {
+    if request_timeout == NO_TIMEOUT {
+        DEFAULT_RETRY_TIMEOUT
+    } else {
+        request_timeout
+    }
+}
+
+/// clap's own parser rejects an empty path.
+fn path_or_empty() -> impl TypedValueParser<Value = PathBuf> {
+    OsStringValueParser::new().map(PathBuf::from)
 }
 
 impl ConnectOptions {
@@ -77,17 +94,32 @@ impl ConnectOptions {
 
     /// Whether there is an endpoint, and no flag that only Kubernetes can serve.
     pub fn may_be_direct(&self) -> bool {
-        self.endpoint().is_some() && self.grant.is_none() && self.kubeconfig.is_none() && self.context.is_none()
+        self.endpoint().is_some()
+            && self.grant.is_none()
+            && self.kubeconfig.is_none()
+            && self.context.is_none()
+            && self.kubectl.first_given().is_none()
     }
 
-    /// Fails if a flag for Kubernetes would be ignored because of an endpoint in the environment.
-    pub(super) fn check_direct(&self) -> Result<()> {
+    /// Returns the name of a given flag that has no effect without Kubernetes.
+    fn kubernetes_flag(&self) -> Option<&'static str> {
         let flags = [
             self.namespace.as_ref().map(|_| "--namespace"),
             self.context.as_ref().map(|_| "--context"),
             self.kubeconfig.as_ref().map(|_| "--kubeconfig"),
         ];
-        match flags.into_iter().flatten().next() {
+        flags.into_iter().flatten().next().or_else(|| self.kubectl.first_given())
+    }
+
+    /// Fails if a flag for Kubernetes would be ignored because of an endpoint.
+    pub(super) fn check_direct(&self) -> Result<()> {
+        if let Some(flag) = self.kubectl.first_given() {
+            return Err(Error::usage(format!(
+                "{flag} is for the API server, but this command connects only to the endpoint; remove it, and use --token-file, \
+                 --ca-file or `kubectl kv login` for the tenant"
+            )));
+        }
+        match self.kubernetes_flag() {
             Some(flag) if self.endpoint.is_none() => Err(Error::usage(format!(
                 "{flag} has no effect while KVFLEET_ENDPOINT or KVFLEET_TLS_ENDPOINT is set; unset the variable, or remove the flag"
             ))),
@@ -95,8 +127,13 @@ impl ConnectOptions {
         }
     }
 
-    /// Fails if `--endpoint` is given to a command for a cluster, which would act on the kubeconfig's cluster instead.
+    /// Fails if a command for a cluster would act on another target than its flags name.
     pub fn check_for_cluster(&self) -> Result<()> {
+        if let Some(flag) = variable(ADMIN_VARIABLE).and(self.kubernetes_flag()) {
+            return Err(Error::usage(format!(
+                "{flag} cannot be combined with {ADMIN_VARIABLE}; unset the variable, or remove the flag"
+            )));
+        }
         let message = "--endpoint names a tenant, but this command needs a cluster; name a KvCluster, or use --admin where it is offered";
         self.endpoint.as_ref().map_or(Ok(()), |_| Err(Error::usage(message)))
     }

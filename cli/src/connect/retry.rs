@@ -8,7 +8,10 @@ use reqwest::{Method, RequestBuilder, Response};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::Instant;
 
-use super::tenant::{TenantConnection, send};
+use super::{
+    options::NO_TIMEOUT,
+    tenant::{TenantConnection, send},
+};
 use crate::error::{Error, ErrorKind, Result};
 
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
@@ -78,10 +81,12 @@ impl TenantConnection {
         let mut backoff = Backoff::new(self.timeout());
         loop {
             let start = Instant::now();
+            let limit = || match self.request_timeout() {
+                NO_TIMEOUT => NO_TIMEOUT,
+                _ => backoff.remaining().max(MIN_ATTEMPT),
+            };
             let result = match self.request(method.clone(), resource).await {
-                Ok(request) => attempt(request.timeout(backoff.remaining().max(MIN_ATTEMPT)))
-                    .await
-                    .map_err(convert),
+                Ok(request) => attempt(request.timeout(limit())).await.map_err(convert),
                 Err(error) => Err(error),
             };
             match result {

@@ -15,16 +15,19 @@ use kvfleet_api::{
 use kvfleet_client::data::{self, Client};
 use kvfleet_crds::Tenant;
 use reqwest::{Method, RequestBuilder, Response, Url};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OnceCell};
 
 use super::{
     kubernetes::Kubernetes,
-    location::{Location, cluster_of, not_provisioned, parse_endpoint, secret_text},
-    options::{ConnectOptions, GivenToken},
+    location::{Location, Traffic, cluster_of, not_provisioned, parse_endpoint, secret_text},
+    options::{ConnectOptions, GivenToken, NO_TIMEOUT, retry_timeout},
     session::SessionFiles,
     tunnel::Tunnel,
 };
-use crate::error::{Error, ErrorKind, Result};
+use crate::{
+    error::{Error, ErrorKind, Result},
+    output,
+};
 
 /// The age at which a Secret is read again, so that a long command follows rotations.
 const SECRET_MAX_AGE: Duration = Duration::from_secs(30);
@@ -55,6 +58,7 @@ struct Connection {
     /// The URL to request. It differs from the location's by a tunnel's port.
     url: Url,
     http: reqwest::Client,
+    stream_http: OnceCell<reqwest::Client>,
     credential: Credential,
     session: Option<SessionFiles>,
     overrides_session: bool,
@@ -63,8 +67,8 @@ struct Connection {
 }
 
 impl TenantConnection {
-    /// Connects to `--endpoint` without Kubernetes.
-    pub fn direct(options: &ConnectOptions) -> Result<Self> {
+    /// Connects to `--endpoint` without Kubernetes. `obstacle` is why the Tenant's Secret cannot be read, if that was tried.
+    pub fn without_kubernetes(options: &ConnectOptions, obstacle: Option<Error>) -> Result<Self> {
         options.check_direct()?;
         let location = Location {
             url: parse_endpoint(&options.endpoint().unwrap_or_default(), options.tenant.as_deref())?,
@@ -72,6 +76,10 @@ impl TenantConnection {
         };
         let session = SessionFiles::of(location.url.as_str());
         let missing = "--endpoint needs a token: pass --token-file, set KVFLEET_TOKEN, or run `kubectl kv login`";
+        let missing = obstacle.map_or_else(
+            || missing.to_owned(),
+            |error| format!("{missing}. The Tenant's Secret was not read: {error}"),
+        );
         let credential = own_credential(options, session.as_ref())?.unwrap_or_else(|| Credential::Missing(Error::usage(missing)));
         TenantConnection::new(location, None, credential, session, options)
     }
@@ -120,11 +128,12 @@ impl TenantConnection {
         session: Option<SessionFiles>,
         options: &ConnectOptions,
     ) -> Result<Self> {
-        let (http, url) = location.client(tunnel.as_ref())?;
+        let (http, url) = location.client(tunnel.as_ref(), Traffic::Requests(options.request_timeout))?;
         let connection = Arc::new(Connection {
             location,
             url,
             http,
+            stream_http: OnceCell::new(),
             credential,
             session,
             overrides_session: options.grant.is_some() || options.given_token().is_some(),
@@ -188,13 +197,24 @@ impl TenantConnection {
     }
 
     /// Returns `--request-timeout`.
-    pub fn timeout(&self) -> Duration {
+    pub fn request_timeout(&self) -> Duration {
         self.0.timeout
+    }
+
+    /// Returns how long failed attempts are repeated: `--request-timeout`, or its default if that has no limit.
+    pub fn timeout(&self) -> Duration {
+        retry_timeout(self.0.timeout)
     }
 
     /// Returns a client with a current token, which retries for `--request-timeout`. Call it again after a 401.
     pub async fn client(&self) -> Result<Client> {
-        let client = Client::with_http(self.0.url.as_str(), &self.0.token().await?, self.0.http.clone())?.with_retries(self.0.timeout);
+        let client = Client::with_http(self.0.url.as_str(), &self.0.token().await?, self.0.http.clone())?;
+        // The client limits its attempts and its retries together, and retries must end.
+        let client = if self.0.timeout == NO_TIMEOUT {
+            client
+        } else {
+            client.with_retries(self.0.timeout)
+        };
         Ok(match &self.0.credential {
             Credential::Given(GivenToken::File(file), _) if file.is_file() => client.with_token_file(file),
             Credential::Session(session) => client.with_token_file(session.token_file()),
@@ -206,6 +226,39 @@ impl TenantConnection {
     pub async fn request(&self, method: Method, resource: &str) -> Result<RequestBuilder> {
         let request = self.0.http.request(method, format!("{}/{resource}", self.0.url));
         Ok(request.bearer_auth(self.0.token().await?).timeout(self.0.timeout))
+    }
+
+    /// Builds a GET for a read that can resume. Await its response with [`TenantConnection::while_member_serves`].
+    pub async fn stream_request(&self, resource: &str) -> Result<RequestBuilder> {
+        let build = || async { self.0.location.client(None, Traffic::Streams).map(|(http, _)| http) };
+        let http = match self.0.tunnel {
+            Some(_) => &self.0.http,
+            None => self.0.stream_http.get_or_try_init(build).await?,
+        };
+        Ok(http.get(format!("{}/{resource}", self.0.url)).bearer_auth(self.0.token().await?))
+    }
+
+    /// Awaits one step of a stream, and cancels it if the pod behind the port-forward is deleted.
+    pub async fn while_member_serves<T>(&self, step: impl Future<Output = Result<T>>) -> Result<T> {
+        let Some(tunnel) = &self.0.tunnel else { return step.await };
+        tokio::select! {
+            biased;
+            result = step => result,
+            pod = tunnel.deleted_pod() => Err(Error::unavailable(format!("pod {pod} was deleted"))),
+        }
+    }
+
+    /// Moves a port-forward to another member if `error` may be this member's fault. That breaks all requests in flight.
+    pub fn leave_member_after(&self, error: &Error) {
+        let is_throttled = error.problem.as_ref().is_some_and(|problem| problem.status == 429);
+        if let Some(tunnel) = self
+            .0
+            .tunnel
+            .as_ref()
+            .filter(|_| error.kind == ErrorKind::Unavailable && !is_throttled)
+        {
+            tunnel.leave_pod();
+        }
     }
 
     /// Builds a request without a token for an absolute path, such as [`path::LOGIN`].
@@ -348,11 +401,9 @@ fn secret_name(tenant: &Tenant, grant: Option<&str>) -> Result<String> {
     };
     let found = with_secret().find(|(name, _)| *name == grant).map(|(_, secret)| secret.clone());
     found.ok_or_else(|| {
-        let names = with_secret().map(|(name, _)| name).collect::<Vec<_>>().join(", ");
-        let remedy = if names.is_empty() {
-            "add one with `secretName` to spec.grants".to_owned()
-        } else {
-            format!("choose one of {names}")
+        let remedy = match with_secret().next() {
+            Some(_) => output::alternatives(grant, with_secret().map(|(name, _)| name.to_owned())),
+            None => "add one with `secretName` to spec.grants".to_owned(),
         };
         Error::not_found(format!(
             "--grant: Tenant {} has no grant {grant:?} with a Secret; {remedy}",

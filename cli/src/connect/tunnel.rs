@@ -1,6 +1,6 @@
 //! A loopback port that is forwarded to a pod through the API server.
 //!
-//! Each connection has a port-forward of its own. If one fails, the next connection goes to another ready member.
+//! Each connection has a port-forward of its own. If one fails or its pod is deleted, the next connection goes to another ready member.
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -16,11 +16,15 @@ use kube::{
 use kvfleet_crds::names::{self, ClusterNames};
 use tokio::{
     net::{TcpListener, TcpStream},
+    sync::Notify,
     task::{JoinHandle, JoinSet},
     time::timeout,
 };
 
-use super::kubernetes::{ApiCall, Kubernetes, Scope};
+use super::{
+    kubernetes::{ApiCall, Kubernetes, Scope},
+    options::retry_timeout,
+};
 use crate::error::{Error, ErrorKind, Result};
 
 const MAX_CONNECTIONS: usize = 64;
@@ -28,10 +32,13 @@ const MAX_CONNECTIONS: usize = 64;
 const MIN_OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 /// A member closes a connection that sends nothing.
 const SPARE_LIFETIME: Duration = Duration::from_secs(2);
+/// How long a pod is assumed to exist after the API server has listed it.
+const POD_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Forwards connections until it is dropped.
 pub struct Tunnel {
     address: SocketAddr,
+    forwarder: Arc<Forwarder>,
     task: JoinHandle<()>,
 }
 
@@ -50,11 +57,20 @@ struct Forwarder {
     target: Target,
     port: u16,
     choice: Mutex<Choice>,
+    close_connections: Notify,
+}
+
+#[derive(Clone)]
+struct Member {
+    pod: String,
+    /// A StatefulSet gives the next pod the same name.
+    uid: Option<String>,
+    listed: Instant,
 }
 
 #[derive(Default)]
 struct Choice {
-    current: Option<String>,
+    current: Option<Member>,
     /// The pod that failed last. It is tried after all others.
     failed: Option<String>,
 }
@@ -86,6 +102,30 @@ impl Tunnel {
         self.address
     }
 
+    /// Polls the current member's pod, and returns its name once it is deleted.
+    ///
+    /// A port-forward can outlive its pod: if the pod's network is removed before all data is read, the end of the connection is lost.
+    pub(super) async fn deleted_pod(&self) -> String {
+        loop {
+            tokio::time::sleep(POD_CHECK_INTERVAL).await;
+            let current = self.forwarder.choice().current.clone();
+            if let Some(member) = current
+                && Box::pin(self.forwarder.is_deleted(&member)).await
+            {
+                return member.pod;
+            }
+        }
+    }
+
+    /// Closes all connections. The next one prefers another member.
+    pub(super) fn leave_pod(&self) {
+        let current = self.forwarder.choice().current.clone();
+        if let Some(member) = current {
+            self.forwarder.avoid(&member.pod);
+        }
+        self.forwarder.close_connections.notify_waiters();
+    }
+
     async fn start(kubernetes: &Kubernetes, namespace: &str, target: Target, port: u16) -> Result<Self> {
         let forwarder = Arc::new(Forwarder {
             kubernetes: kubernetes.clone(),
@@ -93,6 +133,7 @@ impl Tunnel {
             target,
             port,
             choice: Mutex::default(),
+            close_connections: Notify::new(),
         });
         // Opened before any request, so that its error reaches the user.
         let first = forwarder.open().await?;
@@ -100,6 +141,7 @@ impl Tunnel {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(unbound)?;
         Ok(Tunnel {
             address: listener.local_addr().map_err(unbound)?,
+            forwarder: Arc::clone(&forwarder),
             task: tokio::spawn(forwarder.serve(listener, first)),
         })
     }
@@ -153,6 +195,7 @@ impl Forwarder {
             received = tokio::io::copy(&mut from_pod, &mut to_client) => received.is_ok_and(|bytes| bytes == 0),
             sent = tokio::io::copy(&mut from_client, &mut to_pod) => sent.is_err(),
             () = failure => true,
+            () = self.close_connections.notified() => false,
         };
         if has_failed {
             self.avoid(&forward.pod);
@@ -165,7 +208,7 @@ impl Forwarder {
 
     fn avoid(&self, pod: &str) {
         let mut choice = self.choice();
-        choice.current.take_if(|current| current == pod);
+        choice.current.take_if(|current| current.pod == pod);
         choice.failed = Some(pod.to_owned());
     }
 
@@ -175,17 +218,18 @@ impl Forwarder {
             Target::Members { cluster, shard } => (cluster, *shard),
         };
         let current = self.choice().current.clone();
-        if let Some(pod) = current
-            && let Ok(forward) = self.open_to(&pod).await
+        if let Some(member) = current
+            && (member.listed.elapsed() < POD_CHECK_INTERVAL || !self.is_deleted(&member).await)
+            && let Ok(forward) = self.open_to(&member.pod).await
         {
             return Ok(forward);
         }
         let remedy = format!("see `kubectl kv status {cluster} -n {}`", self.namespace);
         let mut error = Error::unavailable(format!("KvCluster {cluster} has no ready member; {remedy}"));
-        for pod in self.ready_members(cluster, shard).await? {
-            match self.open_to(&pod).await {
+        for member in self.ready_members(cluster, shard).await? {
+            match self.open_to(&member.pod).await {
                 Err(failure) if failure.kind != ErrorKind::Denied => error = Error::unavailable(format!("{failure}; {remedy}")),
-                result => return result,
+                result => return result.inspect(|_| self.choice().current = Some(member)),
             }
         }
         Err(error)
@@ -197,12 +241,13 @@ impl Forwarder {
         let call = ApiCall::new::<Pod>("get and create", scope).subresource("portforward").named(pod);
         let (api, ports) = (self.kubernetes.api::<Pod>(scope), [self.port]);
         // A third of --request-timeout leaves time for other members.
-        let limit = MIN_OPEN_TIMEOUT.max(Duration::from_secs(self.kubernetes.timeout.as_secs() / 3));
+        let limit = MIN_OPEN_TIMEOUT.max(Duration::from_secs(retry_timeout(self.kubernetes.timeout).as_secs() / 3));
         let error = match timeout(limit, Box::pin(api.portforward(pod, &ports))).await {
             Ok(Ok(ports)) => {
-                let pod = pod.to_owned();
-                self.choice().current = Some(pod.clone());
-                return Ok(Forward { pod, ports });
+                return Ok(Forward {
+                    pod: pod.to_owned(),
+                    ports,
+                });
             }
             Ok(Err(error)) => match call.error(&error) {
                 denied if denied.kind == ErrorKind::Denied => denied,
@@ -214,8 +259,24 @@ impl Forwarder {
         Err(error)
     }
 
+    /// Whether the pod is terminating, gone or replaced. False if the API server does not tell.
+    async fn is_deleted(&self, member: &Member) -> bool {
+        // A list needs no further permission, unlike `get` and `watch`.
+        let params = ListParams::default().fields(&format!("metadata.name={}", member.pod));
+        let Ok(pods) = self.kubernetes.list::<Pod>(Scope::Namespace(&self.namespace), params).await else {
+            return false;
+        };
+        let exists = pods
+            .iter()
+            .any(|pod| pod.metadata.uid == member.uid && pod.metadata.deletion_timestamp.is_none());
+        if let Some(current) = self.choice().current.as_mut().filter(|current| exists && current.uid == member.uid) {
+            current.listed = Instant::now();
+        }
+        !exists
+    }
+
     /// Lists the ready members, best first. The primary of the tenant's shard saves each request a hop.
-    async fn ready_members(&self, cluster: &str, shard: u32) -> Result<Vec<String>> {
+    async fn ready_members(&self, cluster: &str, shard: u32) -> Result<Vec<Member>> {
         let params = ListParams::default().labels(&ClusterNames::new(cluster).selector_text());
         let mut pods = self.kubernetes.list::<Pod>(Scope::Namespace(&self.namespace), params).await?;
         pods.retain(is_ready);
@@ -228,7 +289,12 @@ impl Forwarder {
                 lacks(names::LABEL_ROLE, names::ROLE_PRIMARY),
             )
         });
-        Ok(pods.iter().map(ResourceExt::name_any).collect())
+        let member = |pod: &Pod| Member {
+            pod: pod.name_any(),
+            uid: pod.uid(),
+            listed: Instant::now(),
+        };
+        Ok(pods.iter().map(member).collect())
     }
 }
 

@@ -79,7 +79,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         prefix: args.prefix.as_deref(),
         destination: file.map_or(Ok(Destination::Stdout(output)), Destination::create)?,
         bar: bar.clone(),
-        outage: Outage::new(args.resume, tenant.timeout()),
+        outage: Outage::new(args.resume, tenant),
         lines: ExportLines::default(),
         revision: None,
         resumed: 0,
@@ -168,10 +168,13 @@ impl Export<'_> {
     /// Requests the remaining records, and copies them until the end line.
     async fn copy_response(&mut self) -> Result<()> {
         let start_after = self.lines.restart();
-        let request = self.tenant.request(Method::GET, "export").await?;
+        let request = self.tenant.stream_request("export").await?;
         let request = request.query(&[("prefix", self.prefix), ("start_after", start_after.as_deref())]);
-        let response = timeout(self.tenant.timeout(), send(request.timeout(RESPONSE_TIMEOUT))).await;
-        let mut response = response.map_err(|_| Error::unavailable("no response within --request-timeout"))??;
+        let response = async {
+            let response = timeout(self.tenant.request_timeout(), send(request.timeout(RESPONSE_TIMEOUT))).await;
+            Ok(response.map_err(|_| Error::unavailable("no response within --request-timeout"))??)
+        };
+        let mut response = self.tenant.while_member_serves(Box::pin(response)).await?;
         if start_after.is_some() {
             self.resumed += 1;
         } else {
@@ -180,8 +183,13 @@ impl Export<'_> {
         }
         let mut records = Vec::new();
         while !self.lines.is_complete() {
-            let chunk = timeout(CHUNK_TIMEOUT, response.chunk()).await.map_err(|_| data::Error::BrokenOff)?;
-            let chunk = chunk.ok().flatten().ok_or(data::Error::BrokenOff)?;
+            let chunk = async {
+                match timeout(CHUNK_TIMEOUT, response.chunk()).await {
+                    Ok(Ok(Some(chunk))) => Ok(chunk),
+                    _ => Err(data::Error::BrokenOff.into()),
+                }
+            };
+            let chunk = self.tenant.while_member_serves(chunk).await?;
             // The records before an error are counted, so they must be written.
             let parsed = self.lines.push(&chunk, &mut records);
             if !records.is_empty() {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::{
-    connect::Backoff,
+    connect::{Backoff, TenantConnection},
     error::{Error, Result},
 };
 
@@ -25,6 +25,7 @@ fn parse_timeout(text: &str) -> std::result::Result<Duration, String> {
 
 /// The failures of a stream since it last made progress.
 pub(super) struct Outage {
+    tenant: TenantConnection,
     options: ResumeOptions,
     /// Until the first progress this is `--request-timeout`, so that a wrong endpoint fails as in any command.
     timeout: Duration,
@@ -33,11 +34,12 @@ pub(super) struct Outage {
 }
 
 impl Outage {
-    pub fn new(options: ResumeOptions, request_timeout: Duration) -> Self {
+    pub fn new(options: ResumeOptions, tenant: &TenantConnection) -> Self {
         Outage {
             options,
-            timeout: request_timeout,
-            backoff: Some(Backoff::new(request_timeout)),
+            tenant: tenant.clone(),
+            timeout: tenant.timeout(),
+            backoff: Some(Backoff::new(tenant.timeout())),
             may_renew_token: false,
         }
     }
@@ -53,6 +55,8 @@ impl Outage {
         if error.is_unauthenticated() && std::mem::take(&mut self.may_renew_token) {
             return Ok(());
         }
+        // A member that shuts down accepts connections for some seconds, but serves no feed.
+        self.tenant.leave_member_after(&error);
         let is_first = self.backoff.is_none();
         let backoff = self.backoff.get_or_insert_with(|| Backoff::new(self.timeout));
         backoff.wait(error.clone()).await?;

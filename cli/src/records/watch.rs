@@ -7,7 +7,6 @@ use std::{collections::HashMap, time::Duration};
 
 use kvfleet_api::Code;
 use kvfleet_client::data::{self, Change, Record};
-use reqwest::Method;
 use serde_json::json;
 
 use super::{
@@ -120,12 +119,12 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
 
 impl Watch<'_> {
     async fn follow(&mut self, options: ResumeOptions) -> Result<()> {
-        let mut outage = Outage::new(options, self.tenant.timeout());
+        let (tenant, mut outage) = (self.tenant, Outage::new(options, self.tenant));
         outage.end();
         loop {
             let result = match &self.phase {
-                Phase::Records { cursor } => self.print_records(cursor.clone()).await,
-                Phase::Changes => self.print_changes().await,
+                Phase::Records { cursor } => tenant.while_member_serves(Box::pin(self.print_records(cursor.clone()))).await,
+                Phase::Changes => tenant.while_member_serves(Box::pin(self.print_changes())).await,
             };
             let warn = |error: &Error| self.output.note(format_args!("warning: {error}; resuming"));
             match result {
@@ -160,7 +159,7 @@ impl Watch<'_> {
     }
 
     async fn print_changes(&mut self) -> Result<()> {
-        let request = self.tenant.request(Method::GET, "changes").await?;
+        let request = self.tenant.stream_request("changes").await?;
         let request = request
             .query(&[("prefix", self.prefix), ("limit", Some(PAGE_SIZE))])
             .query(&[("since", self.revision)])

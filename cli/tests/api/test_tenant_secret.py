@@ -44,7 +44,7 @@ def test_credential_is_the_grant_then_a_token_then_the_session_then_the_secret(a
     assert group.request("GET", "keys/a").text == "x"
     assert subject(kv, "-t", "tenant.kvfleet.dev/shop") == "tenant"
     for arguments in [("whoami",), ("get", "a"), ("del", "a", "--dry-run", "--ignore-not-found")]:
-        assert "choose one of admin" in kv(*arguments, "--grant", "absent", code=3).stderr
+        assert "the only one is admin" in kv(*arguments, "--grant", "absent", code=3).stderr
     kv("user", "add", "ada", "--allow", "r", "--password-stdin", "--grant", "admin", stdin=PASSWORD)
     kv("login", "ada", "--password-stdin", "-t", "shop", stdin=PASSWORD)
     assert subject(kv, "-t", "shop") == "user:ada"

@@ -2,10 +2,11 @@
 
 import json
 import os
+import time
 
 from harness.kubernetes import resource
 from harness.programs import TIMEOUT, wait_for
-from harness.streams import Lines
+from harness.streams import Lines, ndjson
 
 RIGHTS = [("get", "tenants"), ("get", "secrets"), ("list", "pods"), ("get", "pods/portforward"), ("create", "pods/portforward")]
 
@@ -40,7 +41,7 @@ def test_documented_rights_suffice_and_each_missing_one_is_named(kv, kind_demo):
     settled(kv, "del", "access/a", "--ignore-not-found")
 
 
-def test_watch_and_export_survive_the_deletion_of_their_pod(kv, kind_demo):
+def test_watch_and_export_survive_the_deletion_of_their_pod(kv, kind_demo, capsys):
     def primary():
         selector = "app.kubernetes.io/instance=demo,kvfleet.dev/role=primary"
         return kind_demo.kind.kubectl("get", "pods", "-n", kind_demo.namespace, "-l", selector, "-o", "name").split()
@@ -48,10 +49,21 @@ def test_watch_and_export_survive_the_deletion_of_their_pod(kv, kind_demo):
     def create(key):
         wait_for(f"the write of {key}", lambda: kv("put", key, "x", "--if-absent", code=None).code in (0, 4))
 
+    def lap():
+        times.append(time.monotonic())
+        return times[-1] - times[-2]
+
+    def report(phase, seconds=None):
+        with capsys.disabled():
+            print(f"\n{phase}: {seconds or lap():.2f} s", end="")
+
+    def uid():
+        return kind_demo.kind.kubectl("get", "-n", kind_demo.namespace, pod, "--ignore-not-found", "-o", "jsonpath={.metadata.uid}")
+
+    times = [time.monotonic()]
     # More than the buffers between the member and the pipe hold.
     keys, value = [f"bulk/{index:02}" for index in range(48)], "x" * (1 << 20)
-    for key in keys:
-        settled(kv, "put", key, stdin=value)
+    settled(kv, "import", "-", "--on-conflict", "overwrite", stdin=ndjson(dict.fromkeys(keys, value)))
     # A port-forward prefers the primary.
     (pod,) = wait_for("a primary", primary)
     flags = ("-o", "json", "--request-timeout", "20s")
@@ -59,21 +71,31 @@ def test_watch_and_export_survive_the_deletion_of_their_pod(kv, kind_demo):
         changes, records, notes = Lines(watch.stdout), Lines(export.stdout), Lines(watch.stderr)
         assert "Watching" in notes.next()
         create("moved/before")
-        first = json.loads(records.next())
-        kind_demo.kind.kubectl("delete", "-n", kind_demo.namespace, pod, "--grace-period=1")
+        lines, first_uid = [records.next()], uid()
+        report("setup")
+        kind_demo.kind.kubectl("delete", "-n", kind_demo.namespace, pod, "--grace-period=1", "--wait=false")
         create("moved/after")
         create("moved/last")
+        written = lap()
         seen = changes.json_until(lambda change: change["key"] == "moved/last")
+        report(f"watch gap, of which {written:.2f} s are the deletion and two writes", written + lap())
         assert [change["key"] for change in seen] == ["moved/before", "moved/after", "moved/last"]
-        assert "resuming" in notes.next()
-        *rest, _ = records.json_until(lambda line: "end" in line)
-        assert [(record["key"], record["value"] == value) for record in [first, *rest]] == [(key, True) for key in keys]
+        # The export is blocked on its pipe, so the pod's network is removed with unread data.
+        wait_for("the end of the pod", lambda: uid() != first_uid)
+        report("end of the pod")
+        gaps = []
+        while "end" not in json.loads(lines[-1]):
+            lines.append(records.next())
+            gaps.append(lap())
+        report(f"longest export gap, in {sum(gaps):.2f} s", max(gaps))
+        assert [(record["key"], record["value"] == value) for record in map(json.loads, lines[:-1])] == [(key, True) for key in keys]
         assert export.wait(TIMEOUT) == 0
         summary = json.loads(export.stderr.read().splitlines()[-1])
         assert (summary["resumed"] > 0, summary["snapshot"]) == (True, True)
     for prefix in ["bulk/", "moved/"]:
         settled(kv, "del", "--prefix", prefix, "--yes")
     kind_demo.wait_until_ready()
+    report("cleanup and recovery")
 
 
 def test_tls_is_verified_through_the_port_forward(command, kind, tmp_path):

@@ -136,9 +136,7 @@ fn no_context(config: &Kubeconfig) -> Error {
     let names = config.contexts.iter().map(|named| named.name.clone());
     Error::usage(match config.contexts.first() {
         Some(_) => format!("it has no current-context, so pass --context; {}", output::alternatives("", names)),
-        None => "no file with a context was found; pass --kubeconfig or set KUBECONFIG, or work without Kubernetes: \
-                 --endpoint names a tenant, and --admin a member"
-            .to_owned(),
+        None => "no file with a context was found; pass --kubeconfig, or --endpoint to work without Kubernetes".to_owned(),
     })
 }
 

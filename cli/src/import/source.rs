@@ -3,11 +3,14 @@
 mod consul;
 mod csv;
 mod detect;
+mod dynamodb;
 mod envelope;
 mod etcd;
+mod format;
 mod json;
 mod ndjson;
 mod redis;
+mod sample;
 mod text;
 mod tokens;
 
@@ -21,7 +24,8 @@ use std::{
 use indicatif::ProgressBar;
 
 use self::{
-    detect::Format,
+    dynamodb::ItemMapping,
+    format::Format,
     redis::{RedisServer, TlsFiles},
 };
 use super::sink::Sink;
@@ -38,6 +42,11 @@ pub struct SourceOptions {
     /// Leave out this column of a CSV file. Repeatable
     #[arg(long, value_name = "NAME")]
     ignore_column: Vec<String>,
+    #[command(flatten)]
+    mapping: ItemMapping,
+    /// Read only the Redis keys that match this pattern of SCAN, such as 'shop:*'
+    #[arg(long = "match", alias = "pattern", value_name = "PATTERN", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pattern: Option<String>,
     #[command(flatten)]
     tls: TlsFiles,
 }
@@ -60,7 +69,10 @@ enum Input {
 
 impl Source {
     /// Opens a file, or parses the URL of a Redis server. `timeout` limits each request to that server.
-    pub fn open(path: &Path, options: SourceOptions, timeout: Duration) -> Result<Self> {
+    pub fn open(path: &Path, mut options: SourceOptions, timeout: Duration) -> Result<Self> {
+        if options.mapping.is_given() && *options.from.get_or_insert(Format::Dynamodb) != Format::Dynamodb {
+            return Err(Error::usage("--key-attribute is for DynamoDB; remove it, or pass --from dynamodb"));
+        }
         let text = path.to_string_lossy();
         let (name, input) = if text.contains("://") && !path.exists() {
             if options.from.is_some_and(|format| format != Format::Redis) {
@@ -74,6 +86,8 @@ impl Source {
             return Err(Error::usage(
                 "--from redis takes a URL such as redis://host:6379/0; load an RDB file into a redis-server first",
             ));
+        } else if options.pattern.is_some() {
+            return Err(Error::usage("--match is for a redis:// URL; filter a file before the import"));
         } else if text == "-" {
             if io::stdin().is_terminal() {
                 return Err(Error::usage(
@@ -110,6 +124,7 @@ impl Source {
         let bar = match self.input {
             Input::File(_, start, length) => output.progress(Some(length.saturating_sub(start)), None),
             Input::Pipe(_) | Input::Stdin => output.progress(None, None),
+            Input::Redis(_) if self.options.pattern.is_some() => output.progress(None, Some("keys")),
             Input::Redis(_) => output.progress(Some(0), Some("keys")),
         };
         bar.with_message(action)
@@ -125,7 +140,7 @@ impl Source {
             }
             Input::Pipe(file) => self.read_file(progress.wrap_read(file), sink),
             Input::Stdin => self.read_file(progress.wrap_read(io::stdin()), sink),
-            Input::Redis(server) => server.read(sink, progress),
+            Input::Redis(server) => server.read(self.options.pattern.as_deref(), sink, progress),
         };
         result.map_err(|error| error.context(&self.name))
     }
@@ -138,6 +153,7 @@ impl Source {
             Format::Csv => csv::read(&head, text, &self.options.ignore_column, sink),
             Format::Etcd => etcd::read(text, sink),
             Format::Consul => consul::read(text, sink),
+            Format::Dynamodb => dynamodb::read(&head, text, &self.options.mapping, sink),
             Format::Redis => Err(Error::usage("Redis is read from a URL")),
         }
     }

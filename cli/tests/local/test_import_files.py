@@ -57,6 +57,8 @@ REJECTED = {
     "column 3 has no name in the header; quote a value": "key,value\na,1,5\n",
     "line 3: the row has no cell": "key,value\na,1\nb\n",
     "line 3: the row repeats the header": "key,value\na,1\nkey,value\n",
+    "row of totals": "key,value,ttl\na,1,60\nb,2,60\nTotal,,120\n",
+    "Markdown code block": '```json\n{"a":1}\n```\n',
     "white space": "key,value\na ,1\n",
     "may separate thousands": "key;value;ttl\na;1;3.600\n",
     'entry 2, key "a": the key occurs earlier': '{"a":1,"a":2}',

@@ -161,3 +161,21 @@ def test_cluster_node_is_partial(kv, start):
 def test_rdb_file_is_named(kv, start):
     start()(("SET", "a", 1), ("SAVE",))
     assert "this is an RDB file" in kv("import", "dump.rdb", code=2).stderr
+
+
+def test_match_reads_only_the_keys_of_one_application(kv, group, start):
+    redis = start()
+    redis(
+        ("MSET", "shop:a", 1, "shop:ü b", 2, *(word for number in range(3000) for word in (f"blog:{number}", 1))),
+        ("SADD", "blog:tags", "a"),
+        ("ACL", "SETUSER", "shop", "on", f">{PASSWORD}", "~shop:*", "+@read", "+info"),
+    )
+    assert "no key matches shop:;" in kv("import", redis.url, "--match=shop:").stderr
+    result = kv.with_env(REDISCLI_AUTH=PASSWORD)("import", f"redis://shop@127.0.0.1:{redis.port}", "--match=shop:*", "-ojson")
+    assert (counts(result), values(group)) == ((2, 0, 0), {"shop:a": "1", "shop:ü b": "2"})
+
+
+def test_replica_that_has_not_synchronized_is_partial(kv, start):
+    with socket.create_server(("127.0.0.1", 0)) as silent_primary:
+        replica = start("--replicaof", *silent_primary.getsockname())
+        assert "has not synchronized" in kv("import", replica.url, code=2).stderr

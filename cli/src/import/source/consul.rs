@@ -37,6 +37,7 @@ fn parse(json: &[u8], sink: &mut Sink) -> std::result::Result<Record, Invalid> {
     let value = tokens::take_base64(&mut fields, "value").map_err(|detail| Invalid::new(&key, detail))?;
     let flags = fields
         .remove("flags")
+        .filter(|flags| !flags.is_null())
         .map_or(Some(0), |flags| flags.as_u64().or_else(|| flags.as_str()?.parse().ok()));
     let flags = flags.ok_or_else(|| Invalid::new(&key, "flags must be a whole number of 64 bits"))?;
     let is_locked = fields.remove("session").is_some_and(|session| !session.is_null() && session != "");

@@ -171,6 +171,12 @@ impl Header {
         }
         let expiry = match cell("ttl")?.map(str::trim) {
             None | Some("") => Expiry::Unset,
+            Some(_) if value.is_empty() && ["Total", "TOTAL", "Grand Total", "Sum"].contains(&key) => {
+                return Err(Invalid::new(
+                    key,
+                    "this looks like a spreadsheet's row of totals; remove it, or import this record as JSON",
+                ));
+            }
             Some(ttl) => Expiry::For(cell_ttl(ttl).map_err(|remedy| Invalid::new(key, format!("ttl {ttl:.40}: {remedy}")))?),
         };
         Ok(Record::new(key.to_owned(), Kind::String, value.into(), expiry))

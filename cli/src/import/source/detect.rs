@@ -1,70 +1,78 @@
 //! Detects the format of a file from its beginning.
 
+mod stores;
+mod unsupported;
+
 use std::path::Path;
 
 use struson::reader::{JsonReader, JsonStreamReader, ValueType};
 
-use super::{csv, envelope, text::HEAD_BYTES};
+use self::unsupported::{CONSUL, DYNAMODB, ETCD, REDIS};
+use super::{csv, dynamodb, envelope, format::Format, sample, text::HEAD_BYTES};
 use crate::error::{Error, Result};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Format {
-    /// The output of `kubectl kv export`: one record per line
-    #[value(alias = "jsonl")]
-    Ndjson,
-    /// One object of keys and values, or an array of records
-    Json,
-    /// A table with the columns key, value and, optionally, ttl
-    #[value(alias = "tsv")]
-    Csv,
-    /// The output of `etcdctl get --prefix -w json`
-    Etcd,
-    /// The output of `consul kv export`
-    Consul,
-    /// A running server
-    Redis,
-}
-
-/// Returns the given format, or else the only one that fits.
+/// Returns the given format, or else the only one that fits. The given format cannot override the certain format of a store.
 pub fn format(head: &[u8], path: &Path, given: Option<Format>) -> Result<Format> {
     let start = head.trim_ascii_start();
     if start.is_empty() && head.len() < HEAD_BYTES {
         return Err(Error::usage("the source is empty; check the command that produced it"));
     }
-    if let Some(format) = given {
-        return Ok(format);
+    if start.starts_with(b"```") && given != Some(Format::Csv) {
+        return Err(Error::usage("the source is a Markdown code block; remove the lines with ```"));
     }
+    let documents = sample::documents(start);
+    match (documents.first().and_then(stores::certain), given) {
+        (Some(store), Some(given)) if store != given => Err(Error::usage(format!(
+            "this is the format of {}, and is not read as {}; pass --from {}",
+            store.title(),
+            given.title(),
+            store.title().to_lowercase()
+        ))),
+        (Some(format), _) | (None, Some(format @ (Format::Ndjson | Format::Json | Format::Csv))) => Ok(format),
+        (None, Some(store)) => {
+            let cause = unsupported::text(head).or_else(|| unsupported::json(documents.first().filter(|first| !dynamodb::is_item(first))?));
+            cause.map_or(Ok(store), |cause| Err(Error::usage(cause)))
+        }
+        (None, None) => {
+            let format = generic(head, path);
+            let cause = match format {
+                Ok(Format::Csv) => unsupported::text(head),
+                _ => unsupported::text(head).or_else(|| stores::ambiguity(&documents)),
+            };
+            match (cause, format) {
+                (None, format) => format,
+                (Some(cause), Err(_)) => Err(Error::usage(cause)),
+                (Some(cause), Ok(format)) => {
+                    let format = format.title().to_lowercase();
+                    Err(Error::usage(format!("{cause}. If it is not from that store, pass --from {format}")))
+                }
+            }
+        }
+    }
+}
+
+/// Chooses between CSV, JSON and NDJSON.
+fn generic(head: &[u8], path: &Path) -> Result<Format> {
+    let start = head.trim_ascii_start();
     let name = path.to_string_lossy().to_lowercase();
     let extension = name.trim_end_matches(".gz").rsplit_once('.').map_or("", |(_, extension)| extension);
     match start.first() {
         _ if ["csv", "tsv"].contains(&extension) && csv::has_header(head) => Ok(Format::Csv),
         Some(b'{') => of_object(start, extension),
-        Some(b'[') => {
-            let names = names(start.get(1..).unwrap_or_default());
-            let is_consul = names.iter().any(|name| name.eq_ignore_ascii_case("flags"));
-            Ok(if is_consul { Format::Consul } else { Format::Json })
-        }
+        Some(b'[') => Ok(Format::Json),
         _ if ["csv", "tsv"].contains(&extension) || csv::has_header(head) => Ok(Format::Csv),
         _ if ["ndjson", "jsonl"].contains(&extension) => Ok(Format::Ndjson),
-        _ if extension == "json" => Ok(Format::Json),
-        _ => Err(Error::usage(
-            "the format is unknown: it is neither JSON nor a table with the columns key and value. \
-             For etcd, use `etcdctl get \"\" --prefix -w json`",
-        )),
+        _ if extension == "json" && (start.is_empty() || start.starts_with(b"//") || start.starts_with(b"/*")) => Ok(Format::Json),
+        _ => Err(Error::usage(format!(
+            "the format is unknown: it begins with neither a JSON object or array, nor a table with the columns key and value. \
+             The text output of other stores is not read:\n  etcd: {ETCD}\n  Consul: {CONSUL}\n  DynamoDB: {DYNAMODB}\n  Redis: {REDIS}"
+        ))),
     }
 }
 
 fn of_object(text: &[u8], extension: &str) -> Result<Format> {
     let names = names(text);
     let has = |wanted: &str| names.iter().any(|name| name.eq_ignore_ascii_case(wanted));
-    let mut reader = JsonStreamReader::new(text);
-    let has_etcd_header = reader.begin_object().is_ok()
-        && reader.has_next().unwrap_or(false)
-        && reader.next_name().is_ok_and(|name| name == "header")
-        && text.windows(12).any(|word| word == b"\"cluster_id\"");
-    if has_etcd_header || (has("kvs") && names.iter().all(|name| ["header", "kvs", "more", "count"].contains(&name.as_str()))) {
-        return Ok(Format::Etcd);
-    }
     // The key may follow a value that is longer than the head.
     let may_have_key = has("key") || (names.len() == 1 && text.len() > HEAD_BYTES / 2);
     let is_record = may_have_key && (has("value") || has("value_base64"));
@@ -125,6 +133,8 @@ mod tests {
             ("-", r#"{"header":{"cluster_id":1},"kvs":[{"key":"#, Some(Format::Etcd)),
             ("-", r#"[{"key":"a","flags":0,"value":""}]"#, Some(Format::Consul)),
             ("-", r#"[{"key":"a","value":{"flags":0}}]"#, Some(Format::Json)),
+            ("-", r#"[{"key":"a","value":"aGVsbG8="}]"#, None),
+            ("-", r#"{"Items":[{"id":{"S":"a"#, Some(Format::Dynamodb)),
             ("-", "Title\n\n Value ;KEY\n", Some(Format::Csv)),
             ("-", "a\n1\n", None),
             ("a.csv", " \n", None),

@@ -1,6 +1,5 @@
 //! Reads the output of `etcdctl get --prefix -w json`.
 
-use serde_json::Value;
 use struson::reader::JsonReader;
 
 use super::{
@@ -23,14 +22,14 @@ type Entry = std::result::Result<Record, Invalid>;
 
 pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
     let mut tokens = tokens::open(text);
-    let (mut entries, mut count, mut more) = (0, None, Value::Null);
+    let (mut entries, mut count, mut more) = (0, None, false);
     tokens.begin_object()?;
     while tokens.has_next()? {
-        match tokens.next_name()? {
+        match tokens.next_name()?.to_lowercase().as_str() {
             "header" => tokens.skip_value()?,
             "kvs" => entries += read_entries(&mut tokens, sink)?,
-            "count" => count = integer(&small_value(&mut tokens)?),
-            "more" => more = small_value(&mut tokens)?,
+            "count" => count = tokens::next_integer(&mut tokens)?,
+            "more" => more = !matches!(tokens::next_value(&mut tokens, 8)?.as_deref(), Some(b"false" | b"null")),
             name => {
                 return Err(Error::usage(format!(
                     "the output of `etcdctl get -w json` has no field {name:.60}; check --from"
@@ -40,23 +39,14 @@ pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
     }
     tokens.end_object()?;
     tokens.consume_trailing_whitespace()?;
-    if more == true || count.is_some_and(|count| count > i128::from(entries)) {
+    if more || count.is_some_and(|count| count > i128::from(entries)) {
         let total = count.map_or_else(|| "its".to_owned(), |count| count.to_string());
         sink.partial(&format!(
-            "etcd returned only {entries} of {total} keys; run etcdctl without --limit and --count-only"
+            "etcd returned only {entries} of {total} keys; \
+             run etcdctl without --limit, --count-only and revision filters such as --min-mod-rev"
         ))?;
     }
     Ok(())
-}
-
-fn small_value(tokens: &mut Tokens<'_>) -> Result<Value> {
-    let json = tokens::next_value(tokens, 64)?.unwrap_or_default();
-    Ok(serde_json::from_slice(&json).unwrap_or_default())
-}
-
-/// etcd's HTTP gateway writes 64-bit numbers as strings.
-fn integer(value: &Value) -> Option<i128> {
-    value.as_i64().map(i128::from).or_else(|| value.as_str()?.parse().ok())
 }
 
 fn read_entries(tokens: &mut Tokens<'_>, sink: &mut Sink) -> Result<u64> {
@@ -65,7 +55,7 @@ fn read_entries(tokens: &mut Tokens<'_>, sink: &mut Sink) -> Result<u64> {
     let release = |held: Option<Vec<_>>, sink: &mut Sink| held.into_iter().flatten().try_for_each(|(at, entry)| sink.entry(at, entry));
     let entries = tokens::each_element(tokens, sink, |sink, position, json| {
         let entry = parse(json, sink);
-        let has_value = json.windows(8).any(|word| word.eq_ignore_ascii_case(b"\"value\":"));
+        let has_value = entry.as_ref().is_ok_and(|record| !record.value.is_empty());
         match &mut held {
             Some(waiting) if !has_value && waiting.len() < MAX_HELD_KEYS => {
                 waiting.push((position, entry));
@@ -77,7 +67,7 @@ fn read_entries(tokens: &mut Tokens<'_>, sink: &mut Sink) -> Result<u64> {
         release(held.take(), sink)?;
         sink.entry(position, entry)
     })?;
-    if held.as_ref().is_some_and(|waiting| !waiting.is_empty()) {
+    if held.as_ref().is_some_and(|waiting| waiting.iter().any(|(_, entry)| entry.is_ok())) {
         sink.partial(KEYS_ONLY)?;
     }
     release(held, sink)?;
@@ -90,8 +80,12 @@ fn parse(json: &[u8], sink: &mut Sink) -> Entry {
     let value = tokens::take_base64(&mut fields, "value").map_err(|detail| Invalid::new(&key, detail))?;
     let is_leased = fields
         .remove("lease")
-        .is_some_and(|lease| !lease.is_null() && integer(&lease) != Some(0));
-    tokens::remark_unknown(&fields, &["create_revision", "mod_revision", "version"], sink);
+        .is_some_and(|lease| !lease.is_null() && tokens::integer(&lease) != Some(0));
+    tokens::remark_unknown(
+        &fields,
+        &["create_revision", "mod_revision", "createrevision", "modrevision", "version"],
+        sink,
+    );
     Ok(Record::untyped(
         key,
         value,

@@ -20,20 +20,27 @@ use crate::{
 const SCAN_COUNT: u64 = 500;
 
 impl RedisServer {
-    pub fn read(&self, sink: &mut Sink, progress: &ProgressBar) -> Result<()> {
+    pub fn read(&self, pattern: Option<&str>, sink: &mut Sink, progress: &ProgressBar) -> Result<()> {
         let mut session = self.connect()?;
         check_scope(&mut session, self.database(), sink, progress)?;
+        let filter = pattern.map(|pattern| ("MATCH", pattern));
         let (mut cursor, mut number) = (0_u64, 0);
         loop {
             let names: Vec<Vec<u8>>;
-            (cursor, names) = session.query(cmd("SCAN").arg(cursor).arg("COUNT").arg(SCAN_COUNT))?;
+            (cursor, names) = session.query(cmd("SCAN").arg(cursor).arg(filter).arg("COUNT").arg(SCAN_COUNT))?;
             progress.inc(names.len() as u64);
             let keys = distinct_keys(names, &mut number, sink)?;
             keys::read(&mut session, keys, sink)?;
             if cursor == 0 {
-                return Ok(());
+                break;
             }
         }
+        if let Some(pattern) = pattern.filter(|_| number == 0) {
+            sink.warn(format!(
+                "no key matches {pattern}; --match compares the whole key, so end a prefix with *"
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -52,7 +59,7 @@ fn distinct_keys(names: Vec<Vec<u8>>, number: &mut u64, sink: &mut Sink) -> Resu
     Ok(keys)
 }
 
-/// Reports the keys that the scan cannot reach: those of other databases, and of the other nodes of a cluster.
+/// Reports the keys that the scan cannot reach: those of other databases, of the other nodes of a cluster, and of a replica's primary.
 fn check_scope(session: &mut Session<'_>, database: i64, sink: &mut Sink, progress: &ProgressBar) -> Result<()> {
     let Some(Value::BulkString(info)) = session.pipeline([cmd("INFO")])?.pop() else {
         sink.warn("INFO is not allowed, so it is unknown whether other databases or cluster nodes hold keys".to_owned());
@@ -61,6 +68,13 @@ fn check_scope(session: &mut Session<'_>, database: i64, sink: &mut Sink, progre
     for (name, value) in String::from_utf8_lossy(&info).lines().filter_map(|line| line.split_once(':')) {
         if (name, value) == ("cluster_enabled", "1") {
             sink.partial("this node of a Redis Cluster has only a part of the keys; import each primary with --allow-partial")?;
+        }
+        match (name, value) {
+            ("master_link_down_since_seconds", "-1") => {
+                sink.partial("this replica has not synchronized with its primary; import the primary")?
+            }
+            ("master_link_down_since_seconds", _) => sink.warn(format!("this replica lost its primary {value:.20} seconds ago")),
+            _ => {}
         }
         let keys = || value.strip_prefix("keys=")?.split(',').next()?.parse::<u64>().ok();
         match name.strip_prefix("db").and_then(|number| number.parse::<i64>().ok()).zip(keys()) {

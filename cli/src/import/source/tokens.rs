@@ -5,7 +5,10 @@ use std::{
     io::{self, Write},
 };
 
-use base64::{Engine, engine::general_purpose::STANDARD};
+use base64::{
+    Engine, alphabet,
+    engine::general_purpose::{GeneralPurpose, PAD},
+};
 use serde_json::Value;
 use struson::{
     reader::{JsonReader, JsonReaderPosition, JsonStreamReader, ReaderError, ReaderSettings, SyntaxErrorKind, TransferError},
@@ -27,14 +30,26 @@ pub type Tokens<'a> = JsonStreamReader<Text<'a>>;
 pub type Fields = BTreeMap<String, Value>;
 
 pub fn open(text: Text<'_>) -> Tokens<'_> {
+    JsonStreamReader::new_custom(text, settings())
+}
+
+/// Opens text that may hold one document after another.
+pub fn open_sequence(text: Text<'_>) -> Tokens<'_> {
     let settings = ReaderSettings {
+        allow_multiple_top_level: true,
+        ..settings()
+    };
+    JsonStreamReader::new_custom(text, settings)
+}
+
+fn settings() -> ReaderSettings {
+    ReaderSettings {
         track_path: false,
         // Numbers are copied as text. The depth is above that of a valid value, so that only its record is refused.
         restrict_number_values: false,
         max_nesting_depth: Some(10_000),
         ..ReaderSettings::default()
-    };
-    JsonStreamReader::new_custom(text, settings)
+    }
 }
 
 /// Returns the next value as compact JSON with all its digits, or `None` if it is longer than `max_bytes`.
@@ -50,6 +65,17 @@ pub fn next_value(tokens: &mut Tokens<'_>, max_bytes: usize) -> Result<Option<Ve
     })?;
     writer.finish_document().map_err(Error::other)?;
     Ok(Some(buffer.bytes).filter(|bytes| bytes.len() <= max_bytes))
+}
+
+/// Returns `None` if the next value is not an integer.
+pub fn next_integer(tokens: &mut Tokens<'_>) -> Result<Option<i128>> {
+    let json = next_value(tokens, 64)?.unwrap_or_default();
+    Ok(integer(&serde_json::from_slice(&json).unwrap_or_default()))
+}
+
+/// Also accepts a string, which is how etcd's HTTP gateway writes 64-bit numbers, and `3.0`.
+pub fn integer(value: &Value) -> Option<i128> {
+    value.to_string().trim_matches('"').trim_end_matches(".0").parse().ok()
 }
 
 /// Passes each element of an array to `each`, and returns their number.
@@ -80,11 +106,17 @@ pub fn fields(json: &[u8]) -> std::result::Result<Fields, Invalid> {
         .ok_or_else(|| Invalid::without_key("a field occurs twice; remove one"))
 }
 
+/// Decodes as Go does, and so Consul: line breaks and unused bits are ignored.
+pub fn decode_base64(text: &str) -> Option<Vec<u8>> {
+    static ENGINE: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
+    ENGINE.decode(text).or_else(|_| ENGINE.decode(text.replace(['\r', '\n'], ""))).ok()
+}
+
 /// Removes a field and decodes it. An absent field and `null` are empty.
 pub fn take_base64(fields: &mut Fields, name: &str) -> std::result::Result<Vec<u8>, String> {
     let decoded = match fields.remove(name) {
         None | Some(Value::Null) => Some(Vec::new()),
-        Some(value) => value.as_str().and_then(|text| STANDARD.decode(text).ok()),
+        Some(value) => value.as_str().and_then(decode_base64),
     };
     decoded.ok_or_else(|| format!("the {name} is not base64; import the program's output unchanged"))
 }

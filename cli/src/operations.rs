@@ -8,6 +8,7 @@ mod restart;
 mod restore;
 mod wait;
 
+pub use self::restore::TypedTime;
 use crate::{context::Context, error::Result};
 
 #[derive(Debug, clap::Subcommand)]

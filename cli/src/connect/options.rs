@@ -138,7 +138,7 @@ impl ConnectOptions {
         self.endpoint.as_ref().map_or(Ok(()), |_| Err(Error::usage(message)))
     }
 
-    pub(super) fn endpoint(&self) -> Option<String> {
+    pub fn endpoint(&self) -> Option<String> {
         let from_environment = || variable("KVFLEET_TLS_ENDPOINT").or_else(|| variable("KVFLEET_ENDPOINT"));
         self.endpoint.clone().or_else(from_environment)
     }

@@ -159,6 +159,11 @@ impl TenantConnection {
         format!("{tenant} at {}", self.0.location.url.authority())
     }
 
+    /// Returns the host and the port of the endpoint.
+    pub fn authority(&self) -> &str {
+        self.0.location.url.authority()
+    }
+
     /// Whether requests are encrypted, or stay on this machine.
     pub fn is_confidential(&self) -> bool {
         self.0.tunnel.is_some() || self.0.location.url.scheme() == "https" || self.0.location.is_loopback()

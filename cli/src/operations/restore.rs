@@ -17,10 +17,8 @@ use kvfleet_crds::{
 use ring::rand::{SystemRandom, generate};
 use serde_json::{Value, json};
 
-use self::{
-    targets::{Targets, is_placed, tenant_name},
-    time::TypedTime,
-};
+use self::targets::{Targets, is_placed, tenant_name};
+pub use self::time::TypedTime;
 use super::{
     cluster::{self, ClusterApi, FIELD_MANAGER, check_active, label, refusal, true_condition},
     wait::parse_timeout,

@@ -19,7 +19,7 @@ const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 /** @param {ParentNode} parent @param {string} selector */
 const all = (parent, selector) => /** @type {HTMLElement[]} */ ([...parent.querySelectorAll(selector)]);
 const here = () => location.pathname + location.search;
-const shownUrl = () => byId("browser").dataset.url ?? "";
+const shownUrl = () => document.getElementById("browser")?.dataset.url ?? "";
 const main = byId("main");
 const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
 
@@ -149,7 +149,7 @@ async function connect() {
     try {
       const response = await request(`/api/page?url=${encodeURIComponent(here())}`, { signal: AbortSignal.any([signal, attempt.signal]) });
       if (response.status === 401) {
-        apply({ title: "kvfleet", navigation: "", breadcrumbs: "", session: "", main: byId("signed-out").innerHTML });
+        apply({ title: "kvfleet", navigation: "", breadcrumbs: "", context: "", session: "", main: byId("signed-out").innerHTML });
         byId("offline").hidden = true;
         return;
       }
@@ -185,8 +185,8 @@ function load(top) {
   clearTimeout(searchTimer);
   byId("menu").ariaExpanded = "false";
   onArrival = () => {
-    const search = document.getElementById("search");
-    if (search instanceof HTMLInputElement) search.value = search.defaultValue;
+    for (const input of main.querySelectorAll("input")) input.value = input.defaultValue;
+    for (const option of main.querySelectorAll("option")) option.selected = option.defaultSelected;
     scrollTo({ top });
   };
   void connect();
@@ -200,11 +200,14 @@ function navigate(url) {
   load(isSamePage ? scrollY : 0);
 }
 
-/** @param {HTMLInputElement} input */
-function search(input) {
+/** Copies the page's fields to the URL's query, and loads it. */
+function search() {
   const url = new URL(location.href);
-  for (const name of ["cursor", input.name]) url.searchParams.delete(name);
-  if (input.value) url.searchParams.set(input.name, input.value);
+  url.searchParams.delete("cursor");
+  for (const { name, value } of [...main.querySelectorAll("input"), ...main.querySelectorAll("select")]) {
+    if (value) url.searchParams.set(name, value);
+    else url.searchParams.delete(name);
+  }
   history.replaceState(null, "", url);
   onArrival = undefined;
   void connect();
@@ -231,6 +234,13 @@ async function download() {
   setTimeout(() => URL.revokeObjectURL(href), NOTICE_MS);
 }
 
+function copyCommand() {
+  navigator.clipboard.writeText(byId("command").textContent ?? "").then(
+    () => notify("Copied the command"),
+    () => notify("The browser denied access to the clipboard. Select the command, and copy it."),
+  );
+}
+
 // Edits
 
 /** The page on which the dialog was opened. */
@@ -238,13 +248,26 @@ let editUrl = "";
 let hasDraft = false;
 let isSubmitting = false;
 
-/** @param {string} text */
-const showFormError = (text) => all(dialog, ".form-error").forEach((element) => (element.textContent = text));
+/** Shows an error, and moves the editor's caret to the position that it names. @param {string} text */
+function showFormError(text) {
+  all(dialog, ".form-error").forEach((element) => (element.textContent = text));
+  const [, line, column] = text.match(/line (\d+), column (\d+)$/)?.map(Number) ?? [];
+  const editor = dialog.querySelector("textarea");
+  if (!line || !column || !editor) return;
+  const lines = editor.value.split("\n", line);
+  const start = [...(lines.pop() ?? "")].slice(0, column - 1).join("");
+  const offset = [...lines, start].join("\n").length;
+  // A browser scrolls to the caret when the field gets the focus.
+  editor.blur();
+  editor.setSelectionRange(offset, offset);
+  editor.focus();
+}
 
 /** Runs one step of an edit. After an error the form stays as it is. @param {string} action @param {object} fields */
 async function edit(action, fields = {}) {
   if (isSubmitting) return;
   isSubmitting = true;
+  const wasOpen = dialog.open;
   dialog.ariaBusy = "true";
   showFormError("");
   const body = JSON.stringify({ ...fields, action, url: editUrl });
@@ -254,8 +277,11 @@ async function edit(action, fields = {}) {
   isSubmitting = false;
   dialog.ariaBusy = null;
   if (reply.dialog) {
-    // The dialog was requested for a page that is no longer shown.
-    if (!dialog.open && editUrl !== shownUrl()) return;
+    // The dialog was cancelled, or requested for a page that is no longer shown.
+    if (!dialog.open && (wasOpen || editUrl !== shownUrl())) {
+      if (action === "save") notify("The key changed while you were editing. Nothing was saved.");
+      return;
+    }
     dialog.innerHTML = reply.dialog;
     if (!dialog.open) dialog.showModal();
     const field = all(dialog, "[autofocus]").findLast((element) => element.checkVisibility());
@@ -334,6 +360,7 @@ document.addEventListener("click", (event) => {
   } else if (button?.hasAttribute("data-close")) dialog.close();
   else if (button?.id === "theme") toggleTheme();
   else if (button?.id === "download") void download();
+  else if (button?.id === "copy") copyCommand();
   else if (button?.id === "skip") main.focus();
   else if (button?.id === "menu") button.ariaExpanded = String(button.ariaExpanded !== "true");
   else if (link && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) {
@@ -342,16 +369,17 @@ document.addEventListener("click", (event) => {
   } else if (!event.target.closest("#sidebar")) byId("menu").ariaExpanded = "false";
 });
 
-main.addEventListener("input", ({ target }) => {
-  if (!(target instanceof HTMLInputElement)) return;
+main.addEventListener("input", () => {
+  // The command describes the previous choices until the next frame.
+  all(main, "#copy").forEach((button) => button.toggleAttribute("disabled", true));
   clearTimeout(searchTimer);
   onArrival = undefined;
-  searchTimer = setTimeout(() => search(target), SEARCH_DELAY_MS);
+  searchTimer = setTimeout(search, SEARCH_DELAY_MS);
 });
 
 document.addEventListener("keydown", (event) => {
   const { key, target } = event;
-  if (dialog.open || event.ctrlKey || event.metaKey || event.altKey || event.isComposing) return;
+  if (dialog.open || target instanceof HTMLSelectElement || event.ctrlKey || event.metaKey || event.altKey || event.isComposing) return;
   const isOnRow = target instanceof Element && target.matches("a.row");
   if (target instanceof HTMLInputElement) {
     if (key === "Escape") main.focus({ preventScroll: true });

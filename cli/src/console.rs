@@ -20,7 +20,7 @@ use tokio::net::TcpListener;
 
 use self::{
     access::{Access, Mode},
-    data::Data,
+    data::{Data, Origin},
     route::{Route, TenantId, TenantPage, TenantRef},
 };
 use crate::{
@@ -99,7 +99,11 @@ async fn connect(context: &Context) -> Result<(Arc<Data>, Route)> {
         let connection = context.tenant().await?;
         let caller = connection.client().await?.whoami().await?;
         let start = Route::Tenant(TenantRef::default(), TenantPage::Overview);
-        return Ok((Data::of_tenant(connection, caller.tenant), start));
+        let origin = match options.endpoint() {
+            Some(_) => Origin::Endpoint(connection.authority().to_owned()),
+            None => Origin::of(context.kubernetes().await?),
+        };
+        return Ok((Data::of_tenant(origin, connection, caller.tenant), start));
     }
     let kubernetes = context.kubernetes().await?;
     let mut start = Route::Fleet { filter: String::new() };

@@ -2,13 +2,15 @@
 
 mod cache;
 mod keys;
+mod log;
 mod metrics;
 mod objects;
 mod tenant;
 
 pub use self::{
-    cache::{Data, Target},
+    cache::{Data, Origin, Target},
     keys::Activity,
+    log::{LogLine, MAX_LOG_LINES},
     metrics::History,
     objects::Objects,
 };

@@ -10,15 +10,16 @@ use maud::Markup;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 
-use self::draft::{Draft, Stored};
+use self::draft::{Draft, Layout, Stored};
 use super::{
     data::Data,
     route::{KeyQuery, Route, TenantPage, TenantRef},
+    view::{escaped, json},
 };
 use crate::{
     connect::{TenantConnection, send},
     error::{Error, ErrorKind, Result},
-    output::{count, escape},
+    output::count,
 };
 
 #[derive(Deserialize)]
@@ -37,8 +38,18 @@ enum Action {
     OpenEdit,
     /// Returns from the review to the editor.
     Resume(Draft),
+    Format(Draft),
+    Compact(Draft),
     Review(Draft),
     Save(Draft),
+    OpenTtl,
+    SetTtl {
+        revision: String,
+        ttl: String,
+    },
+    RemoveTtl {
+        revision: String,
+    },
     OpenDelete,
     Delete {
         revision: String,
@@ -88,8 +99,13 @@ pub async fn perform(data: &Data, request: EditRequest) -> Result<Reply> {
         Action::Create(new) => editor.create(new).await,
         Action::OpenEdit => Ok(dialog::edit(editor.key()?, &Draft::of(&editor.current().await?)?).into()),
         Action::Resume(draft) => Ok(dialog::edit(editor.key()?, &draft).into()),
+        Action::Format(draft) => editor.reformat(draft, Layout::Indented).await,
+        Action::Compact(draft) => editor.reformat(draft, Layout::Compact).await,
         Action::Review(draft) => editor.review(draft, editor.current().await?).await,
         Action::Save(draft) => editor.save(draft).await,
+        Action::OpenTtl => Ok(dialog::ttl(editor.key()?, &editor.current().await?).into()),
+        Action::SetTtl { revision, ttl } => editor.set_ttl(&revision, Some(ttl.trim())).await,
+        Action::RemoveTtl { revision } => editor.set_ttl(&revision, None).await,
         Action::OpenDelete => Ok(dialog::delete(editor.key()?, &editor.current().await?).into()),
         Action::Delete { revision } => editor.delete(&revision).await,
         Action::OpenDeleteRange => editor.open_delete_range().await,
@@ -101,7 +117,12 @@ fn is_conflict(error: &data::Error) -> bool {
     matches!(error, data::Error::Refused(problem) if problem.code == Code::PreconditionFailed)
 }
 
-/// Runs a diff, which may take a second, off the async threads.
+fn entity_tag(revision: &str) -> Result<String> {
+    let revision: u64 = revision.parse().map_err(|_| Error::usage("revision must be a number"))?;
+    Ok(format!("\"{revision}\""))
+}
+
+/// Runs work that may take a second, such as a diff, off the async threads.
 async fn compute<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     tokio::task::spawn_blocking(work).await.map_err(Error::other)?
 }
@@ -138,6 +159,7 @@ impl Editor<'_> {
         Ok(Stored {
             revision,
             kind: kind.to_owned(),
+            expires_at: text(header::EXPIRES).map(str::to_owned),
             value: response.bytes().await.map_err(data::Error::from)?,
         })
     }
@@ -151,7 +173,10 @@ impl Editor<'_> {
     async fn create(&self, new: NewKey) -> Result<Reply> {
         let (value, media_type) = match new.kind.as_str() {
             "text" => (new.value.into_bytes(), "text/plain; charset=utf-8"),
-            "json" => (new.value.into_bytes(), "application/json"),
+            "json" => {
+                json::validate(&new.value)?;
+                (new.value.into_bytes(), "application/json")
+            }
             "hex" => (draft::parse_hex(&new.value)?, "application/octet-stream"),
             _ => return Err(Error::usage("kind must be text, json or hex")),
         };
@@ -170,9 +195,14 @@ impl Editor<'_> {
             Err(error) => Err(Error::of_write(error)),
             Ok(_) => {
                 let query = self.query.at(self.query.folder_of(&new.key)).select(Some(&new.key));
-                Ok(self.done(format!("Created {}", escape(&new.key)), query))
+                Ok(self.done(format!("Created {}", escaped(&new.key)), query))
             }
         }
+    }
+
+    async fn reformat(&self, draft: Draft, layout: Layout) -> Result<Reply> {
+        let draft = compute(move || draft.with_layout(layout)).await?;
+        Ok(dialog::edit(self.key()?, &draft).into())
     }
 
     /// Shows the difference to the current value. If that is not the draft's revision, the dialog reports the conflict.
@@ -193,23 +223,48 @@ impl Editor<'_> {
         let request = connection.request(Method::PATCH, "keys").await?.query(&[("key", key)]);
         let request = request.header("if-match", format!("\"{}\"", current.revision));
         match send(request.header(header::KIND, current.kind).body(value)).await {
-            Ok(_) => Ok(self.done(format!("Saved {}", escape(key)), self.query.clone())),
+            Ok(_) => Ok(self.done(format!("Saved {}", escaped(key)), self.query.clone())),
             Err(error) if is_conflict(&error) => self.review(draft, self.current().await?).await,
             Err(error) => Err(Error::of_write(error)),
         }
     }
 
+    /// `None` removes the expiry.
+    async fn set_ttl(&self, revision: &str, ttl: Option<&str>) -> Result<Reply> {
+        // A member reads zero as no expiry, although the user may mean at once.
+        if ttl.is_some_and(|ttl| !ttl.contains(|digit| matches!(digit, '1'..='9'))) {
+            return Err(Error::usage(
+                "the TTL must be a duration of at least 1s; enter one such as 90s, 12h or 7d",
+            ));
+        }
+        let (key, (connection, _)) = (self.key()?, self.connect().await?);
+        let request = connection.request(Method::PATCH, "keys").await?;
+        let request = request
+            .query(&[("key", key), ("ttl", ttl.unwrap_or("0"))])
+            .header("prefer", "return=minimal");
+        match send(request.header("if-match", entity_tag(revision)?)).await {
+            Err(error) if is_conflict(&error) => Err(Error::new(
+                ErrorKind::ConditionFailed,
+                "the key has changed or expired since this dialog opened, and nothing was written; cancel, and check the key",
+            )),
+            Err(error) => Err(Error::of_write(error)),
+            Ok(_) => {
+                let verb = if ttl.is_some() { "Set" } else { "Removed" };
+                Ok(self.done(format!("{verb} the TTL of {}", escaped(key)), self.query.clone()))
+            }
+        }
+    }
+
     async fn delete(&self, revision: &str) -> Result<Reply> {
-        let revision: u64 = revision.parse().map_err(|_| Error::usage("revision must be a number"))?;
         let (key, (connection, _)) = (self.key()?, self.connect().await?);
         let request = connection.request(Method::DELETE, "keys").await?.query(&[("key", key)]);
-        match send(request.header("if-match", format!("\"{revision}\""))).await {
+        match send(request.header("if-match", entity_tag(revision)?)).await {
             Err(error) if is_conflict(&error) => Err(Error::new(
                 ErrorKind::ConditionFailed,
                 "the key has changed since this dialog opened, and was not deleted; cancel, and check its new value",
             )),
             Err(error) => Err(Error::of_write(error)),
-            Ok(_) => Ok(self.done(format!("Deleted {}", escape(key)), self.query.select(None))),
+            Ok(_) => Ok(self.done(format!("Deleted {}", escaped(key)), self.query.select(None))),
         }
     }
 
@@ -230,7 +285,7 @@ impl Editor<'_> {
 
     async fn delete_range(&self, confirmation: &str) -> Result<Reply> {
         let prefix = self.prefix()?;
-        if confirmation != escape(prefix) {
+        if confirmation != escaped(prefix) {
             return Err(Error::usage("the text differs from the prefix; nothing was deleted"));
         }
         let (_connection, client) = self.connect().await?;
@@ -239,6 +294,6 @@ impl Editor<'_> {
             .deleted
             .map_or_else(|| "all keys".to_owned(), |deleted| count(deleted, "key"));
         let parent = self.query.folder_of(prefix.strip_suffix(&self.query.delimiter).unwrap_or(prefix));
-        Ok(self.done(format!("Deleted {keys} with the prefix {}", escape(prefix)), self.query.at(parent)))
+        Ok(self.done(format!("Deleted {keys} with the prefix {}", escaped(prefix)), self.query.at(parent)))
     }
 }

@@ -1,14 +1,18 @@
 //! Renders the page of a route from cached data, without waiting for any.
 
 mod access;
+mod backup;
+mod backups;
 mod cluster;
 mod fleet;
 mod health;
 mod keys;
 mod layout;
 mod load;
+mod log;
 mod member;
 mod record;
+mod restore;
 mod tenant;
 mod tenants;
 
@@ -35,6 +39,9 @@ pub fn render(data: &Arc<Data>, mode: Mode, route: Option<&Route>) -> BTreeMap<&
         (Some(Route::Tenants { filter }), Some(kubernetes)) => tenants::render(data, kubernetes, filter),
         (Some(Route::Cluster(id)), Some(kubernetes)) => cluster::render(data, kubernetes, id),
         (Some(Route::Member(id, pod)), Some(kubernetes)) => member::render(data, kubernetes, id, pod),
+        (Some(Route::Log(id, pod, query)), Some(kubernetes)) => log::render(data, kubernetes, id, pod, query),
+        (Some(Route::Backups { filter }), Some(kubernetes)) => backups::render(data, kubernetes, filter),
+        (Some(Route::Backup(id, query)), Some(kubernetes)) => backup::render(data, kubernetes, id, query),
         (Some(Route::Tenant(tenant, TenantPage::Overview)), _) => tenant::render(data, tenant),
         (Some(Route::Tenant(tenant, TenantPage::Access)), _) => access::render(data, tenant),
         (Some(Route::Tenant(tenant, TenantPage::Keys(query))), _) => keys::render(data, mode, tenant, query),

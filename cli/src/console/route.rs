@@ -14,8 +14,11 @@ pub const DEFAULT_DELIMITER: &str = "/";
 pub enum Route {
     Fleet { filter: String },
     Tenants { filter: String },
+    Backups { filter: String },
+    Backup(BackupId, RestoreQuery),
     Cluster(ClusterId),
     Member(ClusterId, String),
+    Log(ClusterId, String, LogQuery),
     Tenant(TenantRef, TenantPage),
 }
 
@@ -29,6 +32,38 @@ pub struct ClusterId {
 pub struct TenantId {
     pub namespace: String,
     pub name: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupId {
+    pub namespace: String,
+    pub name: String,
+}
+
+/// The choices for the restore command.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RestoreQuery {
+    /// As the user has typed it. `None` is the newest recovery point.
+    pub time: Option<String>,
+    /// `None` is all tenants.
+    pub tenant: Option<String>,
+    /// The id of an earlier cluster in the repository.
+    pub source: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LogQuery {
+    pub filter: String,
+    pub only_warnings: bool,
+    pub container: Container,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Container {
+    #[default]
+    Current,
+    /// The one that ran before the last restart.
+    Previous,
 }
 
 /// A tenant, and the credential to use for it.
@@ -130,6 +165,16 @@ impl ClusterId {
     pub fn member_url(&self, pod: &str) -> String {
         Route::Member(self.clone(), pod.to_owned()).url()
     }
+
+    pub fn log_url(&self, pod: &str, query: LogQuery) -> String {
+        Route::Log(self.clone(), pod.to_owned(), query).url()
+    }
+}
+
+impl BackupId {
+    pub fn url(&self, query: RestoreQuery) -> String {
+        Route::Backup(self.clone(), query).url()
+    }
 }
 
 impl TenantId {
@@ -172,11 +217,28 @@ impl Route {
         let (id, rest) = match segments.as_slice() {
             [] => return Some(Route::Fleet { filter }),
             ["tenants"] => return Some(Route::Tenants { filter }),
+            ["backups"] => return Some(Route::Backups { filter }),
+            ["backups", namespace, name] => {
+                let (namespace, name) = (namespace.to_string(), name.to_string());
+                let [time, tenant, source] = ["time", "tenant", "source"].map(filled);
+                return Some(Route::Backup(BackupId { namespace, name }, RestoreQuery { time, tenant, source }));
+            }
             ["clusters", namespace, name, rest @ ..] => {
                 let (namespace, name) = (namespace.to_string(), name.to_string());
                 return match rest {
                     [] => Some(Route::Cluster(ClusterId { namespace, name })),
                     ["members", pod] => Some(Route::Member(ClusterId { namespace, name }, pod.to_string())),
+                    ["members", pod, "log"] => {
+                        let query = LogQuery {
+                            filter,
+                            only_warnings: text("level").as_deref() == Some("warn"),
+                            container: match text("container").as_deref() {
+                                Some("previous") => Container::Previous,
+                                _ => Container::Current,
+                            },
+                        };
+                        Some(Route::Log(ClusterId { namespace, name }, pod.to_string(), query))
+                    }
                     _ => None,
                 };
             }
@@ -212,6 +274,19 @@ impl Route {
             Route::Tenants { filter } => ("/tenants".to_owned(), vec![("q", filled(filter))]),
             Route::Cluster(ClusterId { namespace, name }) => (format!("/clusters/{namespace}/{name}"), vec![]),
             Route::Member(cluster, pod) => (format!("{}/members/{pod}", cluster.url()), vec![]),
+            Route::Log(cluster, pod, log) => (
+                format!("{}/log", cluster.member_url(pod)),
+                vec![
+                    ("q", filled(&log.filter)),
+                    ("level", log.only_warnings.then(|| "warn".to_owned())),
+                    ("container", (log.container == Container::Previous).then(|| "previous".to_owned())),
+                ],
+            ),
+            Route::Backups { filter } => ("/backups".to_owned(), vec![("q", filled(filter))]),
+            Route::Backup(BackupId { namespace, name }, RestoreQuery { time, tenant, source }) => (
+                format!("/backups/{namespace}/{name}"),
+                vec![("time", time.clone()), ("tenant", tenant.clone()), ("source", source.clone())],
+            ),
             Route::Tenant(tenant, page) => {
                 let base = tenant.id.as_ref().map(|id| format!("/tenants/{}/{}", id.namespace, id.name));
                 let mut query = vec![("grant", tenant.grant.clone())];

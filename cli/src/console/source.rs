@@ -28,6 +28,10 @@ pub struct Loaded<T> {
 }
 
 impl<T> Loaded<T> {
+    pub fn is_loading(&self) -> bool {
+        self.value.is_none() && self.error.is_none()
+    }
+
     fn empty(error: Option<Error>) -> Self {
         Loaded {
             value: None,

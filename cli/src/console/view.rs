@@ -3,14 +3,18 @@
 pub mod chart;
 mod component;
 mod icon;
+pub mod json;
+mod name;
 pub mod shell;
+pub mod timeline;
 pub mod units;
 pub mod value;
 
 pub use self::{
     component::{
-        Tone, badge, bar, callout, empty, facts, failure, has_placeholder, heading, loaded, message, panel, quota, search, status, table,
-        tile,
+        MAX_ROWS, Tone, badge, bar, callout, empty, facts, failure, has_placeholder, heading, loaded, matches, message, panel, placeholder,
+        quota, search, segments, status, table, tile,
     },
     icon::Icon,
+    name::{escaped, marked},
 };

@@ -10,6 +10,11 @@ def browser():
         yield started
 
 
+@pytest.fixture(params=[390, 1440])
+def viewport(request):
+    return {"width": request.param, "height": 900}
+
+
 @pytest.fixture
 def open_console(browser):
     """Starts a console, and returns a page that is signed in. The page has the console in `console`."""

@@ -2,7 +2,7 @@
 
 import re
 
-from harness.console import cluster, condition
+from harness.console import check_layout, cluster, condition
 from harness.kubernetes import VIEW, resource
 from playwright.sync_api import expect
 
@@ -73,6 +73,24 @@ def test_view_only_account_sees_status_and_the_names_of_missing_permissions(api,
     expect(page.locator("#grants")).to_contain_text(MARKUP)
     page.get_by_role("link", name="Keys").click()
     expect(page.locator("#keys")).to_contain_text(re.compile(f'Permission needed.*get secrets in namespace "{namespace}"'))
+
+
+def test_rules_of_grants_stay_on_one_line(api, namespace, command, tmp_path, open_console, viewport):
+    acme = tenant("acme", "prod")
+    rules = [{"scopes": ["read"], "prefix": "config/"}, {"scopes": ["read", "write"], "prefix": "carts/"}]
+    acme["spec"]["grants"] = [
+        {"name": "checkout", "serviceAccount": "shop/checkout", "rules": rules},
+        {"name": "report", "secretName": "report", "rules": [{"scopes": ["read"]}]},
+        {"name": "ops", "secretName": "ops", "admin": True},
+    ]
+    api.apply(namespace, acme)
+    kv = command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
+    page = open_console(kv, path=f"/tenants/{namespace}/acme/access", viewport=viewport)
+    tags = page.locator("#grants .tag")
+    expect(tags).to_have_count(4)
+    assert max(tag.bounding_box()["height"] for tag in tags.all()) < 30
+    expect(tags).to_have_text(["read config/", "read, write carts/", "read all keys", "admin: all keys and accounts"])
+    check_layout(page, "grants")
 
 
 def test_endpoint_with_a_tenants_secret_serves_only_that_tenant(api, namespace, command, group, tmp_path, open_console):

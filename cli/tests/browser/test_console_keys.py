@@ -3,33 +3,12 @@
 import json
 import re
 import signal
-from urllib.parse import quote
 
 import pytest
+from harness.console import button, get, names, path_of, put
 from playwright.sync_api import expect
 
 MARKUP = "<img src=x onerror=alert(1)></textarea><script>alert(2)</script>\"'&amp;"
-
-
-def put(group, key, value, media_type="text/plain", headers=None, **params):
-    headers = {"Content-Type": media_type, **(headers or {})}
-    group.request("PUT", "keys", params={"key": key, **params}, content=value, headers=headers).raise_for_status()
-
-
-def get(group, key, **params):
-    return group.request("GET", "keys", params={"key": key, **params})
-
-
-def path_of(key):
-    return f"/tenant/keys?key={quote(key, safe='')}"
-
-
-def button(page, name):
-    return page.get_by_role("button", name=name, exact=True)
-
-
-def names(page):
-    return page.locator(".list .name")
 
 
 def test_pages_have_urls_that_survive_back_reload_and_a_second_tab(group, kv, open_console):

@@ -5,7 +5,7 @@ import json
 import os
 import shutil
 import subprocess
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 from playwright.sync_api import expect, sync_playwright
 
@@ -69,6 +69,37 @@ def signed_in(browser, running, **options):
         expect(page.locator("#session .mode")).to_be_attached()
         yield page
     assert problems == []
+
+
+def check_layout(page, name):
+    """Checks that the page fits its window. Saves a screenshot if CONSOLE_SCREENSHOTS names a directory."""
+    width = page.viewport_size["width"]
+    if directory := os.environ.get("CONSOLE_SCREENSHOTS"):
+        page.screenshot(path=f"{directory}/{name}-{width}.png", full_page=True)
+    expect(page.locator("#context strong")).to_be_in_viewport(ratio=1)
+    boxes = page.locator("html, .panel, .tile, dialog[open], .dialog-body, .scroll:has([data-label])")
+    assert boxes.evaluate_all("boxes => boxes.filter(box => box.scrollWidth > box.clientWidth).map(box => box.id || box.className)") == []
+
+
+def put(group, key, value, media_type="text/plain", headers=None, **params):
+    headers = {"Content-Type": media_type, **(headers or {})}
+    group.request("PUT", "keys", params={"key": key, **params}, content=value, headers=headers).raise_for_status()
+
+
+def get(group, key, **params):
+    return group.request("GET", "keys", params={"key": key, **params})
+
+
+def path_of(key):
+    return f"/tenant/keys?key={quote(key, safe='')}"
+
+
+def button(page, name):
+    return page.get_by_role("button", name=name, exact=True)
+
+
+def names(page):
+    return page.locator(".list .name")
 
 
 def condition(kind, status, reason, message=""):

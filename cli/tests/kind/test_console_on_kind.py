@@ -24,6 +24,9 @@ def test_charts_keys_and_grants_work_through_port_forwards(kv, kind_demo):
         memory = page.locator("figure", has_text="Memory")
         expect(memory.locator(".legend")).to_contain_text(re.compile(r"\d MiB"))
         expect(memory.locator("path.line")).to_have_attribute("d", re.compile(r"M[\d. ]+L"))
+        page.get_by_role("link", name="Log", exact=True).click()
+        expect(page.locator(".log time").first).to_be_visible()
+        page.go_back()
 
         page.locator("#tenants").get_by_role("link", name="acme", exact=True).click()
         page.get_by_role("link", name="Browse keys").click()

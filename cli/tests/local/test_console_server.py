@@ -9,6 +9,7 @@ import time
 import httpx
 import pytest
 from harness.console import console
+from harness.group import Group
 from harness.programs import TIMEOUT, wait_for
 
 KEY_PAGE = "/tenant/keys?key=a"
@@ -79,6 +80,8 @@ def test_read_only_console_rejects_every_edit(group, kv):
         for response in (
             edit(http, "create", key="b", value="x", kind="text", ttl=""),
             edit(http, "save", text="x", encoding="text", revision=revision),
+            edit(http, "set-ttl", ttl="1s", revision=revision),
+            edit(http, "remove-ttl", revision=revision),
             edit(http, "delete", revision=revision),
             edit(http, "delete-range", "/tenant/keys?prefix=a", confirmation="a"),
         ):
@@ -113,6 +116,28 @@ def test_edit_keeps_the_kind_and_media_type_of_every_value(group, kv):
             after = group.request("GET", "keys/a")
             assert after.content == expected
             assert [after.headers[name] for name in ("kv-kind", "content-type")] == [before["kv-kind"], before["content-type"]]
+
+
+def test_ttl_edit_keeps_the_value_and_obeys_the_revision_and_the_maximum(command, tmp_path):
+    with (
+        Group(tmp_path / "group", [{"name": "acme", "ttl": {"max": "2h"}}]) as group,
+        signed_in(command.with_env(**group.env()), "--write") as http,
+    ):
+        for kind, value in {"bytes": b"\xff", "string": b"a", "json": b" [1.10]\n", "counter": b"7", "list": b'["a"]'}.items():
+            revision = group.request("PUT", "keys/a", content=value, headers={"KV-Kind": kind}).headers["kv-revision"]
+            assert "error" in edit(http, "remove-ttl", revision=revision).json()
+            assert "error" in edit(http, "set-ttl", ttl="3h", revision=revision).json()
+            assert "notice" in edit(http, "set-ttl", ttl="1h", revision=revision).json()
+            assert edit(http, "set-ttl", ttl="30m", revision=revision).status_code == 409
+            after = group.request("GET", "keys/a")
+            assert (after.content, after.headers["kv-kind"]) == (value, kind)
+
+
+def test_formatting_stays_within_the_limit_of_the_editor(kv):
+    with signed_in(kv, "--write") as http:
+        # Formatting adds two line feeds and two spaces to the brackets and quotes.
+        for length, status in (((1 << 20) - 8, 200), ((1 << 20) - 7, 400)):
+            assert edit(http, "format", text=json.dumps(["x" * length]), encoding="json", revision="1").status_code == status
 
 
 def test_no_response_has_a_token_or_a_stored_media_type(group, kv):

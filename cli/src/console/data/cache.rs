@@ -30,11 +30,27 @@ pub enum Target {
 
 pub struct Fleet {
     pub kubernetes: Kubernetes,
-    pub(super) options: ConnectOptions,
+    pub options: ConnectOptions,
     pub(super) connections: Mutex<Connections>,
 }
 
+/// The connection that every page names.
+pub enum Origin {
+    Context(String),
+    Endpoint(String),
+}
+
+impl Origin {
+    pub fn of(kubernetes: &Kubernetes) -> Self {
+        kubernetes
+            .context
+            .clone()
+            .map_or_else(|| Origin::Endpoint(kubernetes.server.clone()), Origin::Context)
+    }
+}
+
 pub struct Data {
+    pub origin: Origin,
     pub target: Target,
     pub(super) sources: Sources,
     pub(super) histories: Sources,
@@ -45,20 +61,24 @@ pub struct Data {
 
 impl Data {
     pub fn of_fleet(kubernetes: Kubernetes, options: ConnectOptions) -> Arc<Self> {
-        Data::new(Target::Fleet(Box::new(Fleet {
-            kubernetes,
-            options,
-            connections: Mutex::default(),
-        })))
+        Data::new(
+            Origin::of(&kubernetes),
+            Target::Fleet(Box::new(Fleet {
+                kubernetes,
+                options,
+                connections: Mutex::default(),
+            })),
+        )
     }
 
-    pub fn of_tenant(connection: TenantConnection, name: String) -> Arc<Self> {
-        Data::new(Target::Tenant { connection, name })
+    pub fn of_tenant(origin: Origin, connection: TenantConnection, name: String) -> Arc<Self> {
+        Data::new(origin, Target::Tenant { connection, name })
     }
 
-    fn new(target: Target) -> Arc<Self> {
+    fn new(origin: Origin, target: Target) -> Arc<Self> {
         let updates = watch::Sender::new(());
         Arc::new(Data {
+            origin,
             target,
             sources: Sources::new(MAX_SOURCES, SOURCE_LINGER, updates.clone()),
             histories: Sources::new(MAX_HISTORIES, HISTORY_LINGER, updates.clone()),

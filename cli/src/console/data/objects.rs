@@ -10,7 +10,7 @@ use kube::{
     core::DeserializeGuard,
     runtime::watcher::{self, watcher},
 };
-use kvfleet_crds::{KvCluster, Tenant};
+use kvfleet_crds::{KvBackup, KvCluster, Tenant};
 
 use super::cache::Data;
 use crate::{
@@ -54,6 +54,16 @@ impl Data {
     pub fn tenants(&self, kubernetes: &Kubernetes, fallback: &str) -> Loaded<Objects<DeserializeGuard<Tenant>>> {
         let fallback = fallback.to_owned();
         self.watch(kubernetes, Selection::Everywhere { fallback })
+    }
+
+    pub fn backups(&self, kubernetes: &Kubernetes) -> Loaded<Objects<DeserializeGuard<KvBackup>>> {
+        let fallback = kubernetes.namespace.clone();
+        self.watch(kubernetes, Selection::Everywhere { fallback })
+    }
+
+    pub fn backups_in(&self, kubernetes: &Kubernetes, namespace: &str) -> Loaded<Objects<DeserializeGuard<KvBackup>>> {
+        let (namespace, fields) = (namespace.to_owned(), String::new());
+        self.watch(kubernetes, Selection::Matching { namespace, fields })
     }
 
     /// Has no items if the cluster does not exist.

@@ -8,9 +8,9 @@ use super::{
     draft::{Draft, Encoding, Stored},
 };
 use crate::{
-    console::view::{Icon, Tone, callout},
+    console::view::{Icon, Tone, callout, escaped, json, marked, message, units},
     error::{Error, Result},
-    output::{bytes, count, escape},
+    output::{bytes, count, whole_seconds},
 };
 
 pub const LISTED_KEYS: u32 = 5;
@@ -20,7 +20,7 @@ fn form(title: &str, subject: Option<&str>, body: &Markup, buttons: &Markup) -> 
         form autocomplete="off" {
             header {
                 h2 #dialog-title { (title) }
-                @if let Some(subject) = subject { p.mono.exact { (escape(subject)) } }
+                @if let Some(subject) = subject { p.mono.exact { (marked(subject)) } }
             }
             .dialog-body { (body) }
             p.form-error role="alert" {}
@@ -64,6 +64,12 @@ pub fn create(folder: &str) -> Markup {
 
 pub fn edit(key: &str, draft: &Draft) -> Markup {
     let body = html! {
+        @if draft.encoding == Encoding::Json { .editor-tools {
+            span.tag.primary { "JSON" }
+            span.hint { "Formatting changes only white space." }
+            button.button value="format" { "Format" }
+            button.button value="compact" { "Compact" }
+        } }
         (draft_fields(draft, &draft.revision))
         p.hint {
             @if draft.encoding == Encoding::Hex { "The value is binary, and is edited as hex. " }
@@ -79,8 +85,16 @@ pub fn review(key: &str, draft: &Draft, current: &Stored) -> Result<Markup> {
     if value == current.value && !is_conflict {
         return Err(Error::usage("the value is unchanged"));
     }
-    let revision = current.revision.to_string();
+    let expects_json = current.requires_json() || draft.encoding == Encoding::Json;
+    let syntax_error = match expects_json.then(|| json::validate(&Encoding::Text.encode(&value))) {
+        Some(Err(error)) if current.requires_json() => return Err(error),
+        result => result.and_then(Result::err),
+    };
+    let (revision, has_warning) = (current.revision.to_string(), is_conflict || syntax_error.is_some());
     let body = html! {
+        @if let Some(error) = &syntax_error {
+            (callout(Tone::Warning, "The stored value is JSON, but your draft is not", &message(&error.message)))
+        }
         @if is_conflict {
             (callout(Tone::Warning, "The key changed while you were editing", &html! {
                 "Nothing was saved. Your draft of revision " (draft.revision) " is compared with revision " (revision)
@@ -92,14 +106,34 @@ pub fn review(key: &str, draft: &Draft, current: &Stored) -> Result<Markup> {
         p.hint { "Revision " (revision) " has " (bytes(current.value.len() as u64)) ". The new value has " (bytes(value.len() as u64)) "." }
     };
     let buttons = html! {
-        button.button value="resume" autofocus[is_conflict] { "Back to draft" }
+        button.button value="resume" autofocus[has_warning] { "Back to draft" }
         @if is_conflict {
             button.button.danger value="save" { "Overwrite revision " (revision) }
+        } @else if has_warning {
+            button.button.danger value="save" { "Save anyway" }
         } @else {
             button.button.primary value="save" autofocus { "Save" }
         }
     };
     Ok(form("Review changes", Some(key), &body, &buttons))
+}
+
+pub fn ttl(key: &str, current: &Stored) -> Markup {
+    let body = html! {
+        input type="hidden" name="revision" value=(current.revision);
+        p { @match &current.expires_at {
+            Some(time) => { "The key expires " strong { (units::time_of(time)) } ", at " time { (whole_seconds(time)) } "." },
+            None => "The key does not expire.",
+        } }
+        label.field { "New TTL" input name="ttl" placeholder="Such as 90s, 12h or 7d" spellcheck="false" autofocus; }
+        p.hint { "The TTL counts from now. The value and the metadata stay as they are." }
+    };
+    // Enter submits the first button.
+    let buttons = html! {
+        button.button.primary value="set-ttl" { "Set TTL" }
+        @if current.expires_at.is_some() { button.button.aside value="remove-ttl" { "Remove TTL" } }
+    };
+    form("Edit TTL", Some(key), &body, &buttons)
 }
 
 pub fn delete(key: &str, current: &Stored) -> Markup {
@@ -116,13 +150,13 @@ pub fn delete_range(tenant: &str, prefix: &str, total: u64, first: &[Record]) ->
         p { "This deletes " strong { (count(total, "key")) } " of " (tenant) ", and any that are written with this prefix before you confirm." }
         @if !first.is_empty() {
             ul.deleted-keys.mono {
-                @for record in first { li.exact { (escape(&record.key)) } }
+                @for record in first { li.exact { (marked(&record.key)) } }
                 @if total > first.len() as u64 { li.muted { "and " (count(total - first.len() as u64, "other key")) } }
             }
         }
         label.field {
-            span { "Type " code.exact { (escape(prefix)) } " to confirm" }
-            input.mono name="confirmation" data-expect=(escape(prefix)) spellcheck="false" autofocus;
+            span { "Type " code.exact { (marked(prefix)) } " to confirm" }
+            input.mono name="confirmation" data-expect=(escaped(prefix)) spellcheck="false" autofocus;
         }
     };
     let buttons = html! { button.button.danger value="delete-range" disabled { (Icon::Trash) "Delete keys" } };

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use similar::{Algorithm, DiffTag};
 
 use crate::{
+    console::view::json,
     error::{Error, Result},
     output::bytes,
 };
@@ -22,7 +23,16 @@ pub const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
 #[serde(rename_all = "lowercase")]
 pub enum Encoding {
     Text,
+    /// Text that was valid JSON when the editor opened.
+    Json,
     Hex,
+}
+
+/// The white space between the tokens of JSON.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Layout {
+    Indented,
+    Compact,
 }
 
 /// The current state of a record.
@@ -30,6 +40,15 @@ pub struct Stored {
     pub value: ::bytes::Bytes,
     pub kind: String,
     pub revision: u64,
+    /// In RFC 3339.
+    pub expires_at: Option<String>,
+}
+
+impl Stored {
+    /// Whether a member accepts only JSON for this kind.
+    pub fn requires_json(&self) -> bool {
+        matches!(self.kind.as_str(), "json" | "list")
+    }
 }
 
 #[derive(Clone, Deserialize)]
@@ -44,6 +63,7 @@ impl Encoding {
     pub fn name(self) -> &'static str {
         match self {
             Encoding::Text => "text",
+            Encoding::Json => "json",
             Encoding::Hex => "hex",
         }
     }
@@ -51,7 +71,7 @@ impl Encoding {
     /// Returns a value as the editor shows it.
     pub fn encode(self, value: &[u8]) -> String {
         match self {
-            Encoding::Text => String::from_utf8_lossy(value).replace("\r\n", "\n").replace('\r', "\n"),
+            Encoding::Text | Encoding::Json => String::from_utf8_lossy(value).replace("\r\n", "\n").replace('\r', "\n"),
             Encoding::Hex => {
                 let line = |chunk: &[u8]| chunk.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ") + "\n";
                 value.chunks(BYTES_PER_LINE).map(line).collect()
@@ -63,11 +83,10 @@ impl Encoding {
 impl Draft {
     pub fn of(item: &Stored) -> Result<Self> {
         // HTML cannot carry NUL.
-        let is_text = str::from_utf8(&item.value).is_ok_and(|text| !text.contains('\0'));
-        let (encoding, limit) = if is_text {
-            (Encoding::Text, MAX_TEXT_BYTES)
-        } else {
-            (Encoding::Hex, MAX_BINARY_BYTES)
+        let (encoding, limit) = match str::from_utf8(&item.value).ok().filter(|text| !text.contains('\0')) {
+            Some(text) if item.requires_json() || json::is_document(text) => (Encoding::Json, MAX_TEXT_BYTES),
+            Some(_) => (Encoding::Text, MAX_TEXT_BYTES),
+            None => (Encoding::Hex, MAX_BINARY_BYTES),
         };
         if item.value.len() > limit {
             let (size, limit) = (bytes(item.value.len() as u64), bytes(limit as u64));
@@ -82,6 +101,26 @@ impl Draft {
         })
     }
 
+    /// Changes only the white space between tokens. Fails if the text is not JSON, or becomes too long for the editor.
+    pub fn with_layout(self, layout: Layout) -> Result<Self> {
+        json::validate(&self.text)?;
+        let mut text = self.text.strip_suffix(self.text.trim_start()).unwrap_or_default().to_owned();
+        let is_indented = layout == Layout::Indented;
+        for token in json::tokens(&self.text) {
+            text.extend(std::iter::repeat_n(' ', if is_indented { token.spaces } else { 0 }));
+            text.push_str(token.text);
+            text.extend((is_indented && token.ends_line && !token.rest.is_empty()).then_some('\n'));
+            if text.len() > MAX_TEXT_BYTES {
+                let limit = bytes(MAX_TEXT_BYTES as u64);
+                return Err(Error::usage(format!(
+                    "the formatted value exceeds the editor's limit of {limit}; edit it as it is"
+                )));
+            }
+        }
+        text.push_str(self.text.strip_prefix(self.text.trim_end()).unwrap_or_default());
+        Ok(Draft { text, ..self })
+    }
+
     pub fn is_based_on(&self, item: &Stored) -> bool {
         self.revision == item.revision.to_string()
     }
@@ -90,7 +129,7 @@ impl Draft {
     pub fn to_bytes(&self, original: &[u8]) -> Result<Vec<u8>> {
         match self.encoding {
             Encoding::Hex => parse_hex(&self.text),
-            Encoding::Text => Ok(restore_line_endings(&String::from_utf8_lossy(original), &self.text).into_bytes()),
+            Encoding::Text | Encoding::Json => Ok(restore_line_endings(&String::from_utf8_lossy(original), &self.text).into_bytes()),
         }
     }
 }
@@ -171,6 +210,7 @@ mod tests {
                 value: value.to_vec().into(),
                 kind: "bytes".to_owned(),
                 revision: 1,
+                expires_at: None,
             };
             assert_eq!(Draft::of(&item).unwrap().to_bytes(value).unwrap(), value);
         }

@@ -60,12 +60,19 @@ pub fn render(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
 
 fn rule(scopes: &[impl Serialize], prefix: &str) -> Markup {
     let scopes: Vec<_> = scopes.iter().map(|scope| variant_name(scope).to_lowercase()).collect();
-    html! { span.tag { (scopes.join(", ")) @if prefix.is_empty() { " all keys" } @else { span.mono.exact { (escape(prefix)) } } } }
+    html! { span.tag.rule {
+        (scopes.join(", ")) " "
+        @if prefix.is_empty() { strong { "all keys" } } @else { span.mono.exact { (view::marked(prefix)) } }
+    } }
+}
+
+fn admin() -> Markup {
+    html! { span.tag.primary { "admin: all keys and accounts" } }
 }
 
 fn permissions(permissions: &Permissions) -> Markup {
     html! { span.tags {
-        @if permissions.admin { span.tag.primary { "admin" } }
+        @if permissions.admin { (admin()) }
         @for one in &permissions.rules { (rule(&one.scopes, &one.prefix)) }
     } }
 }
@@ -89,17 +96,17 @@ fn grants(tenant: &TenantRef, object: &Tenant) -> Markup {
         @let with_grant = TenantRef { grant: Some(grant.name.clone()), ..tenant.clone() };
         tr data-key=(grant.name) {
             td { strong { (grant.name) } }
-            td title=[status.and_then(|status| status.message.as_ref())] { @match status.map(|status| &status.state) {
+            td data-label="State" title=[status.and_then(|status| status.message.as_ref())] { @match status.map(|status| &status.state) {
                 Some(GrantState::Active) => (view::status(Tone::Good, "Active")),
                 Some(state) => (view::status(Tone::Warning, &variant_name(state))),
                 None => (view::status(Tone::Unknown, "No status")),
             } }
-            td { (holder(grant)) }
-            td { span.tags {
-                @if grant.admin { span.tag.primary { "admin" } }
+            td data-label="Holder" { (holder(grant)) }
+            td data-label="Permissions" { span.tags {
+                @if grant.admin { (admin()) }
                 @for one in &grant.rules { (rule(&one.scopes, &one.prefix)) }
             } }
-            td.muted { @match &grant.expires_at { Some(time) => (units::time_of(time)), None => "Never" } }
+            td.muted data-label="Expires" { @match &grant.expires_at { Some(time) => (units::time_of(time)), None => "Never" } }
             td.number {
                 @if with_grant == *tenant { span.muted { "In use" } }
                 @else if grant.secret_name.is_some() { a href=(with_grant.url(TenantPage::Access)) { "Use this grant" } }
@@ -127,10 +134,10 @@ fn tokens(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
     let body = listing(&data.tokens(tenant), &header, "token ls", |token| {
         html! {
             td { strong { (token.name) } }
-            td { (permissions(&token.permissions)) }
-            td { (token.created_by) }
-            td.muted { (units::time_of(&token.created_at)) }
-            td.muted { (units::time_of(&token.expires_at)) }
+            td data-label="Permissions" { (permissions(&token.permissions)) }
+            td data-label="Created by" { (token.created_by) }
+            td.muted data-label="Created" { (units::time_of(&token.created_at)) }
+            td.muted data-label="Expires" { (units::time_of(&token.expires_at)) }
         }
     });
     view::panel("tokens", "Tokens", "", &body)
@@ -140,8 +147,8 @@ fn users(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
     let body = listing(&data.users(tenant), &["Name", "Permissions", "Created"], "user ls", |user| {
         html! {
             td { strong { (user.username) } }
-            td { (permissions(&user.permissions)) }
-            td.muted { (units::time_of(&user.created_at)) }
+            td data-label="Permissions" { (permissions(&user.permissions)) }
+            td.muted data-label="Created" { (units::time_of(&user.created_at)) }
         }
     });
     view::panel("users", "Users", "", &body)
@@ -155,10 +162,10 @@ fn audit(data: &Arc<Data>, tenant: &TenantRef) -> Markup {
         |entry| {
             html! {
                 td.mono { (entry.action) }
-                td { (escape(&entry.target)) }
-                td { (escape(&entry.actor)) }
-                td.muted { (units::time_of(&entry.time)) }
-                td.number { (entry.revision) }
+                td data-label="Target" { span { (view::marked(&entry.target)) } }
+                td data-label="Actor" { (escape(&entry.actor)) }
+                td.muted data-label="Time" { (units::time_of(&entry.time)) }
+                td.number data-label="Revision" { (entry.revision) }
             }
         },
     );

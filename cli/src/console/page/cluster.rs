@@ -3,7 +3,7 @@
 use k8s_openapi::jiff::Timestamp;
 use maud::{Markup, html};
 
-use super::{health, load, tenants};
+use super::{backups, health, load, tenants};
 use crate::{
     connect::Kubernetes,
     console::{
@@ -32,7 +32,14 @@ pub fn with_summary(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, render
 }
 
 pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
+    let backups = data.backups_in(kubernetes, &id.namespace);
     with_summary(data, kubernetes, id, |cluster| {
+        if backups.is_loading() {
+            return view::placeholder();
+        }
+        let mut cluster = cluster.clone();
+        cluster.add_backups(&backups::summaries(&backups));
+        let (cluster, has_backups) = (&cluster, cluster.backups.as_ref().is_some_and(|own| !own.is_empty()));
         let (history, verdict) = (data.history(kubernetes, id), &cluster.verdict);
         let (sample, tone) = (load::current(&history), health::tone(verdict.health));
         let subtitle = html! {
@@ -60,11 +67,13 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId) -> Markup {
                 @if cluster.shards.is_empty() { (view::empty(view::Icon::Member, "No members yet", "The status lists no shard.")) }
                 @for one in &cluster.shards { (shard(id, cluster, one, sample)) }
             }))
+            @if has_backups { (backups::of_cluster(&backups, cluster)) }
             (load::panel(&history, |plotter| html! {
                 .charts { (plotter.traffic(|sample| sample.total)) }
                 (load::missing_members(sample))
             }))
             (tenants::of_cluster(data, kubernetes, id, None, sample))
+            @if !has_backups { (backups::of_cluster(&backups, cluster)) }
             .columns #details {
                 .stack { (health::conditions(&cluster.conditions)) (details(cluster)) }
                 (health::events(&data.events(kubernetes, &id.namespace), |event| is_event_of(event, &id.name)))

@@ -3,32 +3,28 @@
 use kvfleet_crds::cluster::MemberRole;
 use maud::{Markup, html};
 
-use super::health;
+use super::{backups, health};
 use crate::{
     connect::Kubernetes,
     console::{
         data::Data,
         route::ClusterId,
-        view::{self, Icon, Tone, units},
+        view::{self, Icon, MAX_ROWS, Tone, matches, units},
     },
     fleet::summary::{ClusterSummary, Health},
     output::count,
 };
 
-/// The filter finds the others.
-pub const MAX_ROWS: usize = 500;
 const MAX_PIPS: usize = 9;
 
-/// Whether each word of `filter` occurs in one of the fields, in any letter case.
-pub fn matches(filter: &str, fields: &[&str]) -> bool {
-    let text = fields.join(" ").to_lowercase();
-    filter.to_lowercase().split_whitespace().all(|word| text.contains(word))
-}
-
 pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
-    let objects = data.clusters(kubernetes);
+    let (mut objects, backups) = (data.clusters(kubernetes), data.backups(kubernetes));
+    // Without its backups, a cluster could appear healthy for a moment.
+    objects.value.take_if(|_| backups.is_loading());
     let items = objects.value.iter().flat_map(|objects| &objects.items);
     let mut clusters: Vec<_> = items.map(|object| ClusterSummary::of_guarded(object)).collect();
+    let summaries = backups::summaries(&backups);
+    clusters.iter_mut().for_each(|cluster| cluster.add_backups(&summaries));
     ClusterSummary::sort(&mut clusters);
     let is_match = |cluster: &&ClusterSummary| {
         let name = format!("{}/{}", cluster.namespace.as_deref().unwrap_or_default(), cluster.name);
@@ -40,6 +36,8 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
     };
     let shown: Vec<_> = clusters.iter().filter(is_match).collect();
     let list = view::loaded(&objects, |objects| {
+        let limit = backups.value.as_ref().and_then(|backups| backups.limited_to.as_ref());
+        let limit = limit.filter(|_| objects.limited_to.is_none()).map(|(_, reason)| reason);
         html! {
             @if clusters.is_empty() {
                 (view::empty(Icon::Cluster, "No clusters yet", "Create a KvCluster, and it appears here."))
@@ -53,6 +51,9 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, filter: &str) -> Markup {
             }
             @if shown.len() > MAX_ROWS { p.footnote { "Showing the first " (MAX_ROWS) ". Use the filter to find the others." } }
             (health::scope_note(objects))
+            @if let Some(error) = backups.error.as_ref().or(limit) {
+                p.footnote { (Icon::Warning) span { "Health may omit failing backups: " (error.message) "." } }
+            }
         }
     });
     let note = if filter.is_empty() {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kvfleet_api::{access::Scope, account::Caller};
 use kvfleet_client::data::{Page, Record};
 use maud::{Markup, html};
 
@@ -13,12 +14,16 @@ use crate::{
         route::{DEFAULT_DELIMITER, KeyQuery, TenantRef},
         view::{self, Icon, units},
     },
-    output::{count, escape},
+    output::count,
 };
 
 pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery) -> Markup {
+    let caller = data.caller(tenant);
+    let alternatives = caller.value.as_ref().and_then(|caller| readable_instead(caller, &query.prefix));
     let actions = html! { @if mode == Mode::Write {
-        @if !query.prefix.is_empty() { button.button #delete-range data-action="open-delete-range" { (Icon::Trash) "Delete prefix" } }
+        @if !query.prefix.is_empty() && alternatives.is_none() {
+            button.button #delete-range data-action="open-delete-range" { (Icon::Trash) "Delete prefix" }
+        }
         button.button.primary #create data-action="open-create" { (Icon::Plus) "New key" }
     } };
     let usage = data.usage(tenant);
@@ -30,7 +35,17 @@ pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery
         }
         @if let Some(grant) = &tenant.grant { span { "Using grant " (grant) } }
     };
-    let (page, activity) = (data.keys(tenant, query), data.activity(tenant, &query.prefix));
+    let (entries, feed) = match &alternatives {
+        Some(prefixes) => (
+            readable_folders(tenant, query, prefixes),
+            html! { p.footnote { (Icon::Pulse) "Open a folder to see its changes." } },
+        ),
+        None if caller.is_loading() => (view::placeholder(), view::placeholder()),
+        None => (
+            view::loaded(&data.keys(tenant, query), |page| list(tenant, query, page)),
+            view::loaded(&data.activity(tenant, &query.prefix), |activity| changes(tenant, query, activity)),
+        ),
+    };
     html! {
         (view::heading("Keys", &html! {}, &subtitle, &actions))
         // Edits apply to what is on the screen, which may lag behind the address bar.
@@ -38,17 +53,55 @@ pub fn render(data: &Arc<Data>, mode: Mode, tenant: &TenantRef, query: &KeyQuery
             section.panel #keys aria-label="Keys" {
                 .toolbar { (view::search("prefix", &query.prefix, "Search by prefix")) (delimiters(tenant, query)) }
                 (folder_path(tenant, query))
-                (view::loaded(&page, |page| list(tenant, query, page)))
+                (entries)
             }
             .stack {
                 section.panel #record aria-label="Record" { @match &query.key {
                     Some(key) => (record::render(&data.record(tenant, key), mode, tenant, query)),
                     None => (view::empty(Icon::Record, "Select a key", "Its value, metadata and expiry appear here.")),
                 } }
-                (view::panel("changes", "Live changes", "", &view::loaded(&activity, |activity| changes(tenant, query, activity))))
+                (view::panel("changes", "Live changes", "", &feed))
             }
         }
     }
+}
+
+/// Returns the prefixes that the caller may read, without nested ones, or `None` if it may read `prefix`.
+fn readable_instead<'a>(caller: &'a Caller, prefix: &str) -> Option<Vec<&'a str>> {
+    let rules = caller.permissions.rules.iter().filter(|rule| rule.scopes.contains(&Scope::Read));
+    let mut prefixes: Vec<_> = rules.map(|rule| rule.prefix.as_str()).collect();
+    prefixes.sort_unstable();
+    prefixes.dedup_by(|later, earlier| later.starts_with(*earlier));
+    // Members of earlier releases report no subject and no rules.
+    let is_readable = caller.subject.is_empty() || caller.permissions.admin || prefixes.iter().any(|own| prefix.starts_with(own));
+    (!is_readable).then_some(prefixes)
+}
+
+/// Lists the readable prefixes that match the search, or all if none does.
+fn readable_folders(tenant: &TenantRef, query: &KeyQuery, prefixes: &[&str]) -> Markup {
+    if prefixes.is_empty() {
+        return view::empty(
+            Icon::Lock,
+            "Permission needed",
+            "This credential may not read any key. The Access page shows its rules.",
+        );
+    }
+    let has_match = prefixes.iter().any(|prefix| prefix.starts_with(&query.prefix));
+    html! {
+        p.footnote data-key="readable" { (Icon::Lock) span {
+            @if !has_match { "You may not read " code.exact { (view::marked(&query.prefix)) } ". " }
+            "Your credential may read these prefixes:"
+        } }
+        .list data-key="prefixes" { @for prefix in prefixes.iter().filter(|prefix| !has_match || prefix.starts_with(&query.prefix)) {
+            (folder_row(tenant, query, prefix, &view::marked(prefix)))
+        } }
+    }
+}
+
+fn folder_row(tenant: &TenantRef, query: &KeyQuery, prefix: &str, name: &Markup) -> Markup {
+    html! { a.row.folder href=(tenant.keys_url(query.at(prefix))) data-key=(format!("{prefix:?}/")) {
+        (Icon::Folder) span.name.mono.exact { (name) } (Icon::Chevron)
+    } }
 }
 
 fn delimiters(tenant: &TenantRef, query: &KeyQuery) -> Markup {
@@ -73,14 +126,14 @@ fn folder_path(tenant: &TenantRef, query: &KeyQuery) -> Markup {
     html! { nav.path data-key="path" aria-label="Folder" {
         a href=(tenant.keys_url(query.at(""))) { (Icon::Folder) "All keys" }
         @for (name, prefix) in steps.filter(|(name, _)| !name.is_empty()) {
-            (Icon::Chevron) a.mono.exact href=(tenant.keys_url(query.at(prefix))) { (escape(name)) }
+            (Icon::Chevron) a.mono.exact href=(tenant.keys_url(query.at(prefix))) { span { (view::marked(name)) } }
         }
     } }
 }
 
 fn list(tenant: &TenantRef, query: &KeyQuery, page: &Page) -> Markup {
     let folder = query.folder_of(&query.prefix);
-    let name = |key: &str| escape(key.strip_prefix(folder).filter(|name| !name.is_empty()).unwrap_or(key)).into_owned();
+    let name = |key: &str| view::marked(key.strip_prefix(folder).filter(|name| !name.is_empty()).unwrap_or(key));
     let with_cursor = |cursor| tenant.keys_url(KeyQuery { cursor, ..query.clone() });
     let key_row = |record: &Record| {
         let is_selected = query.key.as_ref() == Some(&record.key);
@@ -94,11 +147,7 @@ fn list(tenant: &TenantRef, query: &KeyQuery, page: &Page) -> Markup {
     let is_empty = page.items.is_empty() && page.prefixes.is_empty();
     html! {
         .list data-key=(format!("{:?} {:?}", query.prefix, query.cursor)) {
-            @for prefix in &page.prefixes {
-                a.row.folder href=(tenant.keys_url(query.at(prefix))) data-key=(format!("{prefix:?}/")) {
-                    (Icon::Folder) span.name.mono.exact { (name(prefix)) } (Icon::Chevron)
-                }
-            }
+            @for prefix in &page.prefixes { (folder_row(tenant, query, prefix, &name(prefix))) }
             @for record in &page.items { (key_row(record)) }
             @if is_empty && page.cursor.is_some() {
                 (view::empty(Icon::Clock, "Only expired or deleted keys here", "More keys may follow on the next page."))
@@ -130,7 +179,7 @@ fn changes(tenant: &TenantRef, query: &KeyQuery, activity: &Activity) -> Markup 
             ul.changes { @for change in &activity.changes {
                 li data-key=(format!("{} {}", change.revision, change.kind)) {
                     span.tag.(if change.kind == "put" { "good" } else { "bad" }) { (change.kind) }
-                    a.mono.exact href=(tenant.keys_url(query.select(Some(&change.key)))) { (escape(&change.key)) }
+                    a.mono.exact href=(tenant.keys_url(query.select(Some(&change.key)))) { (view::marked(&change.key)) }
                     (units::time_of(&change.time))
                 }
             } }

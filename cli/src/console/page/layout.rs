@@ -1,4 +1,4 @@
-//! The sidebar, the breadcrumbs and the title of a route.
+//! The sidebar, the breadcrumbs, the context and the title of a route.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,10 @@ use reqwest::Url;
 use crate::{
     console::{
         access::Mode,
-        data::{Data, Target},
-        route::{ClusterId, KeyQuery, Route, TenantPage, TenantRef},
+        data::{Data, Origin, Target},
+        route::{ClusterId, KeyQuery, RestoreQuery, Route, TenantPage, TenantRef},
         view::{
-            Icon,
+            Icon, escaped,
             shell::{self, Link, Section},
         },
     },
@@ -21,12 +21,13 @@ use crate::{
 pub fn render(data: &Data, mode: Mode, route: Option<&Route>) -> BTreeMap<&'static str, String> {
     let fleet = || Link::new(Icon::Fleet, "Fleet", "/".to_owned());
     let tenants = || Link::new(Icon::Tenant, "Tenants", "/tenants".to_owned());
+    let backups = || Link::new(Icon::Backup, "Backups", "/backups".to_owned());
     let cluster = |id: &ClusterId| Link::new(Icon::Cluster, &id.name, id.url());
     let mut sections = vec![match data.target {
         Target::Fleet(_) => Section {
             kind: "Fleet",
             name: String::new(),
-            links: vec![fleet(), tenants()],
+            links: vec![fleet(), tenants(), backups()],
         },
         Target::Tenant { .. } => tenant_section(data, &TenantRef::default()),
     }];
@@ -34,11 +35,13 @@ pub fn render(data: &Data, mode: Mode, route: Option<&Route>) -> BTreeMap<&'stat
         None => Vec::new(),
         Some(Route::Fleet { .. }) => vec![fleet()],
         Some(Route::Tenants { .. }) => vec![tenants()],
+        Some(Route::Backups { .. }) => vec![backups()],
+        Some(Route::Backup(id, _)) => vec![backups(), Link::new(Icon::Clock, &id.name, id.url(RestoreQuery::default()))],
         Some(Route::Cluster(id)) => {
             sections.push(cluster_section(data, id));
             vec![fleet(), cluster(id)]
         }
-        Some(Route::Member(id, pod)) => {
+        Some(Route::Member(id, pod) | Route::Log(id, pod, _)) => {
             sections.push(cluster_section(data, id));
             vec![fleet(), cluster(id), Link::new(Icon::Member, pod, id.member_url(pod))]
         }
@@ -55,13 +58,23 @@ pub fn render(data: &Data, mode: Mode, route: Option<&Route>) -> BTreeMap<&'stat
             trail
         }
     };
-    let current = trail.last().map(|link| link.url.as_str()).unwrap_or_default();
+    let current = if matches!(route, Some(Route::Backup(..))) {
+        trail.first()
+    } else {
+        trail.last()
+    };
+    let current = current.map(|link| link.url.as_str()).unwrap_or_default();
+    let (kind, origin) = match &data.origin {
+        Origin::Context(name) => ("Context", escaped(name)),
+        Origin::Endpoint(address) => ("Endpoint", escaped(address)),
+    };
+    let context = html! { p title=(format!("{kind} {origin}")) { span { (kind) } " " strong { bdi { (origin) } } } };
     let title: Vec<_> = trail
         .iter()
         .rev()
         .take(2)
         .map(|link| link.text.as_str())
-        .chain(["kvfleet"])
+        .chain([origin.as_str(), "kvfleet"])
         .collect();
     let server = data.kubernetes().and_then(|kubernetes| Url::parse(&kubernetes.server).ok());
     let session = html! {
@@ -75,6 +88,7 @@ pub fn render(data: &Data, mode: Mode, route: Option<&Route>) -> BTreeMap<&'stat
         ("title", title.join(" · ")),
         ("navigation", shell::navigation(&sections, current).into_string()),
         ("breadcrumbs", shell::breadcrumbs(&trail).into_string()),
+        ("context", context.into_string()),
         ("session", session.into_string()),
     ])
 }

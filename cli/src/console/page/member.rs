@@ -7,10 +7,11 @@ use crate::{
     connect::Kubernetes,
     console::{
         data::Data,
-        route::ClusterId,
+        route::{ClusterId, LogQuery},
         view::{self, Tone, chart::Unit, units},
     },
     error::Error,
+    fleet::summary::{ClusterSummary, MemberSummary},
     metrics::{Gauges, MemberSample, Sample},
 };
 
@@ -18,18 +19,46 @@ fn find<'a>(sample: &'a Sample, pod: &str) -> Option<&'a MemberSample> {
     sample.members.iter().find(|member| member.name == pod)
 }
 
-pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -> Markup {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Tab {
+    Overview,
+    Log,
+}
+
+/// Renders a tab of a member below its heading, or the reason why the member cannot be read.
+pub fn with_heading(
+    data: &Data,
+    kubernetes: &Kubernetes,
+    id: &ClusterId,
+    pod: &str,
+    tab: Tab,
+    render: impl FnOnce(&ClusterSummary, &MemberSummary) -> Markup,
+) -> Markup {
     cluster::with_summary(data, kubernetes, id, |summary| {
         let Some(member) = summary.members().find(|member| member.name == pod) else {
             return view::failure(&Error::not_found(format!("the status of {} lists no member {pod}", id.name)));
         };
+        let (tone, state) = health::of_member(member);
+        let subtitle =
+            html! { span { "Shard " (member.shard) " of " a href=(id.url()) { (id.name) } } span { "Namespace " (id.namespace) } };
+        let tabs = [
+            ("Overview", id.member_url(pod), tab == Tab::Overview),
+            ("Log", id.log_url(pod, LogQuery::default()), tab == Tab::Log),
+        ];
+        html! {
+            (view::heading(pod, &html! { (view::badge(tone, state)) (health::role(member)) }, &subtitle, &view::segments("View", tabs)))
+            (render(summary, member))
+        }
+    })
+}
+
+pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -> Markup {
+    with_heading(data, kubernetes, id, pod, Tab::Overview, |summary, member| {
         let history = data.history(kubernetes, id);
         let sample = load::current(&history);
         let measured = sample.and_then(|sample| find(sample, pod));
         let gauge = |field: fn(&Gauges) -> Option<u64>| measured.and_then(|measured| field(measured.gauges.as_ref()?)).map(units::number);
-        let ((tone, state), (used, free)) = (health::of_member(member), cluster::member_disk(summary, member, sample));
-        let subtitle =
-            html! { span { "Shard " (member.shard) " of " a href=(id.url()) { (id.name) } } span { "Namespace " (id.namespace) } };
+        let (used, free) = cluster::member_disk(summary, member, sample);
         let facts = [
             ("Member ID", member.id.clone()),
             ("Votes", Some(if member.voter { "Yes" } else { "No" }.to_owned())),
@@ -42,7 +71,6 @@ pub fn render(data: &Data, kubernetes: &Kubernetes, id: &ClusterId, pod: &str) -
         let lag = units::or_none(measured.and_then(|measured| measured.lag), units::number);
         let events = data.events(kubernetes, &id.namespace);
         html! {
-            (view::heading(pod, &html! { (view::badge(tone, state)) (health::role(member)) }, &subtitle, &html! {}))
             @if let Some(error) = measured.and_then(|measured| measured.error.as_ref()) {
                 (view::callout(Tone::Warning, "No metrics from this member", &view::message(error)))
             }

@@ -4,16 +4,13 @@ use kube::{ResourceExt, core::DeserializeGuard};
 use kvfleet_crds::Tenant;
 use maud::{Markup, html};
 
-use super::{
-    fleet::{MAX_ROWS, matches},
-    health,
-};
+use super::health;
 use crate::{
     connect::Kubernetes,
     console::{
         data::{Data, Objects},
         route::{ClusterId, TenantId},
-        view::{self, Icon, units},
+        view::{self, Icon, MAX_ROWS, matches, units},
     },
     fleet::related::TenantSummary,
     metrics::{OTHER_TENANTS, Rates, Sample, TenantMetrics},

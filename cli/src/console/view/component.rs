@@ -9,6 +9,9 @@ use crate::{
     output::{age, escape_lines},
 };
 
+/// The rows of a list. Its filter finds the others.
+pub const MAX_ROWS: usize = 500;
+
 /// The severity of a state. Each has its own icon, so that colour is never the only sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
@@ -90,7 +93,7 @@ pub fn empty(icon: Icon, title: &str, text: &str) -> Markup {
     html! { .empty { .glyph { (icon) } strong { (title) } p { (message(text)) } } }
 }
 
-/// A header that starts with `>` belongs to a column of numbers.
+/// A header that starts with `>` belongs to a column of numbers. If cells have a `data-label`, a narrow window shows rows as cards.
 pub fn table(header: &[&str], rows: &Markup) -> Markup {
     html! { .scroll { table.data {
         thead { tr { @for title in header {
@@ -115,6 +118,19 @@ pub fn search(parameter: &str, value: &str, label: &str) -> Markup {
         input #search type="text" role="searchbox" name=(parameter) value=(value) placeholder=(label) aria-label=(label)
             autocomplete="off" spellcheck="false";
         kbd aria-hidden="true" { "/" }
+    } }
+}
+
+/// Whether each word of `filter` occurs in one of the fields, in any letter case.
+pub fn matches(filter: &str, fields: &[&str]) -> bool {
+    let text = fields.join(" ").to_lowercase();
+    filter.to_lowercase().split_whitespace().all(|word| text.contains(word))
+}
+
+/// A choice between links. Each has its text, its URL, and whether it is the current one.
+pub fn segments(label: &str, choices: impl IntoIterator<Item = (&'static str, String, bool)>) -> Markup {
+    html! { .segments role="group" aria-label=(label) {
+        @for (text, url, is_current) in choices { a href=(url) aria-current=[is_current.then_some("true")] { (text) } }
     } }
 }
 

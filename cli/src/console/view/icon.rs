@@ -4,10 +4,12 @@ use maud::{Markup, Render, html};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Icon {
+    Backup,
     Check,
     Chevron,
     Clock,
     Cluster,
+    Copy,
     Cross,
     Download,
     Eye,
@@ -44,8 +46,10 @@ impl Icon {
             Icon::Pause => return circled("M6.5 6v4M9.5 6v4"),
             Icon::Question => return circled("M6.3 6.4a1.7 1.7 0 1 1 2.6 1.4Q8 8.3 8 8.9M8 11.1v.1"),
             Icon::Theme => return circled("v12.5M8 6l3.2-3.2M8 9.5l5.2-5.2M8 13l6.1-6.1"),
+            Icon::Backup => "M2 3h12v3H2zM3 6v7h10V6M6.5 8.7h3",
             Icon::Chevron => "M6 4l4 4l-4 4",
             Icon::Cluster => "M8 2l6 3l-6 3l-6-3zM2 8l6 3l6-3M2 11l6 3l6-3",
+            Icon::Copy => "M5.5 5.5h8v8h-8zM10.5 5.5v-3h-8v8h3",
             Icon::Cross => "M5.4 1.8h5.2l3.6 3.6v5.2l-3.6 3.6H5.4l-3.6-3.6V5.4zM6 6l4 4M10 6l-4 4",
             Icon::Download => "M8 2.5v8M4.8 7.5L8 10.7l3.2-3.2M3 13.5h10",
             Icon::Eye => "M1.5 8Q4 3.5 8 3.5T14.5 8Q12 12.5 8 12.5T1.5 8M8 6.3a1.7 1.7 0 1 0 0 3.4a1.7 1.7 0 1 0 0-3.4",

@@ -55,6 +55,7 @@ pub fn document() -> Markup {
                     header.topbar {
                         button.button.square #menu aria-label="Menu" aria-controls="sidebar" aria-expanded="false" { (Icon::Menu) }
                         nav #breadcrumbs aria-label="Breadcrumbs" {}
+                        div #context {}
                         button.button.square #theme aria-label="Switch theme" title="Switch theme" { (Icon::Theme) }
                     }
                     p.stale #offline hidden { (Icon::Clock) span {} }

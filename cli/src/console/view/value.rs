@@ -1,9 +1,8 @@
-//! Shows a value as text, JSON or hex. JSON is split into tokens and never converted, so numbers keep their digits.
+//! Shows a value as text, JSON or hex.
 
 use maud::{Markup, html};
-use serde::de::IgnoredAny;
 
-use super::units;
+use super::{json, units};
 use crate::{
     console::route::ValueFormat,
     output::{escape, escape_json},
@@ -12,7 +11,6 @@ use crate::{
 const MAX_TEXT_BYTES: usize = 64 << 10;
 const MAX_HEX_BYTES: usize = 16 << 10;
 const MAX_LINES: usize = 2_000;
-const MAX_INDENT: usize = 32;
 const BYTES_PER_ROW: usize = 16;
 
 /// Returns the formats that can show a value, with the best one last.
@@ -22,7 +20,7 @@ pub fn formats(value: &[u8]) -> Vec<ValueFormat> {
     };
     if text.contains('\0') {
         vec![ValueFormat::Text, ValueFormat::Hex]
-    } else if text.trim_start().starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok() {
+    } else if json::is_document(text) {
         vec![ValueFormat::Hex, ValueFormat::Text, ValueFormat::Json]
     } else {
         vec![ValueFormat::Hex, ValueFormat::Text]
@@ -78,50 +76,28 @@ fn hex_lines(value: &[u8]) -> (Vec<Markup>, usize) {
     (shown.chunks(BYTES_PER_ROW).enumerate().map(render).collect(), shown.len())
 }
 
-/// Splits off the first token of text that starts with one. A string may lack its end.
-fn split_token(text: &str) -> (&str, &str) {
-    let end = if text.starts_with('"') {
-        let mut is_escaped = false;
-        let closing = text.bytes().skip(1).position(|byte| {
-            let is_closing = byte == b'"' && !is_escaped;
-            is_escaped = byte == b'\\' && !is_escaped;
-            is_closing
-        });
-        closing.map(|position| position + 2)
-    } else {
-        text.find(|character| "{}[],: \t\r\n".contains(character)).map(|end| end.max(1))
-    };
-    text.split_at(end.unwrap_or(text.len()))
-}
-
 fn json_lines(text: &str) -> (Vec<Markup>, usize) {
     let (mut lines, mut line) = (Vec::new(), Vec::new());
-    let (mut rest, mut depth) = (text.trim_start(), 0_usize);
-    while !rest.is_empty() && lines.len() < MAX_LINES {
-        let (token, after) = split_token(rest);
-        rest = after.trim_start();
-        if line.is_empty() {
-            line.push(html! { ("  ".repeat(depth.min(MAX_INDENT))) });
-        }
-        let class = match token.as_bytes().first() {
-            Some(b'"') if rest.starts_with(':') => Some("name"),
+    for token in json::tokens(text) {
+        let class = match token.text.as_bytes().first() {
+            Some(b'"') if token.rest.starts_with(':') => Some("name"),
             Some(b'"') => Some("string"),
             Some(b'-' | b'0'..=b'9') => Some("digits"),
             Some(b'a'..=b'z') => Some("literal"),
             _ => None,
         };
-        line.push(html! { @match class {
-            Some(class) => span class=(class) { (escape_json(token)) },
-            None => { (token) @if token == ":" { " " } },
+        line.push(html! { (" ".repeat(token.spaces)) @match class {
+            Some(class) => span class=(class) { (escape_json(token.text)) },
+            None => (token.text),
         } });
-        let (opens, is_last) = (matches!(token, "{" | "["), rest.starts_with(['}', ']']));
-        depth = (depth + usize::from(opens)).saturating_sub(usize::from(is_last));
-        // An empty object or array stays on one line.
-        if token == "," || opens != is_last || rest.is_empty() {
+        if token.ends_line {
             lines.push(html! { @for part in line.drain(..) { (part) } });
         }
+        if lines.len() == MAX_LINES {
+            return (lines, text.len() - token.rest.len());
+        }
     }
-    (lines, text.len() - rest.len())
+    (lines, text.len())
 }
 
 #[cfg(test)]

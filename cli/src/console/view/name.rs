@@ -1,0 +1,57 @@
+//! Shows keys and prefixes, with a mark for each character that could not be seen.
+
+use icu_normalizer::ComposingNormalizerBorrowed;
+use icu_properties::{
+    CodePointMapData, CodePointSetData,
+    props::{DefaultIgnorableCodePoint, GeneralCategory, GeneralCategoryGroup},
+};
+use maud::{Markup, html};
+
+/// Symbols that fonts leave empty: the blank Braille pattern, the object replacement character and the null notehead.
+const BLANK_SYMBOLS: [char; 3] = ['\u{2800}', '\u{FFFC}', '\u{1D159}'];
+
+fn is_invisible(character: char) -> bool {
+    character.is_whitespace()
+        || BLANK_SYMBOLS.contains(&character)
+        || CodePointSetData::new::<DefaultIgnorableCodePoint>().contains(character)
+        || GeneralCategoryGroup::Other.contains(CodePointMapData::<GeneralCategory>::new().get(character))
+}
+
+/// Returns each character, and whether it needs a mark.
+fn characters(text: &str) -> impl Iterator<Item = (char, bool)> {
+    let inner = text.len() - text.trim_start().len()..text.trim_end().len();
+    let mut previous = ' ';
+    text.char_indices().map(move |(index, character)| {
+        // `e` with a combining accent is drawn like `é`.
+        let is_composed = || ComposingNormalizerBorrowed::new_nfc().is_normalized(&String::from_iter([previous, character]));
+        let is_marked = match character {
+            ' ' => !inner.contains(&index),
+            '!'..='~' => false,
+            _ => is_invisible(character) || !is_composed(),
+        };
+        if !is_marked {
+            previous = character;
+        }
+        (character, is_marked)
+    })
+}
+
+/// Marks spaces at either end, and shows invisible characters as highlighted escapes.
+pub fn marked(text: &str) -> Markup {
+    html! { @for (character, is_marked) in characters(text) {
+        @if is_marked {
+            span.invisible.space[character == ' '] title=(format!("U+{:04X}", u32::from(character))) {
+                (character.escape_default().to_string())
+            }
+        } @else { (character) }
+    } }
+}
+
+/// Returns the text of [`marked`], which a user can type.
+pub fn escaped(text: &str) -> String {
+    let spell = |(character, is_marked): (char, bool)| match is_marked {
+        true => character.escape_default().to_string(),
+        false => character.to_string(),
+    };
+    characters(text).map(spell).collect()
+}

@@ -50,7 +50,7 @@ def test_markup_in_keys_values_and_metadata_stays_text(group, kv, open_console):
     for selector in ("#record h2", "#value", "#record .facts dd"):
         expect(page.locator(selector)).to_have_text(MARKUP)
     button(page, "Edit").click()
-    expect(page.get_by_label("Value", exact=True).last).to_have_value(MARKUP)
+    expect(page.get_by_role("textbox", name="Value")).to_have_value(MARKUP)
     page.locator("textarea").fill(f"{MARKUP}!")
     button(page, "Review changes").click()
     expect(page.locator(".diff .text")).to_have_text([MARKUP, f"{MARKUP}!"])

@@ -6,5 +6,5 @@ find: |-
 replace: |-
   .header("prefer", "return=minimal");
           match send(entity_tag(revision).map(|_| request)?).await {
-prepare: [[cargo, build, --locked, --bin, kubectl-kv, --bin, kvnode]]
+prepare: [[make, programs]]
 check: [cli/tests/run, local/test_console_server.py, -k, ttl_edit]

@@ -16,7 +16,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
 pub use self::{
-    key::{key, key_for_stdout, quoted},
+    key::{is_invisible, key, key_for_stdout, quoted},
     names::{alternatives, names},
     prompt::Confirmation,
     text::{COLUMN_GAP, age, bytes, count, escape, escape_json, escape_lines, table, table_with_gap, whole_seconds},

@@ -49,7 +49,7 @@ pub struct ConnectOptions {
     #[arg(overrides_with = "request_timeout")]
     pub request_timeout: Duration,
     #[command(flatten)]
-    pub(super) kubectl: KubectlFlags,
+    pub kubectl: KubectlFlags,
 }
 
 /// A token that the user has given.

@@ -28,9 +28,9 @@ pub struct Args {
 pub async fn run(args: &Args, context: &Context) -> Result<()> {
     let has_tenant = context.options.tenant.is_some();
     if args.all_namespaces && has_tenant {
-        return Err(Error::usage("-t selects one cluster, and -A all; remove one of them"));
+        context.output.note("warning: -t has no effect with -A, which lists all clusters");
     }
-    let target = if has_tenant || args.target.cluster.is_some() || args.target.admin.is_given() {
+    let target = if (has_tenant && !args.all_namespaces) || args.target.cluster.is_some() || args.target.admin.is_given() {
         args.target.find(context).await?
     } else {
         let kubernetes = target::kubernetes(context).await?;

@@ -6,18 +6,21 @@ use std::{
     sync::LazyLock,
 };
 
-use icu_properties::{CodePointSetData, props::DefaultIgnorableCodePoint};
+use icu_properties::{
+    CodePointMapData, CodePointSetData,
+    props::{DefaultIgnorableCodePoint, GeneralCategory, GeneralCategoryGroup},
+};
 
 use super::text::escape;
 
 /// Whether the character has no glyph, or could be taken for a space.
-fn is_invisible(character: char) -> bool {
+pub fn is_invisible(character: char) -> bool {
     if character.is_ascii() {
         return character.is_control();
     }
-    // The blank Braille pattern, and the marks for annotations and embedded objects, have none of these properties.
-    matches!(character, '\u{2800}' | '\u{FFF9}'..='\u{FFFC}')
-        || character.is_control()
+    // Fonts leave these symbols empty: the blank Braille pattern, the object replacement character and the null notehead.
+    matches!(character, '\u{2800}' | '\u{FFFC}' | '\u{1D159}')
+        || GeneralCategoryGroup::Other.contains(CodePointMapData::<GeneralCategory>::new().get(character))
         || character.is_whitespace()
         || CodePointSetData::new::<DefaultIgnorableCodePoint>().contains(character)
 }

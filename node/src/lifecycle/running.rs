@@ -57,7 +57,7 @@ async fn sync_log_level(views: &Views, level: &LevelHandle, configured: LogLevel
         };
         if desired != current {
             level.set(desired);
-            tracing::info!(level = ?desired, "the log level has changed");
+            tracing::info!(log_level = ?desired, "the log level has changed");
             current = desired;
         }
         if applied.changed().await.is_err() {

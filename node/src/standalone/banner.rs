@@ -67,7 +67,7 @@ impl Banner<'_> {
              {tls}{admin}\
              For kubectl kv and the client libraries:\n\
              export KVFLEET_ENDPOINT='{endpoint}' KVFLEET_TOKEN={cli_token}{ca}\n\
-             kubectl kv status --admin '{admin_address}' --tls-dir {certs}\n\
+             export KVFLEET_ADMIN='{admin_address}' KVFLEET_ADMIN_TLS_DIR={certs}\n\
              Health: http://{}/readyz   metrics: http://{}/metrics   end: Ctrl-C\n",
             self.data_dir.display(),
             reachable(self.health),

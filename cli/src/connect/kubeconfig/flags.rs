@@ -59,6 +59,19 @@ impl std::fmt::Debug for KubectlFlags {
 }
 
 impl KubectlFlags {
+    /// Returns the flags that select another API server or user than the context's. None is a credential.
+    pub fn selectors(&self) -> impl Iterator<Item = (&'static str, Option<String>)> {
+        let single = [
+            ("server", &self.api_server),
+            ("cluster", &self.api_cluster),
+            ("user", &self.api_user),
+            ("as", &self.as_user),
+            ("as-uid", &self.as_uid),
+        ];
+        let groups = self.as_group.iter().map(|group| ("as-group", Some(group.clone())));
+        single.into_iter().map(|(flag, value)| (flag, value.clone())).chain(groups)
+    }
+
     /// Returns the name of a given flag that applies only to requests to the API server.
     pub fn first_given(&self) -> Option<&'static str> {
         let flags = [

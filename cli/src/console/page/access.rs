@@ -80,10 +80,10 @@ fn permissions(permissions: &Permissions) -> Markup {
 fn holder(grant: &Grant) -> String {
     let secret = grant.secret_name.as_ref().map(|name| format!("Secret {name}"));
     let account = grant.service_account.as_ref().map(|name| format!("ServiceAccount {name}"));
-    let oidc = grant
-        .oidc
-        .as_ref()
-        .map(|oidc| format!("{}: {} = {}", oidc.issuer, oidc.claim, oidc.value));
+    let oidc = grant.oidc.as_ref().map(|oidc| {
+        let others = oidc.required_claims.iter().map(|one| format!(" and {} = {}", one.claim, one.value));
+        format!("{}: {} = {}{}", oidc.issuer, oidc.claim, oidc.value, others.collect::<String>())
+    });
     secret.or(account).or(oidc).unwrap_or_default()
 }
 

@@ -170,10 +170,11 @@ impl Restore<'_> {
 
     /// Names the context and the namespace, because the terminal's may differ from the console's.
     fn arguments(&self, data: &Data, kubernetes: &Kubernetes, time: Option<Timestamp>) -> Vec<String> {
-        let kubeconfig = match &data.target {
-            Target::Fleet(fleet) => fleet.options.kubeconfig.as_ref().and_then(|file| std::path::absolute(file).ok()),
+        let options = match &data.target {
+            Target::Fleet(fleet) => Some(&fleet.options),
             Target::Tenant { .. } => None,
         };
+        let kubeconfig = options.and_then(|options| std::path::absolute(options.kubeconfig.as_ref()?).ok());
         let flags = [
             ("only", self.query.tenant.clone()),
             ("time", time.map(|time| time.to_string())),
@@ -188,6 +189,7 @@ impl Restore<'_> {
         arguments.extend(
             flags
                 .into_iter()
+                .chain(options.into_iter().flat_map(|options| options.kubectl.selectors()))
                 .filter_map(|(flag, value)| Some(format!("--{flag}={}", quote(&value?)))),
         );
         arguments

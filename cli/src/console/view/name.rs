@@ -1,21 +1,9 @@
 //! Shows keys and prefixes, with a mark for each character that could not be seen.
 
 use icu_normalizer::ComposingNormalizerBorrowed;
-use icu_properties::{
-    CodePointMapData, CodePointSetData,
-    props::{DefaultIgnorableCodePoint, GeneralCategory, GeneralCategoryGroup},
-};
 use maud::{Markup, html};
 
-/// Symbols that fonts leave empty: the blank Braille pattern, the object replacement character and the null notehead.
-const BLANK_SYMBOLS: [char; 3] = ['\u{2800}', '\u{FFFC}', '\u{1D159}'];
-
-fn is_invisible(character: char) -> bool {
-    character.is_whitespace()
-        || BLANK_SYMBOLS.contains(&character)
-        || CodePointSetData::new::<DefaultIgnorableCodePoint>().contains(character)
-        || GeneralCategoryGroup::Other.contains(CodePointMapData::<GeneralCategory>::new().get(character))
-}
+use crate::output::is_invisible;
 
 /// Returns each character, and whether it needs a mark.
 fn characters(text: &str) -> impl Iterator<Item = (char, bool)> {

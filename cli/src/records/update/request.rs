@@ -75,7 +75,7 @@ impl Idempotency {
         let attempt = async || {
             let request = build(tenant.request(method.clone(), resource).await?);
             let request = request.header(header::IDEMPOTENCY_KEY, format!("\"{id}\""));
-            let timeout = tenant.timeout().saturating_sub(start.elapsed()).max(MIN_ATTEMPT);
+            let timeout = tenant.request_timeout().saturating_sub(start.elapsed()).max(MIN_ATTEMPT);
             exchange(request.timeout(timeout)).await.map_err(Error::of_write)
         };
         let (mut backoff, mut uncertain) = (Backoff::new(tenant.timeout().min(MAX_RETRY_TIME)), None);

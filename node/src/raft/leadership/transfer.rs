@@ -32,7 +32,7 @@ pub(crate) async fn transfer(core: &Core, deadline: Instant, eligible: impl Fn(u
         let now = Instant::now();
         pending = pending.filter(|(_, until)| now < *until);
         if let Some(target) = target.filter(|_| pending.is_none()) {
-            tracing::info!(target = %target, "transferring leadership");
+            tracing::info!(to = %target, "transferring leadership");
             core.raft
                 .trigger()
                 .transfer_leader(target)

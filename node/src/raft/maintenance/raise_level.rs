@@ -119,7 +119,7 @@ impl LevelRaiser {
             biased;
             () = reached => {}
             () = held => {}
-            () = timeout => tracing::warn!(level = %self.level(), "the feature level has not risen in time; serving without the newer calls"),
+            () = timeout => tracing::warn!(feature_level = %self.level(), "the feature level has not risen in time; serving without the newer calls"),
         }
     }
 
@@ -172,7 +172,9 @@ impl LevelRaiser {
             let result = self.try_raise(leader_state).await;
             raised = matches!(result, CheckResult::Raised(_));
             match result {
-                CheckResult::Raised(level) => tracing::info!(%level, "the feature level is raised: every member supports it"),
+                CheckResult::Raised(level) => {
+                    tracing::info!(feature_level = %level, "the feature level is raised: every member supports it")
+                }
                 CheckResult::Held(reasons) => self.set_held_by(reasons),
                 CheckResult::Retry => {}
             }

@@ -2,6 +2,7 @@
 //! different versions, so changing one requires a new format byte and a decoder for the old format.
 
 mod access;
+mod claims;
 mod transfers;
 mod weight;
 

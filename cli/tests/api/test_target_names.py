@@ -27,8 +27,8 @@ def test_tenant_selects_its_cluster_in_any_namespace(kv, api, namespace):
         assert kv("members", *flags).json()["items"][0]["name"] == "prod-s0-0"
         assert f"{namespace}-prod" in kv("support-bundle", *flags).json()["file"]
     assert "is on KvCluster prod" in kv("status", "dev", "-t", "acme", code=2).stderr
-    for name in ("status", "backups"):
-        kv("-t", "acme", name, "-A", code=2)
+    kv("-t", "acme", "backups", "-A", code=2)
+    assert "-t has no effect" in kv("-t", "acme", "status", "-A").stderr
 
 
 def test_mistyped_object_lists_the_alternatives(kv, api, namespace, tmp_path):

@@ -78,7 +78,7 @@ python-packages:
 	@cli/tests/run --version
 run: ## run a single member with a demo tenant, and print a curl command to try
 	@dev/cargo run kvnode --dev
-member: ## run a single member that keeps its data (DATA=kvnode-dev; FLAGS='--listen=…': see docs/node-flags.md)
+member: ## run a single member that keeps its data (DATA=kvnode-dev; FLAGS='--listen=…': see docs/reference/node-flags.md)
 	@dev/cargo run kvnode --name=dev --data-dir=$(or $(DATA),kvnode-dev) $(FLAGS)
 cli: CLI_PROFILE = $(if $(BIN)$(filter yes,$(OPTIMIZE)),release,debug)
 cli: ## install a release build of kubectl-kv and its completion links in BIN (without BIN: the dev build, in the tool cache)
@@ -183,7 +183,7 @@ e2e: programs ## run all end-to-end tests on kind, with freshly built images
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe s3
 	@dev/cluster/run $(TEST) $(call select,$(filter-out nodes cluster_upgrade lost_cluster,$(call programs_in,e2e))) -- --test-threads=4
 
-# The operator with simulated pods and members (docs/proof.md, "The operator"). KVFLEET_SEED repeats the random choices of a run.
+# The operator with simulated pods and members (docs/internals/testing.md, "The operator"). KVFLEET_SEED repeats the random choices of a run.
 FLEET := $(HELM) KVFLEET_BARS=1 KVFLEET_OPERATOR_BIN=$${KVFLEET_OPERATOR_BIN:-$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvfleet-operator} \
 	$(TEST) --test fleet -- --nocapture --test-threads=1
 .PHONY: fleet-programs test-operator test-scale
@@ -231,7 +231,7 @@ test-compat-members: ## build the kvnode of each release and test this Rust clie
 	clients/tests/run "$(CURDIR)/clients/compat" -k earlier_member
 
 .PHONY: test-image
-test-image: ## test the node image without Kubernetes, started as in docs/install.md
+test-image: ## test the node image without Kubernetes, started as in docs/getting-started/install.md
 	@. dev/cluster/env; choose_engine; ENGINE=$$engine KVNODE_IMAGE=localhost/kvfleet-node:dev clients/tests/run test_image.py
 
 .PHONY: test-push test-install
@@ -354,7 +354,7 @@ bench-failover: ## measure the gap in writes when the primary's pod is deleted, 
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run failover
 
-# Test scenarios with their wall-clock limits enforced (docs/benchmarks.md, "Wall-clock limits").
+# Test scenarios with their wall-clock limits enforced (docs/reference/benchmarks.md, "Wall-clock limits").
 ONE_AT_A_TIME := -- --nocapture --test-threads=1
 .PHONY: bench-limits bench-limits-cluster
 bench-limits bench-limits-cluster: export KVFLEET_BARS = 1

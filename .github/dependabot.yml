@@ -4,7 +4,7 @@ updates:
     directory: /
     schedule: {interval: weekly}
     groups:
-      # fjall and openraft get pull requests of their own: an upgrade needs the fault tests and the benchmarks (docs/adr/0001).
+      # fjall and openraft get pull requests of their own: an upgrade needs the fault tests and the benchmarks (docs/internals/adr/0001).
       compatible: {update-types: [minor, patch], exclude-patterns: [fjall, openraft]}
   - package-ecosystem: github-actions
     directory: /

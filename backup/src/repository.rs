@@ -1,4 +1,4 @@
-//! The objects of a backup, in a directory or a bucket. `docs/backup-format.md` specifies their names and content.
+//! The objects of a backup, in a directory or a bucket. `docs/internals/backup-format.md` specifies their names and content.
 //!
 //! Objects are written once and never changed, so writers need no locks. Only plain PUT, GET, LIST and DELETE requests are used, which
 //! every S3 implementation supports.

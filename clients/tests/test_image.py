@@ -1,4 +1,4 @@
-"""The image alone, as docs/install.md starts it: a container engine, a published port, no Kubernetes. (covers row 21)
+"""The image alone, as docs/getting-started/install.md starts it: a container engine, a published port, no Kubernetes. (covers row 21)
 
 In: `KVNODE_IMAGE`, and the command of that page. Out: the member answers at the published port. Absent: the image's other uses.
 """
@@ -16,7 +16,7 @@ IMAGE = os.environ.get("KVNODE_IMAGE")
 
 @pytest.mark.skipif(not IMAGE, reason="`make test-image` names the image")
 def test_the_image_answers_at_the_port_that_the_guide_publishes(tmp_path):
-    page = (members.ROOT / "docs/install.md").read_text()
+    page = (members.ROOT / "docs/getting-started/install.md").read_text()
     (printed,) = re.findall(r"^docker run .*$", page, re.MULTILINE)
     # Port 8080 of this machine may be taken.
     (port,) = members.free_ports(1)

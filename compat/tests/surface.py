@@ -44,7 +44,7 @@ def error_codes(tree):
 
 def node_settings(tree, kvnode):
     # A test keeps this page equal to the program's settings.
-    page = (tree / "docs/node-flags.md").read_text()
+    page = next((tree / "docs").rglob("node-flags.md")).read_text()
     for flag, variable, field in re.findall(r"^\| `(--[a-z-]+)[^`]*` \| `(\w+)` \| `(\w+)`", page, re.MULTILINE):
         yield f"flag kvnode {flag} {variable} {field}"
     for command in ("certs", "dump-log", "join-token"):

@@ -1,4 +1,4 @@
-//! Renders `docs/crds.md` from the CRDs: every field with its type, default and description, and the message of every validation rule.
+//! Renders `docs/reference/crds.md` from the CRDs: every field with its type, default and description, and the message of every validation rule.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-"""docs/formats.md lists the same peer methods, keyspaces and numbered fields as the node's Rust sources."""
+"""docs/internals/formats.md lists the same peer methods, keyspaces and numbered fields as the node's Rust sources."""
 
 import re
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = (ROOT / "docs/formats.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs/internals/formats.md").read_text(encoding="utf-8")
 
 
 def read_sources():
@@ -105,12 +105,12 @@ def test_the_page_has_each_definition_once_and_no_others():
 
 @pytest.mark.parametrize(("name", "fields"), MESSAGES, ids=[name for name, _ in MESSAGES])
 def test_fields_have_the_documented_numbers_and_names(name, fields):
-    assert sorted(DOCUMENTED.get(name, [])) == sorted(fields), f"update `{name}` in docs/formats.md"
+    assert sorted(DOCUMENTED.get(name, [])) == sorted(fields), f"update `{name}` in docs/internals/formats.md"
 
 
 @pytest.mark.parametrize(("name", "kinds"), reply_kinds(), ids=[name for name, _ in reply_kinds()])
 def test_replies_have_the_documented_kinds(name, kinds):
-    assert sorted(variant.split()[0] for variant in DOCUMENTED.get(name, [])) == kinds, f"update `{name}` in docs/formats.md"
+    assert sorted(variant.split()[0] for variant in DOCUMENTED.get(name, [])) == kinds, f"update `{name}` in docs/internals/formats.md"
 
 
 def test_peer_methods_have_the_documented_numbers():

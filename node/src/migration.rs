@@ -5,7 +5,7 @@
 //!
 //! The new rows and the new log are written next to the old ones. The update of `sm/CURRENT` is the commit point. Before it, 0.1.0 can use
 //! the directory, and the next migration starts over. After it, 0.1.0 rejects the directory, and the next start finishes the migration. See
-//! `docs/formats.md` and ADR 46.
+//! `docs/internals/formats.md` and ADR 46.
 
 mod decoder;
 mod entry;

@@ -210,7 +210,7 @@ fn unreadable_config_file_is_named_in_error() {
 /// This test covers row 77 of `proof/features.md`.
 #[test]
 fn flag_reference_is_up_to_date() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/node-flags.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/node-flags.md");
     let page = kvfleet_node::config::markdown();
     if std::env::var_os("KVNODE_BLESS").is_some() {
         std::fs::write(path, &page).expect("written");
@@ -218,6 +218,6 @@ fn flag_reference_is_up_to_date() {
     let committed = std::fs::read_to_string(path).expect("the page is committed");
     assert!(
         committed == page,
-        "docs/node-flags.md is out of date: run `KVNODE_BLESS=1 cargo test -p kvfleet-node --test config`"
+        "docs/reference/node-flags.md is out of date: run `KVNODE_BLESS=1 cargo test -p kvfleet-node --test config`"
     );
 }

@@ -295,7 +295,7 @@ async fn helm_test_passes_only_with_active_operator() -> Result<()> {
     Ok(())
 }
 
-/// Follows the steps of docs/operations/definitions.md.
+/// Follows the steps of docs/operations/upgrade-the-chart.md.
 #[tokio::test]
 async fn crds_survive_upgrade_rollback_and_takeover() -> Result<()> {
     let _guard = CRD_LOCK.lock().await;

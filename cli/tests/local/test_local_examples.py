@@ -16,4 +16,4 @@ def test_manual_lists_every_command(command):
     listed = command("--help").text.split("Commands:\n")[1].split("\n\n")[0]
     names = set(re.findall(r"^  (\S+)", listed, re.MULTILINE)) - {"help"}
     assert len(names) > 20
-    assert names - set(re.findall(r"`([a-z-]+)[ `]", (ROOT / "docs/cli/README.md").read_text())) == set()
+    assert names - set(re.findall(r"`([a-z-]+)[ `]", (ROOT / "docs/guides/cli/README.md").read_text())) == set()

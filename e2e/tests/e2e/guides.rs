@@ -82,7 +82,7 @@ fn the_tutorial_works_as_pasted_and_deletes_only_its_own_claims() -> Result<()> 
          metadata: {name: of-helm, labels: {app.kubernetes.io/instance: prod, app.kubernetes.io/managed-by: Helm}}\n\
          spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}",
     )?;
-    let stdout = run(&sh_blocks("docs/tutorial.md")?.concat(), &namespace)?;
+    let stdout = run(&sh_blocks("docs/getting-started/tutorial.md")?.concat(), &namespace)?;
     assert_eq!(status_codes(&stdout), [200, 201, 403], "{stdout}");
     for expected in ["{\"name\":\"Ada\"}", "exit code 4\n2 [200]\nexit code 2\n"] {
         assert!(stdout.contains(expected), "{expected} is not in:\n{stdout}");

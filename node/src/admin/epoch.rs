@@ -1,4 +1,4 @@
-//! Operator fencing: once a member has seen an operator's epoch, it rejects writes from earlier operators (docs/adr/0032).
+//! Operator fencing: once a member has seen an operator's epoch, it rejects writes from earlier operators (docs/internals/adr/0032).
 //!
 //! The operator sends `KV-Epoch` with every request, including reads. A write below the highest epoch seen gets 409, and every response
 //! reports that epoch. A request without the header passes: it comes from a person, or from an older operator after a rollback. The check

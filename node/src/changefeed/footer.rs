@@ -1,4 +1,4 @@
-//! The footer of a sealed segment: a per-tenant summary that startup reads instead of the frames. The format is in docs/formats.md,
+//! The footer of a sealed segment: a per-tenant summary that startup reads instead of the frames. The format is in docs/internals/formats.md,
 //! "History".
 
 use bytes::{Buf, BufMut};

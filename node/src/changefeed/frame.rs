@@ -1,4 +1,4 @@
-//! Frame encoding for changes and for the mark that ends a batch (docs/formats.md, "History"). The fixed-length header has its own
+//! Frame encoding for changes and for the mark that ends a batch (docs/internals/formats.md, "History"). The fixed-length header has its own
 //! checksum, so a reader can skip other tenants' frames without reading their bodies.
 
 use std::{convert::Infallible, sync::Arc};

@@ -1,4 +1,4 @@
-//! Generates the reference page `docs/node-flags.md` from the table of settings.
+//! Generates the reference page `docs/reference/node-flags.md` from the table of settings.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! Forwards requests for tenants of other shards to a member of that shard (docs/adr/0030).
+//! Forwards requests for tenants of other shards to a member of that shard (docs/internals/adr/0030).
 //!
 //! A verified token names the shard, so there is no routing table; `directory` serves the callers that name none.
 //! Both bodies are streamed. The relay decides nothing about the tenant:

@@ -1,5 +1,5 @@
 //! Operations on a single record. Each has a file with its fields, encoding, rules and result. To add one, see
-//! `docs/contributing/add-an-operation.md`.
+//! `docs/internals/contributing/add-an-operation.md`.
 
 mod add;
 pub(crate) mod checks;

@@ -1,7 +1,7 @@
 //! Bulk-loads sorted rows into a new database. An unfinished database is removed.
 //!
 //! Rows are ingested directly into tables, bypassing the journal. This is safe only for a new database: fjall loses ingested rows at the
-//! next start if the keyspace was cleared before (docs/adr/0001). A dedicated thread owns the database, because an ingestion must be driven
+//! next start if the keyspace was cleared before (docs/internals/adr/0001). A dedicated thread owns the database, because an ingestion must be driven
 //! from one place. Its short queue applies back-pressure to the sender.
 
 use std::{

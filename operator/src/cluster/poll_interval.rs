@@ -1,4 +1,4 @@
-//! Poll and resync intervals of a cluster without watch events (docs/adr/0032).
+//! Poll and resync intervals of a cluster without watch events (docs/internals/adr/0032).
 //!
 //! The intervals grow with the number of clusters, so a small fleet is polled often, and a large one costs about as much as a medium one.
 

@@ -1,5 +1,5 @@
 //! Tests the operator binary, with the chart's RBAC permissions, against a real control plane and simulated pods and members
-//! (docs/proof.md).
+//! (docs/internals/testing.md).
 //!
 //! [`harness`] runs the control plane, the proxy and the operator process. [`simulator`] provides the kubelet, storage and members. A
 //! [`run`] is the namespace in which a test acts, and [`convergence`] and [`fixed_point`] check its state. Each test starts its own control

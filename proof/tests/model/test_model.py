@@ -1,4 +1,4 @@
-"""What is read or restored is what was written. docs/proof.md describes the test and its variables."""
+"""What is read or restored is what was written. docs/internals/testing.md describes the test and its variables."""
 
 import contextlib
 import itertools

@@ -1,5 +1,5 @@
 //! Detects unresponsive members whose node has been missing for [`NODE_GRACE_PERIOD`]. Kubernetes removes such a pod only after 40 to 60 s
-//! (docs/adr/0029).
+//! (docs/internals/adr/0029).
 //!
 //! Costs one uncached read every 5 s for the node of each unresponsive member.
 

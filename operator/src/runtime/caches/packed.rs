@@ -1,4 +1,4 @@
-//! [`PackedCache`] holds one kind of cluster-owned object as JSON, indexed by name and by cluster (docs/adr/0032).
+//! [`PackedCache`] holds one kind of cluster-owned object as JSON, indexed by name and by cluster (docs/internals/adr/0032).
 //!
 //! The Kubernetes structs reserve space for every optional field, so a trimmed pod is several times larger than its JSON. KvClusters and
 //! Tenants are read too often to parse each time, and use [`super::typed`] instead.

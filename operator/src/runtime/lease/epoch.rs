@@ -1,4 +1,4 @@
-//! The fencing epoch sent with each call to the members of one cluster (docs/adr/0032).
+//! The fencing epoch sent with each call to the members of one cluster (docs/internals/adr/0032).
 //!
 //! A member that reports a higher epoch has been contacted either by a successor or by a predecessor whose clock was ahead. Only a later
 //! Lease renewal rules out a successor, so only then does the epoch rise above the member's. Each cluster has its own epoch, which members

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from .credentials import read_text
+from .secret import read_endpoint
 
 
 def trusting(ca: str | os.PathLike[str] | None) -> ssl.SSLContext:
@@ -75,4 +76,7 @@ class OptionalCaFile(_CaFile):
         try:
             return super()._read()
         except FileNotFoundError:
+            # If TLS was turned off, requests that still use it need the last CA.
+            if self._last is not None and read_endpoint(self._path.parent).startswith("http://"):
+                raise
             return None

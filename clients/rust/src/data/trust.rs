@@ -2,7 +2,7 @@
 
 use std::{
     fmt, fs,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
 
@@ -31,6 +31,13 @@ pub(super) struct Trust {
     verifier: Mutex<Option<Verifier>>,
     /// `None` until the first connection needs the system's roots, which a scratch image lacks.
     system: Mutex<Option<Verifier>>,
+}
+
+/// Whether the Secret of this `ca.crt` lacks it, and still has TLS. If TLS was turned off, requests that still use it need the last CA.
+fn has_tls_without_ca(file: &Path) -> bool {
+    let is_absent = |file: &Path| matches!(file.try_exists(), Ok(false));
+    let is_plain = || fs::read(file.with_file_name("endpoint")).is_ok_and(|url| url.starts_with(b"http://"));
+    is_absent(file) && !(is_absent(&file.with_file_name("tlsEndpoint")) && is_plain())
 }
 
 impl Trust {
@@ -82,7 +89,7 @@ impl Trust {
         if let Some(verifier) = self.file.as_ref().and_then(|file| self.replace(&fs::read(file).ok()?)) {
             return Ok(verifier);
         }
-        let is_removed = self.is_optional && self.file.as_ref().is_some_and(|file| matches!(file.try_exists(), Ok(false)));
+        let is_removed = self.is_optional && self.file.as_deref().is_some_and(has_tls_without_ca);
         let mut bundle = self.verifier.lock().unwrap_or_else(PoisonError::into_inner);
         bundle.take_if(|_| is_removed);
         if let Some(verifier) = &*bundle {

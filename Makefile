@@ -354,7 +354,7 @@ bench-failover: ## measure the gap in writes when the primary's pod is deleted, 
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load install probe
 	@dev/cluster/run dev/cargo run failover
 
-# Test scenarios with their wall-clock limits enforced (docs/reference/benchmarks.md, "Wall-clock limits").
+# Test scenarios with their wall-clock limits enforced (docs/internals/contributing/benchmark.md, "Wall-clock limits").
 ONE_AT_A_TIME := -- --nocapture --test-threads=1
 .PHONY: bench-limits bench-limits-cluster
 bench-limits bench-limits-cluster: export KVFLEET_BARS = 1
@@ -394,6 +394,7 @@ verify: ## check formatting, lints, imports, docs, generated files, packages, th
 	$(LINT) dev/lint/scripts
 	$(LINT) python3 dev/lint/scripts_test.py --quiet
 	dev/lint/console
+	dev/lint/links
 	python3 dev/imports_test.py --quiet
 	python3 dev/messages_test.py --quiet
 	dev/imports $(foreach source,$(wildcard */src) clients/rust/src,--most $(source:/src=)=0,0,0)

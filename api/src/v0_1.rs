@@ -1,5 +1,5 @@
 //! JSON bodies for release 0.1.0, whose members and Rust client reject unknown fields in limits, tenant configurations and settings
-//! (docs/internals/adr/0047).
+//! (docs/internals/adr/0003).
 
 use serde_json::{Map, Value, json};
 

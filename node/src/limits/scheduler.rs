@@ -1,4 +1,4 @@
-//! Divides the CPU time of the data port among tenants (docs/internals/adr/0054).
+//! Divides the CPU time of the data port among tenants (docs/internals/adr/0015).
 //!
 //! While only one tenant is active, nothing is measured or queued. Otherwise the CPU time of every request is charged to its tenant's
 //! `account`. The requests of a light tenant run immediately. Those of a heavy tenant wait at the `gate` before each step, and long steps

@@ -1,4 +1,4 @@
-//! Recognizes the Rust client of release 0.1.0, which rejects responses with newer fields (docs/internals/adr/0047).
+//! Recognizes the Rust client of release 0.1.0, which rejects responses with newer fields (docs/internals/adr/0003).
 
 use axum::{
     Json,

@@ -1,4 +1,4 @@
-//! Divides the process's memory limit among caches, memtables and requests (docs/internals/adr/0055).
+//! Divides the process's memory limit among caches, memtables and requests (docs/internals/adr/0012).
 //!
 //! The limit belongs to the process, like the limit on open files. `lifecycle` sets it before it opens the stores, and each component reads
 //! its size when it is created.

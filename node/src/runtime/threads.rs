@@ -6,7 +6,7 @@
 //! - `member`: the process lifecycle and the health, metrics and admin ports, which stay responsive when `tenants` is saturated.
 //!
 //! The runtimes communicate through channels. The Raft thread is mostly idle, so the OS schedules it promptly. See
-//! docs/internals/adr/0023 for measurements.
+//! docs/internals/adr/0015 for measurements.
 
 use std::{
     cell::RefCell,
@@ -21,7 +21,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 /// message. It would help only if compression or TLS saturated the first, and compression is offloaded.
 ///
 /// Safety also depends on a single thread. openraft 0.10.0-alpha.37 checks for a leader change and then reads the commit index, with no
-/// await in between. On a second thread its core could run between the two, and a follower could commit the wrong entry (docs/internals/adr/0045).
+/// await in between. On a second thread its core could run between the two, and a follower could commit the wrong entry (docs/internals/adr/0001).
 const RAFT_WORKERS: usize = 1;
 const _: () = assert!(RAFT_WORKERS == 1, "upgrade openraft before Raft gets a second thread");
 

@@ -51,7 +51,7 @@ pub struct Change {
     pub header: Bytes,
     /// For a put, the separately stored value. `None` if there is none, or if the put left it unchanged and did not read it.
     pub value: Option<Bytes>,
-    /// Whether this put overwrote an expired record that had not been swept. That removal takes no revision (docs/internals/adr/0039).
+    /// Whether this put overwrote an expired record that had not been swept. That removal takes no revision (docs/internals/adr/0021).
     pub replaces_expired: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Transfers, which replace a tenant's records with loaded ones (docs/internals/adr/0053).
+//! Transfers, which replace a tenant's records with loaded ones (docs/internals/adr/0052).
 //!
 //! A stage allocates a storage id that no tenant has. Loads write rows under it, without change events. The commit switches the tenant to
 //! that id in one entry, and leaves its previous rows to `Reap`, like those of a deleted tenant.

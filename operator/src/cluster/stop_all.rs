@@ -1,4 +1,4 @@
-//! Holds back the parts of a spec that 0.1.0 members cannot run, until all of them are stopped (docs/internals/adr/0048).
+//! Holds back the parts of a spec that 0.1.0 members cannot run, until all of them are stopped (docs/internals/adr/0046).
 //!
 //! They cannot communicate with newer members, and a newer `kvnode` migrates its data directory irreversibly at startup. So the rest of the
 //! reconcile uses a spec that keeps their image and omits the fields that they reject, and [`check`] reports the difference.

@@ -1,4 +1,4 @@
-//! Delivers an issuer's new key to a member that has received a token with it (docs/internals/adr/0061).
+//! Delivers an issuer's new key to a member that has received a token with it (docs/internals/adr/0004).
 //!
 //! Each member of a cluster with ServiceAccount or OIDC grants has one long poll. The members' Secret remains the durable copy of the keys.
 

@@ -1,4 +1,4 @@
-//! Slows down a client that keeps being refused, by delaying the refusals (docs/internals/adr/0057). An HTTP/1 connection is not read meanwhile, and
+//! Slows down a client that keeps being refused, by delaying the refusals (docs/internals/adr/0014). An HTTP/1 connection is not read meanwhile, and
 //! an HTTP/2 stream stays open. No other response is delayed.
 
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Computes the delay for a connection whose requests keep being refused (docs/internals/adr/0057).
+//! Computes the delay for a connection whose requests keep being refused (docs/internals/adr/0014).
 //!
 //! Each refusal adds to the connection's backlog. Time and served requests reduce it. Beyond an allowance, each further refusal in the
 //! backlog doubles the delay. The first requests of a connection also count for its client address, so reconnecting gains nothing.

@@ -1,4 +1,4 @@
-//! Elects a new leader before the election timeout when the connection from the leader has ended (docs/internals/adr/0056).
+//! Elects a new leader before the election timeout when the connection from the leader has ended (docs/internals/adr/0001).
 //!
 //! A closed connection does not prove that the leader is dead, so it only shortens the lease. A member campaigns and votes early only if
 //! its own connection ended, and nothing has arrived from the leader for the short lease since. If no early election succeeds, openraft's

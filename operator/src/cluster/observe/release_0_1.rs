@@ -1,4 +1,4 @@
-//! Recognizes the pods, the StatefulSet and the images of release 0.1.0 (docs/internals/adr/0048).
+//! Recognizes the pods, the StatefulSet and the images of release 0.1.0 (docs/internals/adr/0046).
 //!
 //! Both 0.1.0 and 0.2.0 report the version `0.1.0`, and an image may have any name. So an image counts as 0.1.0 if its members report no
 //! feature levels. Status records that as a known image of level [`LEVEL`].

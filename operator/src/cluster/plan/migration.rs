@@ -1,4 +1,4 @@
-//! Maintains the rollout status during the migration from 0.1.0, so that no fallback returns migrated members to it (docs/internals/adr/0048).
+//! Maintains the rollout status during the migration from 0.1.0, so that no fallback returns migrated members to it (docs/internals/adr/0046).
 
 use kvfleet_crds::cluster::{KnownImage, Rollout, Template};
 

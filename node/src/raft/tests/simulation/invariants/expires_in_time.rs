@@ -1,6 +1,6 @@
 //! A record is present until its expiry and absent soon after, even with one wrong clock: the shard's time neither jumps nor stalls.
 //!
-//! The bounds are wide because time may stall while processes are down (ADR 0016). A newly started leader that sees one correct and one
+//! The bounds are wide because time may stall while processes are down (ADR 16). A newly started leader that sees one correct and one
 //! wrong clock continues from the last timestamp in its log, and catches up when it sees the third. Each acknowledged write leaves a
 //! timestamp in the logs of a quorum, so time can stall only between acknowledged writes: see [`ClockStalls`]. A record that exists during
 //! a stall lives that much longer. One that is written while time lags may expire that much earlier when time catches up. In a group of two

@@ -99,6 +99,13 @@ impl Error {
 
     fn of_request(error: &data::Error, kind: Option<ErrorKind>) -> Self {
         let (class, mut message) = match error {
+            data::Error::Refused(problem) if problem.code_text() == "route-not-found" => (
+                ErrorKind::Other,
+                format!(
+                    "{} (route-not-found); check that the endpoint is the data port of a current release",
+                    problem.detail
+                ),
+            ),
             data::Error::Refused(problem) => (
                 ErrorKind::of_status(problem.status),
                 format!("{} ({})", in_command_terms(&problem.detail), problem.code_text()),

@@ -17,6 +17,7 @@ mod metrics;
 mod operations;
 mod output;
 mod records;
+mod redact;
 
 use std::process::ExitCode;
 
@@ -74,9 +75,22 @@ pub fn main() -> ExitCode {
     if completion::is_called(completion::SHORT_NAME) {
         command = command.bin_name(completion::SHORT_NAME);
     }
-    let arguments = match command.try_get_matches().and_then(|matches| Arguments::from_arg_matches(&matches)) {
+    let arguments = match command
+        .try_get_matches()
+        .and_then(|matches| Arguments::from_arg_matches(&matches))
+        .map_err(redact::password)
+    {
         Ok(arguments) => arguments,
         Err(error) if error.use_stderr() && wants_json() => return Output::new(Format::Json).report(&Error::usage(error)),
+        Err(error) if error.use_stderr() => {
+            let text = error.to_string();
+            let mut output = redact::tokens(text.trim_end());
+            if text.contains("cannot be used with '--admin") {
+                output.push_str("\nKVFLEET_ADMIN also sets --admin: unset it, or omit the other argument. -t selects a tenant.");
+            }
+            Output::new(Format::Text).note(output);
+            return ExitCode::from(error::ErrorKind::Usage as u8);
+        }
         Err(error) => error.exit(),
     };
     let output = Output::new(arguments.output);

@@ -120,8 +120,8 @@ impl Output {
     pub fn report(self, error: &Error) -> ExitCode {
         match error.kind {
             ErrorKind::ClosedPipe => {}
-            _ if self.is_json() => self.note(escape_json(&error.document().to_string())),
-            _ => self.note(format_args!("error: {error}")),
+            _ if self.is_json() => self.note(escape_json(&crate::redact::tokens(&error.document().to_string()))),
+            _ => self.note(crate::redact::tokens(&format!("error: {error}"))),
         }
         ExitCode::from(error.kind as u8)
     }

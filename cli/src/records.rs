@@ -35,6 +35,7 @@ pub enum Command {
     #[command(alias = "list")]
     Ls(list::Args),
     /// Change fields of a JSON value, or the value, metadata or expiry of a record, and keep the rest
+    #[command(override_usage = "kubectl kv patch [OPTIONS] <KEY> [PATCH]")]
     Patch(update::patch::Args),
     /// Show when a key expires
     Ttl(get::Args),

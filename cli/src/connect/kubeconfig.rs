@@ -188,7 +188,8 @@ fn override_user(user: &mut User, flags: &KubectlFlags) -> Result<()> {
             "--password is for the API server, and needs --username; for a tenant's user, pass --password-stdin",
         ));
     }
-    if !user.username.is_empty() && !(user.token.is_empty() && user.token_file.is_empty()) {
+    let has_token = !user.token.is_empty() || !user.token_file.is_empty();
+    if has_token && !user.username.is_empty() {
         return Err(Error::usage("the user has both a token and a username; remove one of them"));
     }
     replace(&mut user.as_user, &flags.as_user);

@@ -116,7 +116,7 @@ impl ConnectOptions {
         if let Some(flag) = self.kubectl.first_given() {
             return Err(Error::usage(format!(
                 "{flag} is for the API server, but this command connects only to the endpoint; remove it, and use --token-file, \
-                 --ca-file or `kubectl kv login` for the tenant"
+                 --ca-file or `kubectl kv login USER --password-stdin` for the tenant"
             )));
         }
         match self.kubernetes_flag() {

@@ -66,3 +66,17 @@ def test_mistyped_name_lists_the_most_similar_first(kv, group):
     assert ("choose one of shop, " in message, "and 2 more" in message) == (True, True)
     assert f"choose one of {token['id']}" in kv("token", "revoke", token["id"][:-1], code=3).stderr
     assert token["token"].lower() not in kv("token", "revoke", f"Bearer {token['token']}", code=2).stderr.lower()
+
+
+def test_misplaced_secret_is_not_quoted(kv):
+    token = "eyJhbGciOiJFZERTQSJ9.eyJzdWIiOiJhIn0.SEKRET"
+    passwords = ["login ada SEKRET", "login ada:SEKRET", "login ada --password-stdin=SEKRET", "user passwd ada SEKRET"]
+    for line in [token, f"get a -t {token}", f"login {token}", *passwords]:
+        for flags in [(), ("-o", "json")]:
+            message = kv(*line.split(), *flags, code=2).stderr
+            assert "SEKRET" not in message
+            assert ("--password-stdin" if line.startswith(("login", "user")) else "<a token>") in message
+
+
+def test_wrong_port_is_not_a_missing_key(kv, group):
+    assert "data port" in kv("get", "a", "--endpoint", f"http://127.0.0.1:{group.members[0].health}", code=1).stderr

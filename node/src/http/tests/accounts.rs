@@ -128,7 +128,8 @@ async fn invalid_body_names_its_field_and_changes_nothing() {
         (
             path::REGISTER,
             json!({"username": "ada", "password": PASSWORD, "role": "admin"}),
-            "/role",
+            // An unknown name may be a misplaced password, so the pointer ends at its parent.
+            "",
         ),
     ] {
         let problem = tenant.admin.post(path, body.clone()).await.problem();

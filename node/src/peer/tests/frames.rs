@@ -50,7 +50,7 @@ async fn unknown_frames_are_refused_without_closing_the_connection() {
     let call = client.call(&peer, Lane::Calls, RpcMethod::Unknown(200), Bytes::new(), deadline());
     let error = call.await.unwrap_err();
     assert!(error.had_no_effect());
-    let expected = "member 11 refused: the peer's version does not support this call: upgrade it";
+    let expected = "member 17 refused: the peer's version does not support this call: upgrade it";
     assert_eq!(error.to_string(), expected);
 }
 
@@ -154,7 +154,7 @@ async fn response_from_another_shard_is_rejected() {
         if is_accepted {
             assert_eq!(response.unwrap().as_ref(), b"yes");
         } else {
-            let reason = "member 22 of shard 3 responded on a connection for shard 0".to_owned();
+            let reason = "member 34 of shard 3 responded on a connection for shard 0".to_owned();
             assert_eq!(response, Err(CallError::Disconnected { target: REMOTE, reason }));
         }
     }

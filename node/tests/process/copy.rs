@@ -227,6 +227,8 @@ fn each_role_reaches_only_its_routes() {
         ("GET", path::SETTINGS, readers),
         ("PUT", path::SETTINGS, operator),
         ("GET", path::ACCESS, readers),
+        ("GET", path::ISSUER_KEYS, readers),
+        ("PUT", path::ISSUER_KEYS, operator),
         ("GET", path::STATS, readers),
         ("GET", path::METRICS, readers),
         ("POST", path::COPY_TENANTS, copiers),

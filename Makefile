@@ -26,7 +26,7 @@ select = $(addprefix --test ,$(1))
 INTEGRATION_PROGRAMS := $(call programs_in,operator)
 # Every test binary that needs no API server, cluster or root. New ones are included automatically.
 UNIT_PROGRAMS := $(filter-out $(INTEGRATION_PROGRAMS) $(call programs_in,e2e) faults upgrade,$(call programs_in,*))
-# Without FULL=yes, tests run fewer seeds (local-cluster/src/cases.rs), and those in dev/slow-tests.txt are left out.
+# Without FULL=yes, tests run fewer seeds (tests/harness/src/cases.rs), and those in dev/slow-tests.txt are left out.
 unless_full = $(if $(filter no,$(FULL)),$(1))
 TIERED_TEST = $(call unless_full,KVFLEET_QUICK=1) $(TEST) --no-fail-fast
 skip_slow = $(call unless_full,$(shell awk '$$1 == "$(1)" {print "--skip", $$2}' dev/slow-tests.txt))
@@ -144,7 +144,7 @@ interop-clouds:
 	$(PROOF)/backups/test_clouds.py
 fuzz: ## fuzz each parser for SECONDS=2, or 5 with FULL=yes (PARSERS='patch cursor': only those)
 	@dev/preflight rust fuzz
-	@fuzz/run $(or $(SECONDS),$(call unless_full,2),5) $(PARSERS)
+	@tests/fuzz/run $(or $(SECONDS),$(call unless_full,2),5) $(PARSERS)
 integration: ## test the operator against a temporary Kubernetes API server
 	@dev/preflight rust python api interop
 	@dev/cluster/build helm kubectl kube-apiserver kube-controller-manager etcd
@@ -158,7 +158,7 @@ test-access: programs
 	dev/cargo build --bin secret-client
 	$(PROOF)/access
 test-manifests:
-	@dev/cluster/api-server run clients/tests/run "$(CURDIR)/compat/tests/api"
+	@dev/cluster/api-server run clients/tests/run "$(CURDIR)/tests/compat/tests/api"
 
 .PHONY: smoke smoke-suites smoke-cluster smoke-e2e smoke-cli smoke-uninstall e2e
 SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforced_and_editable \
@@ -195,7 +195,7 @@ test-operator: fleet-programs ## test the operator under crashes at every write,
 test-scale: fleet-programs ## measure the operator's memory, CPU, writes and latency (CLUSTERS=500 TENANTS=10000 FOREIGN=5000; REST=60 s idle)
 	ulimit -n "$$(ulimit -Hn)"; KVFLEET_CLUSTERS=$(or $(CLUSTERS),500) KVFLEET_TENANTS=$(or $(TENANTS),10000) KVFLEET_FOREIGN=$(or $(FOREIGN),5000) KVFLEET_REST_SECONDS=$(or $(REST),60) $(FLEET) scale::
 
-PROOF := cli/tests/run ../../proof/tests
+PROOF := cli/tests/run ../../tests
 if_full = $(if $(filter yes,$(FULL)),$(1))
 .PHONY: test-model test-backups
 test-model: programs ## compare every read of three members with a model (KVFLEET_SEED=0, KVFLEET_SEEDS=1; FULL=yes: for 10 min)
@@ -206,7 +206,7 @@ test-backups: programs ## test ambiguous restores, damaged objects and failing b
 
 .PHONY: test-clients
 test-clients: programs ## test the REST API, the Python client, and the surface, accounts and backups of each release
-	clients/tests/run . $(INTEROP_CLIENTS:%=--ignore=%) "$(CURDIR)/compat/tests" --ignore="$(CURDIR)/compat/tests/api"
+	clients/tests/run . $(INTEROP_CLIENTS:%=--ignore=%) "$(CURDIR)/tests/compat/tests" --ignore="$(CURDIR)/tests/compat/tests/api"
 
 .PHONY: test-cli test-cli-servers test-cli-kind bench-cli
 test-cli: programs ## test kubectl kv against kvnode processes
@@ -224,11 +224,11 @@ bench-cli: ## measure export, import, status beside a dead node, and the console
 	  KVFLEET_BARS=1 dev/cluster/run cli/tests/run bench --capture=no $(if $(ONLY),-k '$(ONLY)')
 
 .PHONY: test-compat-clients test-compat-members
-test-compat-clients: ## test the Rust and Python clients of each release in compat/releases against this kvnode
+test-compat-clients: ## test the Rust and Python clients of each release in tests/compat/releases against this kvnode
 	dev/cargo build --bin kvnode
-	clients/tests/run "$(CURDIR)/clients/compat" -k 'not earlier_member'
+	clients/tests/run "$(CURDIR)/tests/compat/clients" -k 'not earlier_member'
 test-compat-members: ## build the kvnode of each release and test this Rust client against it (KVNODE_RELEASES=dir: use dir/kvnode-VERSION)
-	clients/tests/run "$(CURDIR)/clients/compat" -k earlier_member
+	clients/tests/run "$(CURDIR)/tests/compat/clients" -k earlier_member
 
 .PHONY: test-image
 test-image: ## test the node image without Kubernetes, started as in docs/getting-started/install.md
@@ -256,14 +256,14 @@ test-faults: ## run the full fault tests: 100 histories, 100 frozen leaders, 50 
 	cargo build --locked --release -p kvfleet-node --bin kvnode
 	KVNODE_BIN=$${CARGO_TARGET_DIR:-$(CURDIR)/target}/release/kvnode KVFLEET_BARS=1 KVFLEET_HISTORIES=100 KVFLEET_PARTITION_SECONDS=30 KVFLEET_FREEZES=100 KVFLEET_GAPS=50 KVFLEET_CUTS=200 KVFLEET_CORRUPTIONS=200 KVFLEET_OVERWRITES=10000 KVFLEET_AWAY_SECONDS=60 KVFLEET_DELETIONS=1 KVFLEET_PAUSE_SECONDS=20 KVFLEET_VOLUMES=1 $(FAULTS) --nocapture --test-threads=1
 
-# Two versions in one group: the last release of compat/releases and this one. KVFLEET_SEED repeats a round.
+# Two versions in one group: the last release of tests/compat/releases and this one. KVFLEET_SEED repeats a round.
 UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
 .PHONY: faults-and-upgrade previous-release upgrade test-upgrade test-upgrade-cluster
 # On disk, also under dev/in-memory: a fault must be able to interrupt a flush.
 faults-and-upgrade:
 	@TMPDIR=/tmp dev/steps --keep-going faults+previous-release,upgrade
 previous-release:
-	@dev/before "$$(awk 'END {print $$2}' compat/releases)"
+	@dev/before "$$(awk 'END {print $$2}' tests/compat/releases)"
 upgrade: ## test one upgrade round from the previous release (needs root; FULL=yes: also from 0.2.0, and the migration of 0.1.0 data)
 	@dev/preflight rust faults
 	dev/cargo build --bin kvnode
@@ -271,7 +271,7 @@ upgrade: ## test one upgrade round from the previous release (needs root; FULL=y
 	[ $(FULL) = no ] || KVFLEET_RELEASE=0.2.0 $(UPGRADE) previous_release_and
 test-upgrade-cluster: ## upgrade chart, operator and members from each release on kind (RELEASES=0.1.0: only that release)
 	@KUBECONFIG="$(OWN_KUBECONFIG)" dev/steps cluster-up images load probe
-	@for release in $(or $(RELEASES),$$(awk '/^[0-9]/ {print $$1}' compat/releases)); do \
+	@for release in $(or $(RELEASES),$$(awk '/^[0-9]/ {print $$1}' tests/compat/releases)); do \
 	  dev/images/build release "$$release"; \
 	  KUBECONFIG="$(OWN_KUBECONFIG)" dev/cluster/load localhost/kvfleet-{operator,node}:"$$release"; \
 	  KVFLEET_BARS=1 KVFLEET_RELEASE=$$release dev/cluster/run $(TEST) --test cluster_upgrade -- --nocapture; \
@@ -313,7 +313,7 @@ s3:
 	@dev/cluster/load localhost/kvfleet-s3:dev
 
 .PHONY: test-mutations
-test-mutations: ## apply each mutant in proof/mutations and expect its test to fail (MUTANTS='name …': only those)
+test-mutations: ## apply each mutant in tests/mutants and expect its test to fail (MUTANTS='name …': only those)
 	@dev/cluster/build helm
 	@$(HELM) dev/cargo run mutations $(MUTANTS)
 
@@ -339,7 +339,7 @@ bench-beside: ## compare the puts and gets of this checkout with those of BEFORE
 	@before=$$(dev/before $(or $(BEFORE),HEAD~1) release); for load in puts gets any; do echo "== $$load"; $(BUILT)/release/kvbench beside $$load $$before $(BUILT)/release/kvnode; done
 bench-migration: ## measure the time and peak memory of migrating data of release 0.1.0 (RECORDS=1000000)
 	[ -n "$${KVNODE_BIN:-}" ] || cargo build --locked --release -p kvfleet-node --bin kvnode
-	@old=$${KVFLEET_KVNODE_0_1_0:-$$(dev/before "$$(awk '$$1 == "0.1.0" {print $$2}' compat/releases)" release)} && \
+	@old=$${KVFLEET_KVNODE_0_1_0:-$$(dev/before "$$(awk '$$1 == "0.1.0" {print $$2}' tests/compat/releases)" release)} && \
 	  dev/cargo run kvbench migration --records $(or $(RECORDS),1000000) --directory $(BUILT) "$$old" "$${KVNODE_BIN:-$(BUILT)/release/kvnode}"
 .PHONY: bench-neighbours
 bench-neighbours: ## measure a light tenant's latency beside each kind of busy neighbour (needs root; ARGS='--only counts --seconds 5')
@@ -381,7 +381,7 @@ bench-endurance: ## measure the operator's writes under load, and an API server 
 	@dev/cluster/run dev/cargo run endurance $(or $(BARS),writes outage)
 
 .PHONY: features
-features: ## count the working rows of proof/features.md, and list the others
+features: ## count the working rows of tests/features.md, and list the others
 	@dev/cargo run features
 
 LINT := PATH="$(KIND_CACHE)/lint/bin:$$PATH"

@@ -6,7 +6,7 @@ body:
     id: task
     attributes:
       label: What do you want to do?
-      description: The task, rather than the solution. proof/features.md lists what is planned; name its row if there is one.
+      description: The task, rather than the solution. tests/features.md lists what is planned; name its row if there is one.
     validations: {required: true}
   - type: textarea
     id: today

@@ -1,7 +1,7 @@
 """Requests that are meant to harm a member: each gets a 4xx or a closed connection, changes nothing, and costs memory that is bounded.
 
 In: a member of its own, over plain sockets, because no HTTP library sends such bytes; its resident memory, from its metrics. Absent: strangers at
-the other ports, and what a full port does (`proof/tests/faults/connection_flood.rs`).
+the other ports, and what a full port does (`tests/faults/tests/faults/connection_flood.rs`).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 //! Fuzz targets for all parsers of untrusted input. Compiled only for tests and under `--cfg fuzzing`.
 //!
-//! A target panics if its parser panics or violates a property that the target asserts. `fuzz/` searches for such inputs. The corpus in
-//! `fuzz/seeds` has one folder per target, and is replayed by the test below.
+//! A target panics if its parser panics or violates a property that the target asserts. `tests/fuzz/` searches for such inputs. The corpus in
+//! `tests/fuzz/seeds` has one folder per target, and is replayed by the test below.
 
 use std::sync::OnceLock;
 
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn every_parser_handles_its_seed_corpus() {
-        let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/seeds");
+        let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/seeds");
         let mut folders = fs::read_dir(&seeds).unwrap().count();
         for (name, parse) in parsers() {
             let files: Vec<_> = fs::read_dir(seeds.join(name))
@@ -92,6 +92,6 @@ mod tests {
             }
             folders -= 1;
         }
-        assert_eq!(folders, 0, "fuzz/seeds has folders without a parser");
+        assert_eq!(folders, 0, "tests/fuzz/seeds has folders without a parser");
     }
 }

@@ -30,5 +30,5 @@ pub mod state;
 pub mod storage;
 pub mod telemetry;
 #[cfg(test)]
-#[path = "../../proof/src/time_limit.rs"]
+#[path = "../../tests/faults/src/time_limit.rs"]
 mod time_limit;

@@ -24,5 +24,5 @@ def bucket(site):
 def shifted(tmp_path_factory):
     """Returns the variables that shift a program's clock by some seconds."""
     library = tmp_path_factory.mktemp("clock") / "shifted_clock.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, ROOT / "compat/tests/shifted_clock.c"], check=True)
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, ROOT / "tests/compat/tests/shifted_clock.c"], check=True)
     return lambda seconds: {"LD_PRELOAD": str(library), "KVFLEET_CLOCK_SHIFT": str(seconds)}

@@ -3,4 +3,4 @@ file: backup/src/recovery/point.rs
 find: "Some((EndCause::Replaced, end))"
 replace: "Some((EndCause::Deleted, end))"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../proof/tests, -k, restore_discarded]
+check: [cli/tests/run, ../../tests/faults/tests, -k, restore_discarded]

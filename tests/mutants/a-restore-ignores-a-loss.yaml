@@ -3,4 +3,4 @@ file: backup/src/recovery/point.rs
 find: "if !follows_restore {"
 replace: "if !follows_restore && name.is_empty() {"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../proof/tests, -k, after_a_loss]
+check: [cli/tests/run, ../../tests/faults/tests, -k, after_a_loss]

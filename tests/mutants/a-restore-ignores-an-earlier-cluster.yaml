@@ -3,4 +3,4 @@ file: backup/src/recovery/open.rs
 find: "is_too_early || selection.implied_cluster"
 replace: "is_too_early && selection.implied_cluster"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../proof/tests, -k, created_again]
+check: [cli/tests/run, ../../tests/faults/tests, -k, created_again]

@@ -3,4 +3,4 @@ file: backup/src/recovery/writers.rs
 find: "other.first_copy_ms().is_none()"
 replace: "other.first_copy_ms().is_some()"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../proof/tests, -k, copy_of_the_volumes]
+check: [cli/tests/run, ../../tests/faults/tests, -k, copy_of_the_volumes]

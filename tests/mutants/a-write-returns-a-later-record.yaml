@@ -3,4 +3,4 @@ file: node/src/app/written.rs
 find: "record.revision == revision"
 replace: "record.revision >= revision"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../proof/tests, -k, its_own_write]
+check: [cli/tests/run, ../../tests/faults/tests, -k, its_own_write]

@@ -3,4 +3,4 @@ file: backup/src/merge/state.rs
 find: "self.key <= self.destination.sent"
 replace: "self.key < self.destination.sent"
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../proof/tests, -k, older_copy_replaces]
+check: [cli/tests/run, ../../tests/faults/tests, -k, older_copy_replaces]

@@ -3,4 +3,4 @@ file: node/src/auth/external.rs
 find: '*name != "email" || is_email_verified'
 replace: '*name != "mail" || is_email_verified'
 prepare: [[make, programs]]
-check: [cli/tests/run, ../../proof/tests, -k, test_claims_select_grants]
+check: [cli/tests/run, ../../tests/faults/tests, -k, test_claims_select_grants]

@@ -1,4 +1,4 @@
-//! Tests on the data directory that release 0.1.0 wrote for `compat/0.1.0`.
+//! Tests on the data directory that release 0.1.0 wrote for `tests/compat/0.1.0`.
 
 mod conversion;
 mod crashes;
@@ -43,7 +43,7 @@ fn run_ok(command: &mut Command) {
 impl TestDir {
     fn release_0_1() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../compat/0.1.0/data.tar.gz");
+        let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/compat/0.1.0/data.tar.gz");
         run_ok(Command::new("tar").args(["-xzf", archive]).current_dir(folder.path()));
         let directory = TestDir(folder);
         // Opening a log scans the zeros after its end, which is slow in a debug build.

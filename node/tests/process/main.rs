@@ -31,7 +31,7 @@ mod shutdown;
 mod single_member;
 mod stored_data;
 mod tenant_isolation;
-#[path = "../../../proof/src/time_limit.rs"]
+#[path = "../../../tests/faults/src/time_limit.rs"]
 mod time_limit;
 mod tls;
 #[path = "../../src/http/tests/tls_client.rs"]

@@ -1,4 +1,4 @@
-//! Opens the committed data directory of each release (`compat/make-data`), and compares it with what that release served.
+//! Opens the committed data directory of each release (`tests/compat/make-data`), and compares it with what that release served.
 
 use std::{
     fmt::Write as _,
@@ -24,7 +24,7 @@ use crate::{
 };
 
 fn compat() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../compat")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compat")
 }
 
 /// An unpacked data directory, with new certificates for its cluster.
@@ -37,7 +37,7 @@ pub struct StoredData {
 impl StoredData {
     pub fn unpack(version: &str) -> StoredData {
         let (home, release) = (tempfile::tempdir().unwrap(), compat().join(version));
-        let expected = fs::read(release.join("data.json")).unwrap_or_else(|error| panic!("run compat/make-data {version}: {error}"));
+        let expected = fs::read(release.join("data.json")).unwrap_or_else(|error| panic!("run tests/compat/make-data {version}: {error}"));
         let expected: Value = serde_json::from_slice(&expected).unwrap();
         let mut tar = Command::new("tar");
         tar.arg("-xzf").arg(release.join("data.tar.gz")).current_dir(home.path());

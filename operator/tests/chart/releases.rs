@@ -1,4 +1,4 @@
-//! Tests that the chart values and example manifests of every release in `compat/releases` work with this version.
+//! Tests that the chart values and example manifests of every release in `tests/compat/releases` work with this version.
 
 use std::{fs, path::Path, process::Command};
 
@@ -19,10 +19,10 @@ use crate::{ALL_VALUES, CHART, CRD_LOCK, dry_run, env::TestEnv, helm, kind, obje
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 fn versions() -> Result<Vec<String>> {
-    let list = fs::read_to_string(format!("{ROOT}/compat/releases"))?;
+    let list = fs::read_to_string(format!("{ROOT}/tests/compat/releases"))?;
     let lines = list.lines().filter(|line| !line.starts_with('#'));
     let versions: Vec<String> = lines.filter_map(|line| line.split(' ').next()).map(str::to_owned).collect();
-    ensure!(!versions.is_empty(), "compat/releases lists no release");
+    ensure!(!versions.is_empty(), "tests/compat/releases lists no release");
     Ok(versions)
 }
 

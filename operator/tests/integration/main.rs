@@ -10,6 +10,6 @@ mod invalid_manifests;
 mod policies;
 mod restart;
 mod tenants;
-#[path = "../../../proof/src/time_limit.rs"]
+#[path = "../../../tests/faults/src/time_limit.rs"]
 mod time_limit;
 mod truth;

@@ -1,6 +1,6 @@
 //! The full benchmark suite: the comparison with the [`peers`], and then the variants of kvfleet, each in several rounds.
 //!
-//! (covers rows 75, 91, 93, 121 of `proof/features.md`)
+//! (covers rows 75, 91, 93, 121 of `tests/features.md`)
 
 use std::{collections::BTreeMap, path::Path};
 

@@ -13,7 +13,7 @@ import member as members
 from member import ROOT
 
 #: Version and commit, oldest first.
-RELEASES = dict(line.split() for line in (ROOT / "compat/releases").read_text().splitlines() if not line.startswith("#"))
+RELEASES = dict(line.split() for line in (ROOT / "tests/compat/releases").read_text().splitlines() if not line.startswith("#"))
 HIGHEST_RATE = {"requestsPerSecond": 1_000_000, "burst": 1_000_000, "bytesPerSecond": None}
 
 
@@ -23,7 +23,7 @@ def output(*command):
 
 @pytest.fixture(scope="session")
 def programs():
-    return Path(output("clients/compat/build"))
+    return Path(output("tests/compat/clients/build"))
 
 
 @contextlib.contextmanager

@@ -1,4 +1,4 @@
-"""The accounts and backups that each release has written (compat/make-data) work in this version, at the time of their recording."""
+"""The accounts and backups that each release has written (tests/compat/make-data) work in this version, at the time of their recording."""
 
 import json
 import subprocess
@@ -10,7 +10,7 @@ import pytest
 from member import ROOT, program
 from test_surface import RELEASES
 
-sys.path.append(str(ROOT / "compat"))
+sys.path.append(str(ROOT / "tests/compat"))
 
 import accounts
 from lone_member import Member
@@ -22,8 +22,8 @@ pytestmark = pytest.mark.parametrize("release", RELEASES[RELEASES.index("0.3.0")
 @pytest.fixture
 def unpack(release, tmp_path, monkeypatch):
     def unpack(name):
-        recorded = json.loads((ROOT / "compat" / release / f"{name}.json").read_text())
-        subprocess.run(["tar", "-xzf", ROOT / "compat" / release / f"{name}.tar.gz"], cwd=tmp_path, check=True)
+        recorded = json.loads((ROOT / "tests/compat" / release / f"{name}.json").read_text())
+        subprocess.run(["tar", "-xzf", ROOT / "tests/compat" / release / f"{name}.tar.gz"], cwd=tmp_path, check=True)
         subprocess.run(["cc", "-shared", "-fPIC", "-o", tmp_path / "clock.so", Path(__file__).with_name("shifted_clock.c")], check=True)
         monkeypatch.setenv("KVFLEET_CLOCK_SHIFT", str(recorded["recordedAt"] + 1 - int(time.time())))
         monkeypatch.setenv("LD_PRELOAD", str(tmp_path / "clock.so"))

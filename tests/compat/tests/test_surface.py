@@ -4,7 +4,7 @@ import pytest
 import surface
 from member import ROOT, program
 
-RELEASES = [line.split()[0] for line in (ROOT / "compat/releases").read_text().splitlines() if line and not line.startswith("#")]
+RELEASES = [line.split()[0] for line in (ROOT / "tests/compat/releases").read_text().splitlines() if line and not line.startswith("#")]
 
 
 @pytest.fixture(scope="module")
@@ -14,7 +14,7 @@ def current(tmp_path_factory):
 
 @pytest.mark.parametrize("release", RELEASES)
 def test_nothing_of_a_release_is_missing(release, current):
-    released = (ROOT / "compat" / release / "surface.txt").read_text().splitlines()
+    released = (ROOT / "tests/compat" / release / "surface.txt").read_text().splitlines()
     assert {item.split()[0] for item in released} >= {"route", "parameter", "header", "flag", "crd", "value", "metric", "error"}
     missing = [item for item in released if item not in current]
     assert not missing, f"{release} had these, so they must stay:\n" + "\n".join(missing)

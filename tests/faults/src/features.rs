@@ -1,4 +1,4 @@
-//! Parses `proof/features.md` and finds the rows that tests cover. The assertions are in `tests/features.rs`.
+//! Parses `tests/features.md` and finds the rows that tests cover. The assertions are in `tests/features.rs`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,10 +39,10 @@ pub fn parse_rows(page: &str) -> Result<BTreeMap<u32, FeatureRow>> {
         let cells: Result<[String; 3], _> = cells.try_into();
         // A `|` inside a cell also yields too many cells.
         let Ok([description, state, pages]) = cells else {
-            bail!("proof/features.md: row {number} has the wrong number of cells: {cells:?}");
+            bail!("tests/features.md: row {number} has the wrong number of cells: {cells:?}");
         };
         let duplicate = rows.insert(number, FeatureRow { description, state, pages }).is_some();
-        ensure!(!duplicate, "proof/features.md has row {number} twice");
+        ensure!(!duplicate, "tests/features.md has row {number} twice");
     }
     Ok(rows)
 }
@@ -76,7 +76,7 @@ pub fn covered_in_tree(directory: &Path) -> io::Result<BTreeSet<u32>> {
 
 /// Returns the number of working and tested features, followed by one line for each other row.
 pub fn report(root: &Path) -> Result<String> {
-    let page = fs::read_to_string(root.join("proof/features.md")).context("proof/features.md cannot be read")?;
+    let page = fs::read_to_string(root.join("tests/features.md")).context("tests/features.md cannot be read")?;
     let (rows, covered) = (parse_rows(&page)?, covered_in_tree(root)?);
     let is_tested = |number: &u32, row: &FeatureRow| row.works() && covered.contains(number);
     let tested = rows.iter().filter(|(number, row)| is_tested(number, row)).count();

@@ -30,7 +30,7 @@ use serde_json::{Map, Value as Json, json};
 /// Timeout for the member to form its group, and for a request including its retries.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// This test covers row 37 of `proof/features.md`.
+/// This test covers row 37 of `tests/features.md`.
 #[test]
 fn the_rust_client_passes_every_scenario() {
     run_scenarios(Route::Direct);
@@ -48,7 +48,7 @@ fn the_rust_client_passes_every_scenario_with_unknown_fields_in_all_responses() 
 
 #[test]
 fn an_unknown_code_keeps_its_status_text_and_retry_after() {
-    let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/conformance");
+    let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../clients/conformance");
     let directory = std::env::temp_dir().join(format!("kvfleet-new-codes-{}", std::process::id()));
     fs::create_dir_all(&directory).unwrap();
     harness::run(async {
@@ -90,7 +90,7 @@ fn an_unknown_code_keeps_its_status_text_and_retry_after() {
 #[test]
 fn feeds_over_tls_lose_and_repeat_nothing_across_20_renewals() {
     const PASSWORD: &str = "correct horse battery";
-    let tenants = Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/conformance/tenants.yaml");
+    let tenants = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../clients/conformance/tenants.yaml");
     let directory = std::env::temp_dir().join(format!("kvfleet-renewals-{}", std::process::id()));
     fs::create_dir_all(&directory).unwrap();
     harness::run(async {
@@ -147,7 +147,7 @@ enum Route {
 }
 
 fn run_scenarios(route: Route) {
-    let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/conformance");
+    let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../clients/conformance");
     let directory = std::env::temp_dir().join(format!("kvfleet-conformance-{route:?}-{}", std::process::id()));
     fs::create_dir_all(&directory).unwrap();
     harness::run(async {

@@ -1,4 +1,4 @@
-//! Checks `proof/features.md` against the tests: every working feature is covered by a test, and no test names an unknown row.
+//! Checks `tests/features.md` against the tests: every working feature is covered by a test, and no test names an unknown row.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic; its helper functions are not seen as tests")]
 
@@ -11,7 +11,7 @@ fn root() -> &'static Path {
 }
 
 fn page() -> String {
-    fs::read_to_string(root().join("proof/features.md")).unwrap()
+    fs::read_to_string(root().join("tests/features.md")).unwrap()
 }
 
 #[test]
@@ -21,16 +21,16 @@ fn every_working_feature_is_covered_by_a_test() {
     let untested: Vec<_> = works.filter(|number| !covered.contains(number)).collect();
     assert!(
         untested.is_empty(),
-        "proof/features.md lists rows {untested:?} as working, but no test `covers` them"
+        "tests/features.md lists rows {untested:?} as working, but no test `covers` them"
     );
     let unknown: Vec<_> = covered.iter().filter(|number| !rows.contains_key(number)).collect();
     assert!(
         unknown.is_empty(),
-        "tests cover rows {unknown:?}, which proof/features.md does not have"
+        "tests cover rows {unknown:?}, which tests/features.md does not have"
     );
 }
 
-/// This test covers rows 27, 124 of `proof/features.md`.
+/// This test covers rows 27, 124 of `tests/features.md`.
 #[test]
 fn every_feature_has_a_valid_state_and_existing_pages() {
     for (number, FeatureRow { state, pages, .. }) in parse_rows(&page()).unwrap() {
@@ -63,7 +63,7 @@ fn report_counts_tested_features_and_lists_the_rest() {
     let directory = std::env::temp_dir().join(format!("kvfleet-features-{}", std::process::id()));
     fs::create_dir_all(directory.join("proof")).unwrap();
     let table = "| # | what |\n| 1 | read | works | x |\n| 2 | write | works | x |\n| 3 | fly | planned | |\n";
-    fs::write(directory.join("proof/features.md"), table).unwrap();
+    fs::write(directory.join("tests/features.md"), table).unwrap();
     fs::write(directory.join("test.rs"), ["/// covers row", " 1"].concat()).unwrap();
     let output = report(&directory);
     fs::remove_dir_all(&directory).unwrap();

@@ -14,10 +14,10 @@ use serde_json::{Value, json};
 
 use super::*;
 
-const MEMBERS: &str = include_str!("../../../../compat/0.1.0/client/responses/members.json");
-const TENANT: &str = include_str!("../../../../compat/0.1.0/client/responses/tenant.json");
-const SETTINGS: &str = include_str!("../../../../compat/0.1.0/client/responses/settings.json");
-const UNKNOWN_LIMIT: &str = include_str!("../../../../compat/0.1.0/client/responses/unknown-limit.json");
+const MEMBERS: &str = include_str!("../../../../tests/compat/0.1.0/client/responses/members.json");
+const TENANT: &str = include_str!("../../../../tests/compat/0.1.0/client/responses/tenant.json");
+const SETTINGS: &str = include_str!("../../../../tests/compat/0.1.0/client/responses/settings.json");
+const UNKNOWN_LIMIT: &str = include_str!("../../../../tests/compat/0.1.0/client/responses/unknown-limit.json");
 
 /// Starts a mock member that sends these statuses and bodies in order. The returned channel receives the request bodies.
 fn mock_member(responses: &[(u16, &str)]) -> (AdminClient, SocketAddr, mpsc::Receiver<Value>) {

@@ -210,7 +210,7 @@ mod tests {
         }
     }
 
-    /// This test covers row 44 of `proof/features.md`.
+    /// This test covers row 44 of `tests/features.md`.
     #[test]
     fn value_must_match_its_kind() {
         let fits = |kind, value: &[u8]| check(kind, value).is_ok();

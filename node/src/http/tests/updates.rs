@@ -6,7 +6,7 @@ use super::*;
 
 const JSON: (&str, &str) = ("content-type", "application/json");
 
-/// This test covers rows 31, 81 of `proof/features.md`.
+/// This test covers rows 31, 81 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn patch_changes_only_the_given_fields() {
     let client = Client::upgraded().await;
@@ -103,7 +103,7 @@ async fn concurrent_patches_lose_no_update() {
     assert_eq!(client.get("o").await.json().as_object().unwrap().len(), 16);
 }
 
-/// This test covers row 1 of `proof/features.md`.
+/// This test covers row 1 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn post_creates_a_record_only_once() {
     let client = Client::new().await;

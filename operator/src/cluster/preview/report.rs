@@ -114,7 +114,7 @@ mod tests {
         }
     }
 
-    /// This test covers row 129 of `proof/features.md`.
+    /// This test covers row 129 of `tests/features.md`.
     #[test]
     fn steps_are_listed_until_converged_or_blocked() {
         let mut sim = Simulator::running(3);

@@ -19,7 +19,7 @@ import pytest
 import yaml
 from member import ROOT
 
-RELEASES = dict(line.split() for line in (ROOT / "compat/releases").read_text().splitlines() if not line.startswith("#"))
+RELEASES = dict(line.split() for line in (ROOT / "tests/compat/releases").read_text().splitlines() if not line.startswith("#"))
 #: An edit of another field, for each resource. The spec of a KvRestore is immutable.
 EDITS = {"kvclusters": {"logging": {"level": "debug"}}, "tenants": {"access": "ReadOnly"}, "kvbackups": {"suspend": True}, "kvrestores": {}}
 #: Values that a release accepted, but with which no pod ran (docs/operations/platform.md). Only new objects are rejected.

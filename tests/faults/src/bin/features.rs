@@ -1,4 +1,4 @@
-//! `make features`: prints how many rows of `proof/features.md` work and are tested, and lists the others.
+//! `make features`: prints how many rows of `tests/features.md` work and are tested, and lists the others.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Lets the model test (proof/tests/model) call the Rust client.
+//! Lets the model test (tests/model) call the Rust client.
 
 use std::io::{self, Read, Write};
 

@@ -1,4 +1,4 @@
-//! `make test-mutations`: applies each mutant in `proof/mutations` and expects its check to fail.
+//! `make test-mutations`: applies each mutant in `tests/mutants` and expects its check to fail.
 
 use std::{
     path::{Path, PathBuf},
@@ -29,7 +29,7 @@ fn main() -> Result<()> {
     let arguments = Arguments::parse();
     let root = arguments.root.canonicalize().context("root")?;
     let is_selected = |mutant: &Mutant| arguments.names.is_empty() || arguments.names.iter().any(|name| mutant.name.contains(name));
-    let mut mutants = mutant::load_all(&root.join("proof/mutations"), &root)?;
+    let mut mutants = mutant::load_all(&root.join("tests/mutants"), &root)?;
     if arguments.check {
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! Lets the access tests (proof/tests/access) call a Rust client that follows the Secret in a directory. It writes each line of stdin,
+//! Lets the access tests (tests/access) call a Rust client that follows the Secret in a directory. It writes each line of stdin,
 //! reads it back and prints it, with a new connection for each request.
 
 use anyhow::{Context, Result};

@@ -14,7 +14,7 @@ use serde_json::json;
 
 /// The example runs as part of this test.
 #[allow(dead_code, reason = "the example's main() is not called here")]
-#[path = "../../../clients/rust/examples/tour.rs"]
+#[path = "../../../../clients/rust/examples/tour.rs"]
 mod tour;
 
 /// Timeout for a request including its retries. A new group may still be raising its feature level.
@@ -40,7 +40,7 @@ fn plain() -> PutOptions {
     }
 }
 
-/// This test covers row 37 of `proof/features.md`.
+/// This test covers row 37 of `tests/features.md`.
 #[test]
 fn client_supports_every_data_operation() {
     let spec = FleetSpec {

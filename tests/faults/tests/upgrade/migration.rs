@@ -32,7 +32,7 @@ fn old_binary() -> Result<Binary> {
     }
     let releases = include_str!("../../../compat/releases");
     let commit = releases.lines().find_map(|line| line.strip_prefix("0.1.0 "));
-    crate::previous_release::binary_at(commit.context("compat/releases lacks 0.1.0")?)
+    crate::previous_release::binary_at(commit.context("tests/compat/releases lacks 0.1.0")?)
 }
 
 fn old_fleet(members: usize) -> FleetSpec {

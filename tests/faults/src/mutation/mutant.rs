@@ -1,6 +1,7 @@
-//! The file format of a mutant: one deliberate bug, and the check that must catch it.
+//! The file format of a mutant: one deliberate bug, and the check that must catch it. A file has one YAML document per mutant.
 //!
 //! ```yaml
+//! name: ack-before-flush
 //! proves: the crash tests detect a log that acknowledges before it has flushed
 //! file: node/src/log/writer.rs
 //! find: |-
@@ -24,8 +25,7 @@ use serde::Deserialize;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Mutant {
-    /// File name without `.yaml`.
-    #[serde(skip)]
+    /// Unique among all mutants.
     pub name: String,
     /// One sentence that states what catching the mutant proves.
     pub proves: String,
@@ -67,9 +67,8 @@ impl Check {
 
 impl Mutant {
     /// Parses and validates a mutant.
-    pub fn parse(name: &str, text: &str) -> Result<Mutant> {
-        let mut mutant: Mutant = serde_yaml::from_str(text)?;
-        name.clone_into(&mut mutant.name);
+    pub fn parse(document: serde_yaml::Deserializer<'_>) -> Result<Mutant> {
+        let mutant = Mutant::deserialize(document)?;
         if !mutant.check.is_pytest() && !matches!(mutant.check.check.as_slice(), [cargo, test, ..] if cargo == "cargo" && test == "test") {
             bail!("check: use `[cargo, test, …]` or `[cli/tests/run, …]`: only tests report how many of them ran");
         }
@@ -99,30 +98,30 @@ impl Mutant {
 
 /// Loads all mutants in `directory`, sorted by name, and verifies that each applies to the code under `root`.
 pub fn load_all(directory: &Path, root: &Path) -> Result<Vec<Mutant>> {
-    let mut mutants = Vec::new();
+    let mut mutants = BTreeMap::new();
     for file in fs::read_dir(directory).with_context(|| format!("cannot list {}", directory.display()))? {
         let path = file?.path();
-        let name = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".yaml"));
-        let name = name.with_context(|| format!("{}: only NAME.yaml belongs here", path.display()))?;
-        let mutant = Mutant::parse(name, &fs::read_to_string(&path)?).with_context(|| path.display().to_string())?;
-        let source = root.join(&mutant.file);
-        mutant.apply(&fs::read_to_string(&source).with_context(|| format!("{name}: cannot read {}", source.display()))?)?;
-        mutants.push(mutant);
+        for (index, document) in serde_yaml::Deserializer::from_str(&fs::read_to_string(&path)?).enumerate() {
+            let mutant = Mutant::parse(document).with_context(|| format!("{}, document {}", path.display(), index + 1))?;
+            let (name, source) = (&mutant.name, root.join(&mutant.file));
+            mutant.apply(&fs::read_to_string(&source).with_context(|| format!("{name}: cannot read {}", source.display()))?)?;
+            if let Some(first) = mutants.insert(name.clone(), mutant) {
+                bail!("two mutants have the name {}: rename one", first.name);
+            }
+        }
     }
-    mutants.sort_by(|left, right| left.name.cmp(&right.name));
-    Ok(mutants)
+    Ok(mutants.into_values().collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const TEXT: &str =
-        "proves: p\nfile: node/src/lib.rs\nfind: pub mod log;\nreplace: pub mod lag;\ncheck: [cargo, test, -p, kvfleet-node, log]\n";
+    const TEXT: &str = "name: m\nproves: p\nfile: node/src/lib.rs\nfind: pub mod log;\nreplace: pub mod lag;\ncheck: [cargo, test, -p, kvfleet-node, log]\n";
 
     #[test]
     fn apply_requires_exactly_one_match() {
-        let mutant = Mutant::parse("m", TEXT).unwrap();
+        let mutant = Mutant::parse(serde_yaml::Deserializer::from_str(TEXT)).unwrap();
         assert_eq!(mutant.apply("a\npub mod log;\nb").unwrap(), "a\npub mod lag;\nb");
         let absent = mutant.apply("a").unwrap_err().to_string();
         assert!(absent.contains("`find` is not in node/src/lib.rs"), "{absent}");
@@ -138,14 +137,8 @@ mod tests {
             (TEXT.replace("[cargo, test, -p", "[make, test, -p"), "only tests report"),
             (TEXT.replace("proves: p\n", ""), "proves"),
         ] {
-            let error = Mutant::parse("m", &text).unwrap_err().to_string();
+            let error = Mutant::parse(serde_yaml::Deserializer::from_str(&text)).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
         }
-    }
-
-    #[test]
-    fn every_mutant_in_the_repository_applies() {
-        let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-        assert!(!load_all(&here.join("mutations"), here.parent().unwrap()).unwrap().is_empty());
     }
 }

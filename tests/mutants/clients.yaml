@@ -1,0 +1,36 @@
+name: client-reads-revision-zero-without-a-tag
+proves: the client never returns a record without its revision
+file: clients/rust/src/data/records.rs
+find: "revision: record_revision(&response)?,"
+replace: "revision: record_revision(&response).unwrap_or(0),"
+check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::tests::records"]
+---
+name: client-refreshes-a-session-once-per-clone
+proves: clones of the Rust client share one refresh of their session
+file: clients/rust/src/data/session.rs
+find: if *self.access_token() != *stale {
+replace: if stale.is_empty() {
+check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::tests::session::clones_share"]
+---
+name: client-takes-a-short-export-for-complete
+proves: the client fails an export that has fewer records than its last line counts
+file: clients/rust/src/data/transfer.rs
+find: Some(count).filter(|count| *count != self.received);
+replace: Some(count).filter(|count| *count < self.received);
+check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::tests::transfer"]
+---
+name: client-trusts-a-removed-ca
+proves: the Rust client follows changes of its CA file
+file: clients/rust/src/data/trust.rs
+find: self.file.as_ref().and_then(|file| self.replace(&fs::read(file).ok()?))
+replace: self.file.as_ref().and_then(|file| self.replace(&fs::read(file.with_extension("old")).ok()?))
+check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::tests::tls"]
+---
+name: operator-calls-members-without-the-lease
+proves: no write is sent to a member without the Lease
+file: clients/rust/src/admin.rs
+find: |2-
+  fence.time_to_write().ok_or(Error::Fenced)?
+replace: |2-
+  fence.time_to_write().unwrap_or(TIMEOUT)
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::admin_clients::tests::"]

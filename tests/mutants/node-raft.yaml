@@ -1,0 +1,242 @@
+name: a-batch-counts-as-one-record
+proves: the records in one log entry are bounded, because every member applies all of them at once
+file: node/src/raft/write/prepared.rs
+find: "records: (write.checks.len() + write.all_operations().count() + write.victims.len()).max(1),"
+replace: "records: 1,"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::write"]
+---
+name: a-broken-connection-ends-the-lease-at-once
+proves: a follower waits for the short lease before it votes, because a leader without connections may still serve reads
+file: node/src/raft/leadership/early_election.rs
+find: "if leader.lost_at.elapsed() < core.settings.short_lease() {"
+replace: "if leader.lost_at.elapsed() < core.settings.short_lease() / 100 {"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::early_elections::follower_votes_only"]
+---
+name: a-full-disk-blocks-revocation
+proves: a credential can be revoked while the disks are full
+file: node/src/raft/leadership/leader_health.rs
+find: AccountChange::CreateToken(_) | AccountChange::CreateUser(_)
+replace: AccountChange::CreateToken(_) | AccountChange::CreateUser(_) | AccountChange::DeleteAllTokens
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::accounts::full_disks"]
+---
+name: a-late-response-confirms-a-later-notice
+proves: a follower's response confirms the leadership only as of the append that it answers
+file: node/src/raft/network/pipeline.rs
+find: if !is_ambiguous {
+replace: if !is_ambiguous || self.is_established {
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::network::pipeline"]
+---
+name: a-leader-reads-without-a-quorum-check
+proves: the tests detect a stale read from a stopped and replaced leader that skips the quorum check
+file: node/src/raft/read/linearizable.rs
+find: |2-
+      match core.raft.get_read_log_id(option).await {
+replace: |2-
+      if let Some(applied) = core.views.latest().applied() {
+          return ReadIndex::At { index: applied.index, stamp_ms };
+      }
+      match core.raft.get_read_log_id(option).await {
+prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
+check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "frozen::a_leader_that_was_stopped_serves_no_stale_read"]
+environment: {KVFLEET_FREEZES: "40"}
+minutes: 10
+---
+name: a-leader-without-a-quorum-keeps-its-followers
+proves: a leader that reaches no quorum stops renewing the leases of its followers
+file: node/src/raft/leadership/heartbeats.rs
+find: core.silence.tick();
+replace: core.silence.reset();
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, leader_without_quorum_lets_follower_leases_expire]
+---
+name: a-learner-is-promoted-by-entry-count-alone
+proves: a learner that lags by few entries but many bytes is not promoted
+file: node/src/raft/membership/check.rs
+find: "    if backlog.snapshot || backlog.entries > MAX_LAG_ENTRIES || backlog.bytes > MAX_LAG_BYTES {"
+replace: "    if backlog.snapshot || backlog.entries > MAX_LAG_ENTRIES {"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::log_retention"]
+---
+name: a-long-batch-is-a-stall
+proves: a member that is applying a large batch is not reported as having a hung disk
+file: node/src/raft/engine/state_machine/progress.rs
+find: |2-
+              *observed = None;
+              return None;
+          };
+          let same_call = observed.filter(|(number, _)| *number == call.id);
+replace: |2-
+              return None;
+          };
+          let same_call = *observed;
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::engine::state_machine::tests"]
+---
+name: a-message-has-any-number-of-entries
+proves: maxBatch bounds the entries of a message between members
+file: node/src/raft/settings.rs
+find: "max_payload_entries: self.max_batch.min(MAX_APPEND_ENTRIES),"
+replace: "max_payload_entries: MAX_APPEND_ENTRIES,"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::append_batching"]
+---
+name: a-read-key-is-evicted
+proves: a recently read record is not evicted while a colder one exists
+file: node/src/raft/lru/pool.rs
+find: "if read || view.record_revision("
+replace: "let _ = read; if view.record_revision("
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::eviction"]
+---
+name: a-replaced-member-fetches-no-remote-history
+proves: a feed that a replaced member cannot serve is served by another
+file: node/src/raft/remote_history.rs
+find: "(request.before_ms.is_some() || changes.after > request.after).then_some(changes)"
+replace: "None.or(changes.changes.is_empty().then_some(changes))"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::remote_history"]
+---
+name: a-stopped-process-has-a-hung-disk
+proves: the time for which a process was stopped does not count as a hung disk
+file: node/src/raft/leadership/disk_stall.rs
+find: step.min(MAX_SAMPLE)
+replace: step.max(MAX_SAMPLE)
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::leadership::disk_stall"]
+---
+name: a-storage-pause-stops-the-followers
+proves: no member exits or leaves the Service while the leader's disk hangs too
+file: node/src/raft/leadership/disk_stall.rs
+find: " && !space.is_stalled(leader)"
+replace: ""
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::disk_faults::members_stay_ready_when_all_disks_hang"]
+---
+name: an-earlier-release-gets-the-short-lease
+proves: a leader of an earlier release keeps the full lease that its reads rely on
+file: node/src/raft/leadership/early_election.rs
+find: "const SHORT_LEASE_LEVEL: Level = Level::BACKUP;"
+replace: "const SHORT_LEASE_LEVEL: Level = Level::FIRST;"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::early_elections::leader_of_an_earlier_release"]
+---
+name: apply-runs-ahead-of-the-disk
+proves: no member applies an entry that its own log does not have on disk
+file: node/src/raft/engine/state_machine.rs
+find: "matches!(durable, DurableEnd::Below(end) if last < *end)"
+replace: "matches!(durable, DurableEnd::Below(end) if last < *end || last >= *end)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::storage_suite::entry_is_not_applied_before_it_is_locally_durable"]
+---
+name: deposed-leader-serves-stale-reads
+proves: a leader that was replaced without knowing it serves no linearizable read
+file: node/src/raft/read/linearizable.rs
+find: |2-
+          Barrier::Quorum => Duration::ZERO,
+replace: |2-
+          Barrier::Quorum => Duration::from_secs(60),
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::consistency::deposed_leader_serves_no_fresh_reads"]
+---
+name: follower-reads-without-waiting
+proves: a read on a follower waits until the read index is applied there
+file: node/src/raft/read/linearizable.rs
+find: core.views.wait_applied(index)
+replace: core.views.wait_applied(index.min(0))
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::linearizable_reads"]
+---
+name: followers-that-pause-together-exit
+proves: followers whose disks pause together neither leave the Service nor exit, although the leader has no call that hangs
+file: node/src/raft/leadership/disk_stall.rs
+find: is_stalled || self.leads_stalled_quorum()
+replace: is_stalled || (self.leads_stalled_quorum() && is_stalled)
+prepare: [[cargo, build, --locked, -p, kvfleet-node, --bin, kvnode]]
+check: [cargo, test, --locked, -p, kvfleet-proof, --test, faults, --, "pauses::followers_that_pause_together"]
+---
+name: forwarded-requests-bypass-the-rate-limit
+proves: the leader counts the requests that other members forward, so a tenant's rate limit applies once
+file: node/src/raft/core/rate_limit.rs
+find: "core.rates.try_acquire_many(tenant, limit, RateScope::Leader, requests)"
+replace: "core.rates.try_acquire_many(tenant, limit, RateScope::Leader, requests * 0)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::rate_limits"]
+---
+name: forwarded-writes-are-not-counted
+proves: one tenant's writes that wait at the leader are bounded, whichever members forward them
+file: node/src/raft/write/forward_budget.rs
+find: ".try_acquire(tenant, cost.bytes.saturating_add(COMMAND_OVERHEAD))"
+replace: ".try_acquire(tenant, 0)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::forward_budget"]
+---
+name: late-writes-are-proposed
+proves: a write whose deadline passed while it waited is not applied, and never proposed
+file: node/src/raft/write/queue.rs
+find: "self.deadline <= now || self.responder.is_abandoned()"
+replace: "self.deadline <= now && self.responder.is_abandoned()"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::write"]
+---
+name: lease-reads-outlast-the-short-lease
+proves: a leader stops its lease reads well before an early election can replace it
+file: node/src/raft/read/linearizable.rs
+find: "core.settings.read_lease()"
+replace: "core.settings.read_lease() * 4"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::early_elections::live_leader"]
+---
+name: multi-write-entries-ignore-the-level
+proves: no multi-write entry is proposed below the feature level that it needs
+file: node/src/raft/write/queue.rs
+find: "EntryLimit::OneCommand => Duration::ZERO,"
+replace: "EntryLimit::OneCommand => Duration::MAX,"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::write"]
+---
+name: one-follower-starts-an-early-election
+proves: one follower with a broken link does not depose a healthy leader
+file: node/src/raft/leadership/early_election.rs
+find: "count() > voters.len() / 2"
+replace: "count() >= voters.len() / 2"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::early_elections::one_broken_link"]
+---
+name: refused-votes-are-counted
+proves: a candidate without a majority of votes does not become leader (an off-by-one quorum)
+file: node/src/raft/network.rs
+find: "        self.call(RpcMethod::Vote, request.encode(), &option, RPCTypes::Vote).await"
+replace: |2-
+          let answer = self.call(RpcMethod::Vote, request.encode(), &option, RPCTypes::Vote).await;
+          
+          answer.map(|_: VoteResponse<Types>| VoteResponse::new(request.vote, None, true))
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, --nocapture, "raft::tests::simulation::no_seed_breaks_an_invariant"]
+environment: {SEEDS: "300"}
+minutes: 40
+---
+name: responses-of-an-entry-are-mixed-up
+proves: each write of an entry gets its own response
+file: node/src/raft/write/in_flight.rs
+find: for (write, response) in writes.into_iter().zip(written.data.0) {
+replace: for (write, response) in writes.into_iter().zip(written.data.0.into_iter().rev()) {
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::write_batching"]
+---
+name: sweeps-starve-reaps
+proves: the rows of deleted tenants are removed even while records expire continuously
+file: node/src/raft/maintenance/sweep.rs
+find: if sweep && !(self.swept_last && reap.is_some()) {
+replace: if sweep && !(self.swept_last && reap.is_some() && !sweep_due) {
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::maintenance::sweep"]
+---
+name: the-level-rises-without-a-query
+proves: the feature level rises only after every member has just confirmed that it supports the next one
+file: node/src/raft/maintenance/raise_level.rs
+find: |2-
+          if !held.is_empty() {
+replace: "        if held.len() > reports.len() {"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::feature_levels::level_rises_when_all_members_support_it", "raft::tests::feature_levels::rolled_back_member_is_queried_again"]
+---
+name: the-log-is-purged-before-the-flush
+proves: no log entry is purged before the state machine has made it durable
+file: node/src/raft/maintenance/purge_log/plan.rs
+find: "        purge_to: desired.min(input.durable).min(input.min_kept_from),"
+replace: "        purge_to: desired.min(input.min_kept_from),"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::maintenance::purge_log"]
+---
+name: the-write-queue-is-not-fair
+proves: a write does not wait for another tenant's backlog
+file: node/src/raft/write/queue.rs
+find: "(prepared.payer(), prepared.bytes().len() > LARGE_BYTES)"
+replace: "(None, prepared.bytes().len() > LARGE_BYTES)"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::write"]
+---
+name: vote-is-not-saved
+proves: openraft's storage suite detects an acknowledged vote that cannot be read back
+file: node/src/raft/engine/log_store.rs
+find: "        self.write_durably(|wal, done| wal.save_vote(vote, done)).await"
+replace: |2-
+          let _ = vote;
+          Ok(())
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::storage_suite::save_vote"]

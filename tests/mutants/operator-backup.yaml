@@ -1,0 +1,48 @@
+name: a-backup-pod-mounts-a-whole-secret
+proves: a kvbackup pod sees only the documented keys of a Secret
+file: operator/src/kvbackup/pod.rs
+find: 'items: Some(keys.iter().map(|key| item(key, key)).collect()),'
+replace: 'items: keys.is_empty().then(Vec::new),'
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "kvbackup::tests::pod_gets_no_api_token"]
+---
+name: a-completed-restore-runs-again
+proves: a completed restore is not run again after its Job is deleted
+file: operator/src/restore.rs
+find: "restore.is_completed() || restore.metadata"
+replace: "restore.metadata"
+check: [cargo, test, --locked, -p, kvfleet-operator, --test, fleet, --, new_cluster_waits_for_its_initial_restore_once]
+---
+name: a-foreign-image-mounts-any-claim
+proves: the author of a KvBackup cannot run an image of their own on a claim
+file: operator/src/kvbackup/workload.rs
+find: 'self.repository.volume.is_some() && !self.is_operator_image(image)'
+replace: 'self.repository.volume.is_some() && image.is_empty()'
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "kvbackup::tests::foreign_image"]
+---
+name: a-silent-backup-agent-stays-current
+proves: a backup whose agent has stopped is not shown as current
+file: operator/src/backup/progress.rs
+find: 'distance(point, *at) <= max_lag)'
+replace: 'distance(point, *at) <= max_lag || status.is_err())'
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "backup::progress::tests::silent_agent"]
+---
+name: a-tenant-without-a-point-counts-as-backed-up
+proves: a backup is not current before every tenant has had a recovery point
+file: operator/src/backup/progress.rs
+find: 'if status.tenants_without_point == 0 {'
+replace: 'if status.lag_ms.is_some() {'
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "backup::progress::tests::restarts_do_not"]
+---
+name: an-old-restore-fills-a-new-cluster
+proves: no other restore starts while a cluster waits for its initial restore
+file: operator/src/restore/plan.rs
+find: ".filter(|_| !observed.is_awaited())"
+replace: ".filter(|name| name.is_empty())"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, initial_restore_runs_before_an_earlier_one]
+---
+name: any-cluster-id-acknowledges-data-loss
+proves: a restore replaces records only if acknowledgeDataLoss is the id of its cluster
+file: operator/src/restore/validate.rs
+find: "normalized(id) != cluster_id"
+replace: "normalized(id).len() != cluster_id.len()"
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, acknowledgement_must_be_the_id_of_the_target]

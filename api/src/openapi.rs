@@ -463,7 +463,6 @@ fn record_schemas() -> Value {
 mod tests {
     use super::*;
 
-    /// This test covers row 20 of `tests/features.md`.
     #[test]
     fn references_resolve_and_every_body_has_an_example() {
         let document = document("1");

@@ -1,6 +1,5 @@
 # Changes of a record that is there, and counters.
 
-# covers row 81
 - scenario: a change needs a record
   steps:
   - {call: update, with: {key: a, value: one}, fails: {code: key-not-found, status: 404, retryable: false, outcome: not-applied}}

@@ -1,6 +1,5 @@
 # Many records in one call.
 
-# covers row 83
 - scenario: a batch says which records it has changed
   steps:
   - {call: put, with: {key: a, value: one, content_type: text/plain}}
@@ -22,7 +21,6 @@
       - {key: d, status: 204, revision: null}
   - {call: get, with: {key: a}, gives: {value: two}}
 
-# covers row 84
 - scenario: a batch is done whole or not at all
   steps:
   - {call: put, with: {key: a, value: one, content_type: text/plain}, keep: {first: revision}}

@@ -1,6 +1,5 @@
 # One record: write, read, create, delete.
 
-# covers rows 37, 78
 - scenario: a put says whether the record is new
   steps:
   - {call: put, with: {key: a, value: one, content_type: text/plain}, gives: {created: true}, keep: {first: revision}}
@@ -18,7 +17,6 @@
   - {call: get, with: {key: json}, gives: {value: '{ "n": 1.000000000000000000001 }', content_type: application/json}}
   - {call: get_many, with: {keys: [json, bytes]}, gives: {items: [{value: '{ "n": 1.000000000000000000001 }', kind: json}, {value: {bytes: [255, 0, 13, 10]}, kind: bytes}]}}
 
-# covers row 79
 - scenario: an absent record is no error
   steps:
   - {call: get, with: {key: none}, gives: null}
@@ -61,7 +59,6 @@
   - {call: delete, with: {key: ./a}, gives: true}
   - {call: count, gives: 6}
 
-# covers row 82
 - scenario: a deletion can be repeated
   steps:
   - {call: put, with: {key: a, value: one}}

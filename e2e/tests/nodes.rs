@@ -22,7 +22,6 @@ const CONTROL_PLANE: &str = "--selector=node-role.kubernetes.io/control-plane";
 const WORKERS: &str = "--selector=!node-role.kubernetes.io/control-plane";
 const TAINT: &str = "node-role.kubernetes.io/control-plane:NoSchedule";
 
-/// This test covers row 134 of `tests/features.md`.
 #[test]
 fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
     let workers = kubectl::run(&["get", "nodes", WORKERS, "-o", "name"])?;

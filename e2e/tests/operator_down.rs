@@ -27,7 +27,6 @@ impl Drop for RestoreOperator {
     }
 }
 
-/// This test covers row 145 of `tests/features.md`.
 #[test]
 fn the_fleet_serves_and_fails_over_without_its_operator() -> Result<()> {
     let namespace = Namespace::new("alone")?;

@@ -56,7 +56,6 @@ impl Fence for StaleFence {
     }
 }
 
-/// This test covers row 144 of `tests/features.md`.
 #[test]
 fn standby_takes_over_and_the_old_leader_stops_writing() -> Result<()> {
     let namespace = Namespace::new("handover")?;

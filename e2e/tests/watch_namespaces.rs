@@ -4,7 +4,6 @@
 use anyhow::Result;
 use kvfleet_e2e::{chart, kubectl, manifest, namespace::Namespace, probe};
 
-/// This test covers row 147 of `tests/features.md`.
 #[test]
 fn roles_in_one_namespace_are_enough() -> Result<()> {
     let (watched, other) = (Namespace::new("watched")?, Namespace::new("unwatched")?);

@@ -1,7 +1,7 @@
 //! Measures random point reads through the published view, as a GET does, for small and large states. Usage: `cargo bench --bench reads [--
 //! DIRECTORY] [--json FILE] [--keys 10000,10000000] [--memory-limit 1Gi]`.
 //!
-//! The cost should barely depend on the number of keys (covers row 112 of `tests/features.md`). Values are 64 bytes, so that ten million
+//! The cost should barely depend on the number of keys. Values are 64 bytes, so that ten million
 //! keys fit in the page cache and the benchmark measures the index, not the disk. With the default memory limit, the block cache holds the
 //! index of ten million keys. With 8Gi, the row cache holds their rows.
 

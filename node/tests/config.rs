@@ -101,7 +101,6 @@ fn error_message(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// This test covers rows 40, 94 of `tests/features.md`.
 #[test]
 fn every_setting_is_read_from_flag_variable_and_file() {
     for (field, good, _) in SETTINGS {
@@ -117,7 +116,6 @@ fn every_setting_is_read_from_flag_variable_and_file() {
     }
 }
 
-/// This test covers row 40 of `tests/features.md`.
 #[test]
 fn invalid_value_error_names_the_field() {
     for (field, _, bad) in SETTINGS {
@@ -207,7 +205,6 @@ fn unreadable_config_file_is_named_in_error() {
     assert!(message.contains("/nonexistent/node.yaml"), "{message}");
 }
 
-/// This test covers row 77 of `tests/features.md`.
 #[test]
 fn flag_reference_is_up_to_date() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/node-flags.md");

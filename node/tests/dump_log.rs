@@ -155,7 +155,6 @@ fn indexes(lines: &str) -> Vec<(u64, bool)> {
         .collect()
 }
 
-/// This test covers row 39 of `tests/features.md`.
 #[test]
 fn every_entry_kind_matches_golden_output() {
     let directory = tempfile::tempdir().unwrap();
@@ -189,7 +188,6 @@ fn output_is_limited_to_the_range() {
 #[allow(clippy::reversed_empty_ranges, reason = "a user may pass such a range")]
 const REVERSED_RANGE: std::ops::RangeInclusive<u64> = 5..=3;
 
-/// This test covers rows 39, 111 of `tests/features.md`.
 #[test]
 fn damaged_log_is_printed_with_damage_location() {
     let directory = tempfile::tempdir().unwrap();

@@ -30,7 +30,6 @@ fn assert_too_large(result: Result<impl std::fmt::Debug, Error>) {
 }
 
 /// A batch exactly at the limits is written in full on every member. With one more byte or operation, nothing is written.
-/// This test covers rows 6, 19 of `tests/features.md`.
 #[test]
 fn batch_at_the_limit_is_written_and_larger_batch_is_rejected() -> Result<()> {
     let namespace = Namespace::new("batches")?;

@@ -12,7 +12,6 @@ use serde_json::json;
 const CLUSTER: &str = "kvcluster/trusted";
 
 /// Rotates the CA on request, and then by deleting its Secret. No member restarts and no write fails.
-/// This test covers row 140 of `tests/features.md`.
 #[test]
 fn ca_is_rotated_under_load() -> Result<()> {
     let namespace = Namespace::new("trust")?;

@@ -10,7 +10,6 @@ use kvfleet_e2e::{
 
 /// Deleting a KvCluster retains its volumes and its CA and signing keys. When it is applied again, it serves its data to an old token. The
 /// keys are deleted with the last volume, and the namespace terminates.
-/// This test covers rows 17, 73 of `tests/features.md`.
 #[test]
 fn volumes_outlive_the_cluster_and_the_namespace_terminates() -> Result<()> {
     let namespace = Namespace::new("deletion")?;

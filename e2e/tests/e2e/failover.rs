@@ -15,7 +15,6 @@ fn await_new_primary(namespace: &Namespace, cluster: &str, old: &str) -> Result<
 }
 
 /// Deletes the primary's pod under load. It transfers leadership, writes continue, and status and the role label are updated.
-/// This test covers rows 55, 66 of `tests/features.md`.
 #[test]
 fn deleted_primary_loses_no_writes() -> Result<()> {
     let namespace = Namespace::new("handover")?;
@@ -41,7 +40,6 @@ fn deleted_primary_loses_no_writes() -> Result<()> {
 }
 
 /// Kills the primary with SIGKILL under load. The others elect a new leader, and the member restarts.
-/// This test covers rows 15, 66 of `tests/features.md`.
 #[test]
 fn killed_primary_loses_no_writes() -> Result<()> {
     let namespace = Namespace::new("killed")?;
@@ -61,7 +59,6 @@ fn killed_primary_loses_no_writes() -> Result<()> {
     Ok(())
 }
 
-/// This test covers rows 17, 73 of `tests/features.md`.
 #[test]
 fn data_survives_deletion_of_all_pods() -> Result<()> {
     let namespace = Namespace::new("restart")?;

@@ -15,7 +15,6 @@ fn install_release(namespace: &Namespace, manifest: &str, timeout: &str) -> Resu
     helm.output().context("helm cannot be started")
 }
 
-/// This test covers row 143 of `tests/features.md`.
 #[test]
 fn helm_wait_succeeds_when_ready_and_fails_when_stalled() -> Result<()> {
     let namespace = Namespace::new("gitops")?;

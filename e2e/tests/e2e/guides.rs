@@ -97,7 +97,6 @@ fn responses(output: &str) -> Vec<&str> {
     output.lines().filter(|line| !status_codes(line).is_empty()).collect()
 }
 
-/// This test covers row 110 of `tests/features.md`.
 #[test]
 fn a_wrong_delete_is_undone_while_another_tenant_is_served() -> Result<()> {
     let namespace = Namespace::new("undo")?;
@@ -131,7 +130,6 @@ fn a_wrong_delete_is_undone_while_another_tenant_is_served() -> Result<()> {
     Ok(())
 }
 
-/// This test covers row 61 of `tests/features.md`.
 #[test]
 fn manifests_bucket_and_key_recover_a_deleted_namespace() -> Result<()> {
     let bucket = Bucket::start()?;

@@ -9,7 +9,6 @@ use kvfleet_e2e::{
 const CLUSTER: &str = "kvcluster/sleepy";
 
 /// Members resume with their ids and claims, with every acknowledged write and with certificates that were reissued meanwhile.
-/// This test covers row 141 of `tests/features.md`.
 #[test]
 fn hibernated_cluster_resumes_with_its_members_and_data() -> Result<()> {
     let namespace = Namespace::new("hibernate")?;

@@ -13,7 +13,6 @@ use kvfleet_e2e::{
 };
 
 /// Both resources become Ready. Put, get and delete work through the Service, from another pod and from outside the cluster.
-/// This test covers rows 2, 3, 9, 10, 28, 51, 56, 72, 78, 79, 82, 96, 97, 99, 105 of `tests/features.md`.
 #[test]
 fn tenant_serves_put_get_and_delete() -> Result<()> {
     let namespace = Namespace::new("store")?;
@@ -56,7 +55,6 @@ fn tenant_serves_put_get_and_delete() -> Result<()> {
 }
 
 /// Every pod accepts writes and reads what any pod wrote. An expired record is absent on all of them.
-/// This test covers rows 12, 68, 69, 104, 106 of `tests/features.md`.
 #[test]
 fn every_member_serves_every_request() -> Result<()> {
     let namespace = Namespace::new("members")?;
@@ -99,7 +97,6 @@ fn every_member_serves_every_request() -> Result<()> {
 }
 
 /// A paginated prefix scan returns keys in bytewise order.
-/// This test covers rows 59, 123 of `tests/features.md`.
 #[test]
 fn a_prefix_is_scanned_in_order() -> Result<()> {
     let namespace = Namespace::new("scan")?;

@@ -18,7 +18,6 @@ fn used(probe: &Probe, tenant: &Credentials) -> Result<(Option<u64>, Option<u64>
     Ok((usage["storage"]["used"].as_u64(), usage["keys"]["used"].as_u64()))
 }
 
-/// This test covers rows 7, 8, 9, 10, 11, 35, 89 of `tests/features.md`.
 #[test]
 fn limits_are_enforced_and_editable() -> Result<()> {
     let namespace = Namespace::new("limits")?;

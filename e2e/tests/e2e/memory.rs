@@ -21,7 +21,6 @@ fn deploy(namespace: &Namespace) -> Result<(Probe<'_>, Credentials)> {
 
 /// Deletes all three pods under load, each once the previous one is ready, as a drain does. Each returns as a new member, and no
 /// acknowledged write is lost.
-/// This test covers rows 38, 58 of `tests/features.md`.
 #[test]
 fn deleting_pods_one_at_a_time_loses_no_data() -> Result<()> {
     let namespace = Namespace::new("memory")?;
@@ -56,7 +55,6 @@ fn deleting_pods_one_at_a_time_loses_no_data() -> Result<()> {
     Ok(())
 }
 
-/// This test covers row 38 of `tests/features.md`.
 #[test]
 fn losing_all_pods_reports_data_loss_and_forms_a_new_group() -> Result<()> {
     let namespace = Namespace::new("lost")?;

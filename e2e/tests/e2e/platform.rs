@@ -9,7 +9,6 @@ use kvfleet_e2e::{
 
 const CLUSTER: &str = "kvcluster/fit";
 
-/// This test covers row 136 of `tests/features.md`.
 #[test]
 fn member_uses_assigned_uid_and_inherits_labels_without_a_restart() -> Result<()> {
     let namespace = Namespace::new("fit")?;
@@ -39,7 +38,6 @@ fn member_uses_assigned_uid_and_inherits_labels_without_a_restart() -> Result<()
     Ok(())
 }
 
-/// This test covers row 135 of `tests/features.md`.
 #[test]
 fn required_spread_never_puts_two_members_on_a_node() -> Result<()> {
     let namespace = Namespace::new("spread")?;

@@ -15,7 +15,6 @@ fn followers(namespace: &Namespace) -> Result<Vec<String>> {
 }
 
 /// The primary survives, so every acknowledged write must too. Both followers return with their data, and are a majority of the old group.
-/// This test covers row 142 of `tests/features.md`.
 #[test]
 fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
     let namespace = Namespace::new("rebuild")?;

@@ -20,7 +20,6 @@ fn pod_fields(namespace: &Namespace, cluster: &str, jsonpath: &str) -> Result<BT
 }
 
 /// All three members restart on request under write load, the primary last. No acknowledged write is lost.
-/// This test covers row 125 of `tests/features.md`.
 #[test]
 fn members_restart_on_request() -> Result<()> {
     let namespace = Namespace::new("rollout")?;
@@ -55,7 +54,6 @@ fn members_restart_on_request() -> Result<()> {
 
 /// A nonexistent image is rolled out to only one member, and the others keep serving. Reverting the field repairs that member
 /// automatically.
-/// This test covers row 126 of `tests/features.md`.
 #[test]
 fn a_wrong_image_stops_at_one_member() -> Result<()> {
     let namespace = Namespace::new("image")?;
@@ -100,7 +98,6 @@ fn a_wrong_image_stops_at_one_member() -> Result<()> {
 }
 
 /// Manual changes to the StatefulSet are reverted, and an unaffected pod keeps running.
-/// This test covers row 130 of `tests/features.md`.
 #[test]
 fn stateful_set_edits_are_reverted() -> Result<()> {
     let namespace = Namespace::new("set")?;
@@ -128,7 +125,6 @@ fn stateful_set_edits_are_reverted() -> Result<()> {
 }
 
 /// Fences the primary. Another member takes over, and the pod stays unchanged and out of service until the field is removed.
-/// This test covers row 128 of `tests/features.md`.
 #[test]
 fn a_fenced_member_votes_and_does_not_serve() -> Result<()> {
     let namespace = Namespace::new("fence")?;

@@ -24,7 +24,6 @@ fn scale(namespace: &Namespace, cluster: &str, replicas: usize) -> Result<BTreeM
 }
 
 /// Scales 3 → 5 → 3 → 5 under load. The volumes of removed members are retained, and their ids are not reused.
-/// This test covers rows 67, 70, 113 of `tests/features.md`.
 #[test]
 fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
     let namespace = Namespace::new("scaling")?;
@@ -57,7 +56,6 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
 }
 
 /// Deletes a claim and its pod under load. The pod returns with an empty volume and joins as a new member.
-/// This test covers row 113 of `tests/features.md`.
 #[test]
 fn a_member_that_lost_its_volume_is_replaced() -> Result<()> {
     let namespace = Namespace::new("volume")?;

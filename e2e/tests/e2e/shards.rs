@@ -8,7 +8,6 @@ use kvfleet_e2e::{
 };
 
 /// Scales from one shard to two. Nothing is lost or restarted, a new tenant is placed on the new shard, and every pod serves both tenants.
-/// This test covers row 137 of `tests/features.md`.
 #[test]
 fn shard_is_added_under_load_and_every_pod_serves_every_tenant() -> Result<()> {
     let namespace = Namespace::new("shards")?;

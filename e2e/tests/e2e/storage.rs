@@ -44,7 +44,6 @@ fn resize(namespace: &Namespace, size: &str) -> Result<()> {
 
 /// A class without expansion is reported, and the size can be reverted. The volume then grows by an edit and automatically, without a
 /// restart. New members get the grown size, and their volumes are deleted on scale-down.
-/// This test covers row 131 of `tests/features.md`.
 #[test]
 fn volumes_grow_without_a_restart() -> Result<()> {
     let namespace = Namespace::new("growth")?;
@@ -90,7 +89,6 @@ fn volumes_grow_without_a_restart() -> Result<()> {
 }
 
 /// Under load, deletes the primary's pod and claim and times the recovery. Then deletes the other two claims at once, while their pods run.
-/// This test covers row 132 of `tests/features.md`.
 #[test]
 fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
     let namespace = Namespace::new("claims")?;
@@ -126,7 +124,6 @@ fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
 }
 
 /// Scales up onto an existing claim of the cluster that is bound to a local volume on a nonexistent node.
-/// This test covers row 133 of `tests/features.md`.
 #[test]
 fn volume_on_a_deleted_node_is_replaced() -> Result<()> {
     let namespace = Namespace::new("stranded")?;

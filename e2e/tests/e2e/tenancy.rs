@@ -12,7 +12,6 @@ use kvfleet_e2e::{
 
 const EDIT_LIMIT: Duration = Duration::from_secs(30);
 
-/// This test covers row 138 of `tests/features.md`.
 #[test]
 fn consent_is_given_and_withdrawn_by_a_label() -> Result<()> {
     let (storage, apps, other) = (Namespace::new("storage")?, Namespace::new("apps")?, Namespace::new("foreign")?);
@@ -66,7 +65,6 @@ fn consent_is_given_and_withdrawn_by_a_label() -> Result<()> {
     await_event(&other, "DataNotDeleted")
 }
 
-/// This test covers row 139 of `tests/features.md`.
 #[test]
 fn tokens_rotate_with_an_overlap_and_are_revoked_without() -> Result<()> {
     let namespace = Namespace::new("rotation")?;

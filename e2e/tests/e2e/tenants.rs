@@ -15,7 +15,6 @@ const STATUS_LIMIT: Duration = Duration::from_secs(20);
 
 /// A Tenant can be created before its cluster. A duplicate name and a value above a ceiling are reported. A foreign Secret is not modified,
 /// and a deleted or edited credentials Secret is restored.
-/// This test covers row 14 of `tests/features.md`.
 #[test]
 fn problems_are_reported_and_credentials_are_restored() -> Result<()> {
     let namespace = Namespace::new("tenants")?;

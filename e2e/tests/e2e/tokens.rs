@@ -9,7 +9,6 @@ use kvfleet_e2e::{
 
 /// Rejects a missing token, a forged one, and tokens of another tenant or of another namespace's cluster. A nonexistent tenant is
 /// indistinguishable from someone else's.
-/// This test covers rows 14, 48, 104 of `tests/features.md`.
 #[test]
 fn only_the_tenants_own_token_grants_access() -> Result<()> {
     let (namespace, other) = (Namespace::new("tokens")?, Namespace::new("foreign")?);

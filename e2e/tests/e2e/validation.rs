@@ -14,7 +14,6 @@ fn rejection(namespace: &Namespace, arguments: &[&str], input: &str) -> Result<S
 
 /// Each manifest in `fixtures/invalid` is rejected with the text in its first line. Multi-document fixtures test updates and need their own
 /// objects, so they are skipped: `make integration` runs all of them, and `unsupported_edits_are_rejected` covers some here.
-/// This test covers rows 19, 44 of `tests/features.md`.
 #[test]
 fn invalid_manifests_are_rejected() -> Result<()> {
     let namespace = Namespace::new("refusals")?;

@@ -128,7 +128,6 @@ async fn token_cache_is_bounded_and_keeps_tokens_in_use() {
     );
 }
 
-/// This test covers row 48 of `tests/features.md`.
 #[tokio::test]
 async fn only_valid_tokens_are_accepted() {
     let fixture = Fixture::new();
@@ -194,7 +193,6 @@ async fn only_valid_tokens_are_accepted() {
     assert!(matches!(fixture.check_headers(&twice), Err(AuthError::Invalid(_))));
 }
 
-/// This test covers row 48 of `tests/features.md`.
 #[tokio::test]
 async fn expired_token_is_rejected() {
     let fixture = Fixture::new();

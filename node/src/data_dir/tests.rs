@@ -40,7 +40,6 @@ async fn two_members_never_share_an_id() {
     assert_ne!(one.identity().cluster, two.identity().cluster);
 }
 
-/// This test covers row 119 of `tests/features.md`.
 #[tokio::test]
 async fn foreign_directory_is_rejected_and_unchanged() {
     let directory = tempfile::tempdir().expect("a directory");
@@ -58,7 +57,6 @@ async fn foreign_directory_is_rejected_and_unchanged() {
     assert_eq!(std::fs::read(directory.path().join("identity.json")).expect("still there"), before);
 }
 
-/// This test covers row 16 of `tests/features.md`.
 #[tokio::test]
 async fn newer_format_is_rejected() {
     let directory = tempfile::tempdir().expect("a directory");

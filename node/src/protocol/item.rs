@@ -177,7 +177,6 @@ mod tests {
         Record { header, value }
     }
 
-    /// This test covers row 29 of `tests/features.md`.
     #[test]
     fn envelope_has_all_fields() {
         let json = encode("k\"", &record(Kind::String, "ü\n".as_bytes()), 1_795_262_400_000);

@@ -123,7 +123,6 @@ mod tests {
         (problem.pointer.unwrap_or_default(), problem.detail)
     }
 
-    /// This test covers row 44 of `tests/features.md`.
     #[test]
     fn error_points_to_the_invalid_field() {
         parse::<TenantConfig>(&Bytes::from(config().to_string())).expect("the unchanged configuration is valid");

@@ -190,7 +190,6 @@ mod tests {
         assert_eq!(health.member_state(MemberState::Member), MemberState::Draining);
     }
 
-    /// This test covers row 41 of `tests/features.md`.
     #[tokio::test]
     async fn other_paths_are_not_found() {
         for path in ["/", "/metrics", "/livez/", "/admin/members"] {

@@ -91,7 +91,6 @@ fn read_all(path: &Path, content: &mut Vec<u8>) {
     }
 }
 
-/// This test covers row 47 of `tests/features.md`.
 #[test]
 fn no_password_or_token_reaches_a_log_a_dump_or_the_disk() {
     let mut cluster = Cluster::with_env(&[("KVNODE_LOG_LEVEL", "debug")]);

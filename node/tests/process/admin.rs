@@ -68,7 +68,6 @@ pub fn tenant(generation: u64, quota: u64) -> Value {
     })
 }
 
-/// This test covers rows 16, 103 of `tests/features.md`.
 #[test]
 fn members_stats_and_metrics_are_served() {
     let admin = start();
@@ -103,7 +102,6 @@ fn only_the_operator_may_write() {
     assert_eq!(absent.status, 404, "nothing was written");
 }
 
-/// This test covers rows 71, 74 of `tests/features.md`.
 #[test]
 fn unauthenticated_clients_are_rejected() {
     let admin = start();

@@ -10,7 +10,6 @@ fn certs(out: &Path, extra_args: &[&str]) -> Output {
     kvnode(&[&["certs", "--out", out.to_str().expect("text")], extra_args].concat())
 }
 
-/// This test covers row 114 of `tests/features.md`.
 #[test]
 fn certs_are_generated_once_with_private_key_files() {
     let directory = tempfile::tempdir().expect("a directory");

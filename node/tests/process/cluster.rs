@@ -214,7 +214,6 @@ impl Cluster {
     }
 }
 
-/// This test covers rows 68, 69, 70, 106, 108 of `tests/features.md`.
 #[test]
 fn cluster_survives_loss_of_leader() {
     let mut cluster = Cluster::start();
@@ -247,7 +246,6 @@ struct WriterLog {
     failed: Vec<String>,
 }
 
-/// This test covers row 55 of `tests/features.md`.
 #[test]
 fn leader_sigterm_under_load_fails_no_request() {
     // The leader abandons a transfer after 2 s, before any election timer fires, so a logged transfer cannot be an election.
@@ -324,7 +322,6 @@ fn sent_bytes(cluster: &Cluster, index: usize) -> (u64, u64) {
     names.map(|name| metrics.metric(name)).into()
 }
 
-/// This test covers row 117 of `tests/features.md`.
 #[test]
 fn replication_is_compressed_only_above_enabled_threshold() {
     const VALUE_BYTES: usize = 200_000;

@@ -2,7 +2,6 @@
 
 use crate::member::{Member, kvnode};
 
-/// This test covers row 39 of `tests/features.md`.
 #[test]
 fn dump_shows_writes_and_reports_damage_location() {
     let logs = tempfile::tempdir().expect("a directory");

@@ -63,7 +63,6 @@ fn join_token(cluster: &Cluster, key: &str, valid_for: &str) -> String {
     String::from_utf8(output.stdout).expect("text").trim().to_owned()
 }
 
-/// This test covers rows 107, 115, 116 of `tests/features.md`.
 #[test]
 fn join_token_admits_exactly_one_process() {
     let cluster = Cluster::start();

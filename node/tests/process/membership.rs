@@ -58,7 +58,6 @@ impl Cluster {
     }
 }
 
-/// This test covers rows 67, 70, 113 of `tests/features.md`.
 #[test]
 fn group_grows_replaces_a_member_and_shrinks() {
     let mut cluster = Cluster::single_member();

@@ -32,7 +32,6 @@ pub fn restart_damaged(cluster: &mut Cluster, victim: usize) {
     cluster.start_member(victim);
 }
 
-/// This test covers rows 41, 111 of `tests/features.md`.
 #[test]
 fn member_with_damaged_log_is_quarantined_and_never_votes() {
     let mut cluster = Cluster::start();

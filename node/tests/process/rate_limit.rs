@@ -33,7 +33,6 @@ fn median(mut latencies: Vec<Duration>) -> Duration {
     latencies[latencies.len() / 2]
 }
 
-/// This test covers row 23 of `tests/features.md`.
 #[test]
 fn tenant_is_throttled_without_slowing_another() {
     let cluster = Cluster::start();

@@ -39,7 +39,6 @@ fn revision(response: &Response) -> u64 {
     response.header("kv-revision").expect("a revision").parse().expect("a number")
 }
 
-/// This test covers rows 68, 69, 106 of `tests/features.md`.
 #[test]
 fn write_is_readable_on_every_member() {
     let cluster = Cluster::start();
@@ -77,7 +76,6 @@ fn write_is_readable_on_every_member() {
     }
 }
 
-/// This test covers rows 69, 85, 106 of `tests/features.md`.
 #[test]
 fn isolated_member_serves_stale_reads_and_reports_staleness() {
     let mut cluster = Cluster::start();
@@ -222,13 +220,11 @@ fn check_leader_loss(signal: &str) {
     }
 }
 
-/// This test covers row 68 of `tests/features.md`.
 #[test]
 fn in_flight_requests_complete_when_leader_is_killed() {
     check_leader_loss("KILL");
 }
 
-/// This test covers row 68 of `tests/features.md`.
 #[test]
 fn in_flight_requests_complete_when_leader_is_paused() {
     check_leader_loss("STOP");

@@ -46,7 +46,6 @@ fn wait_replaced(cluster: &Cluster, index: usize, old_id: &str) -> String {
     })
 }
 
-/// This test covers rows 67, 111 of `tests/features.md`.
 #[test]
 fn damaged_member_is_replaced_automatically() {
     let mut cluster = Cluster::with_env(SELF_REPLACE);
@@ -70,7 +69,6 @@ fn damaged_member_is_replaced_automatically() {
     cluster.assert_written(others[0]);
 }
 
-/// This test covers rows 67, 113 of `tests/features.md`.
 #[test]
 fn member_with_empty_volume_replaces_its_former_self() {
     let mut cluster = Cluster::with_env(SELF_REPLACE);
@@ -88,7 +86,6 @@ fn member_with_empty_volume_replaces_its_former_self() {
 
 /// Simulates a rolling restart of an in-memory cluster. Each member returns empty, and the next one stops as soon as `/readyz` succeeds,
 /// which is all that a node drain waits for.
-/// This test covers row 38 of `tests/features.md`.
 #[test]
 fn rolling_data_loss_loses_no_writes() {
     let mut cluster = Cluster::with_env(&[("KVNODE_SELF_REPLACE", "true"), ("KVNODE_DRAIN_DELAY", "0s")]);
@@ -166,7 +163,6 @@ fn operator_release_requires_all_other_voters() {
     cluster.assert_written(victim);
 }
 
-/// This test covers row 113 of `tests/features.md`.
 #[test]
 fn member_removed_while_down_restarts_as_new_member() {
     let mut cluster = Cluster::start();
@@ -246,7 +242,6 @@ const RECOVERABLE_DAMAGE: &[Damage] = &[
     }),
 ];
 
-/// This test covers row 111 of `tests/features.md`.
 #[test]
 fn damage_to_one_member_loses_no_writes() {
     let mut cluster = Cluster::with_env(SELF_REPLACE);

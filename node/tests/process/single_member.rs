@@ -19,7 +19,6 @@ fn temp_dir() -> tempfile::TempDir {
     tempfile::tempdir().expect("a directory")
 }
 
-/// This test covers row 22 of `tests/features.md`.
 #[test]
 fn printed_curl_command_works_and_sigterm_exits_cleanly() {
     let logs = temp_dir();
@@ -45,7 +44,6 @@ fn printed_curl_command_works_and_sigterm_exits_cleanly() {
     assert!(!std::path::Path::new(data).exists(), "{data} still exists");
 }
 
-/// This test covers row 107 of `tests/features.md`.
 #[test]
 fn member_starts_with_only_name_and_address() {
     let logs = temp_dir();
@@ -57,7 +55,6 @@ fn member_starts_with_only_name_and_address() {
     assert_eq!(request_key(&restarted.demo(), "GET", b"").text(), "1");
 }
 
-/// This test covers row 38 of `tests/features.md`.
 #[test]
 fn in_memory_data_is_removed_on_exit() {
     let logs = temp_dir();
@@ -81,7 +78,6 @@ fn in_memory_data_is_removed_on_exit() {
     assert!(message.contains("dataDir: conflicts with engine"), "{message}");
 }
 
-/// This test covers row 73 of `tests/features.md`.
 #[test]
 fn acknowledged_writes_survive_repeated_sigkill() {
     let logs = temp_dir();
@@ -100,7 +96,6 @@ fn acknowledged_writes_survive_repeated_sigkill() {
     }
 }
 
-/// This test covers rows 25, 41, 122 of `tests/features.md`.
 #[test]
 fn health_and_metrics_have_their_own_ports() {
     let logs = temp_dir();
@@ -170,7 +165,6 @@ fn port_in_use_is_named_in_error() {
     assert!(stderr.contains(&format!("listen: cannot listen on {address}")), "{stderr}");
 }
 
-/// This test covers row 119 of `tests/features.md`.
 #[test]
 fn data_directory_of_another_cluster_fails_startup() {
     let logs = temp_dir();
@@ -186,7 +180,6 @@ fn data_directory_of_another_cluster_fails_startup() {
     assert!(stderr.contains("belongs to cluster") && stderr.contains(other), "{stderr}");
 }
 
-/// This test covers row 18 of `tests/features.md`.
 #[test]
 fn json_log_has_tenant_code_and_trace_id() {
     let logs = temp_dir();

@@ -12,7 +12,6 @@ use crate::{
     workflows::{SCENARIOS, run_scenario, with_baseline},
 };
 
-/// This test covers row 146 of `tests/features.md`.
 #[test]
 fn crash_at_any_write_leads_to_the_same_fixed_point() -> Result<()> {
     with_baseline(async {

@@ -1,6 +1,5 @@
 //! The full benchmark suite: the comparison with the [`peers`], and then the variants of kvfleet, each in several rounds.
 //!
-//! (covers rows 75, 91, 93, 121 of `tests/features.md`)
 
 use std::{collections::BTreeMap, path::Path};
 

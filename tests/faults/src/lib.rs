@@ -6,7 +6,6 @@
 #![allow(missing_docs, reason = "not a public library")]
 
 pub mod damage;
-pub mod features;
 pub mod harness;
 pub mod history;
 pub mod linearizability;

@@ -30,7 +30,6 @@ use serde_json::{Map, Value as Json, json};
 /// Timeout for the member to form its group, and for a request including its retries.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// This test covers row 37 of `tests/features.md`.
 #[test]
 fn the_rust_client_passes_every_scenario() {
     run_scenarios(Route::Direct);

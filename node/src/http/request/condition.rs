@@ -227,7 +227,6 @@ mod tests {
         pairs.collect()
     }
 
-    /// This test covers row 120 of `tests/features.md`.
     #[test]
     fn write_headers_reduce_to_one_condition() {
         for (pairs, expected) in [

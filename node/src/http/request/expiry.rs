@@ -110,7 +110,6 @@ mod tests {
         from_query(&mut query, || 1_795_262_400_000).map_err(|failure| failure.0.code)
     }
 
-    /// This test covers rows 12, 28 of `tests/features.md`.
     #[test]
     fn ttl_and_expires_at_are_parsed_within_bounds() {
         for (query, expected) in [

@@ -106,7 +106,6 @@ mod tests {
         Ok(key)
     }
 
-    /// This test covers row 79 of `tests/features.md`.
     #[test]
     fn key_is_decoded_exactly_once() {
         for (raw, expected) in [
@@ -132,7 +131,6 @@ mod tests {
         }
     }
 
-    /// This test covers row 79 of `tests/features.md`.
     #[test]
     fn key_may_be_in_the_query_or_base64url() {
         assert_eq!(key(None, "key=a%2Fb").as_deref(), Ok("a/b"));

@@ -210,7 +210,6 @@ mod tests {
         }
     }
 
-    /// This test covers row 44 of `tests/features.md`.
     #[test]
     fn value_must_match_its_kind() {
         let fits = |kind, value: &[u8]| check(kind, value).is_ok();

@@ -105,7 +105,6 @@ pub(in crate::http) fn read(ctx: &RequestContext, code: &str) -> Result<Response
 mod tests {
     use super::*;
 
-    /// This test covers row 43 of `tests/features.md`.
     #[test]
     fn every_code_has_a_matching_page() {
         for (code, status, page) in all_pages() {

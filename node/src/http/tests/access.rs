@@ -5,7 +5,6 @@ use kvfleet_api::tenant::Access;
 use super::*;
 use crate::state::Command;
 
-/// This test covers rows 14, 48, 104 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn token_is_valid_only_for_its_own_tenant() {
     let client = Client::new().await;
@@ -35,7 +34,6 @@ async fn token_is_valid_only_for_its_own_tenant() {
     assert!(forged.header("www-authenticate").unwrap().contains("invalid_token"));
 }
 
-/// This test covers rows 14, 48 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn claims_must_match_the_current_tenant() {
     type Change = fn(&mut Claims);

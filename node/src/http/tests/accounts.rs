@@ -146,7 +146,6 @@ async fn invalid_body_names_its_field_and_changes_nothing() {
     assert_eq!(tenant.revision(), revision);
 }
 
-/// This test covers row 45 of `tests/features.md`.
 #[tokio::test]
 async fn wrong_tenant_user_and_password_get_one_response_and_are_throttled() {
     let (tenant, _) = TestTenant::start(Vec::new()).await;
@@ -188,7 +187,6 @@ async fn wrong_tenant_user_and_password_get_one_response_and_are_throttled() {
     }
 }
 
-/// This test covers row 46 of `tests/features.md`.
 #[tokio::test]
 async fn refresh_may_be_repeated_once_and_later_reuse_ends_the_session() {
     let (tenant, _) = TestTenant::start(Vec::new()).await;

@@ -4,7 +4,6 @@ use kvfleet_api::error::Outcome;
 
 use super::*;
 
-/// This test covers row 43 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_problem_type_has_a_page() {
     let client = Client::new().await;
@@ -57,7 +56,6 @@ async fn unknown_paths_and_methods_are_refused() {
 /// Method, path, headers, and the expected `pointer` of the problem.
 type Case = (&'static str, &'static str, &'static [(&'static str, &'static str)], &'static str);
 
-/// This test covers row 44 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unsupported_parameters_and_headers_are_refused_by_name() {
     let client = Client::new().await;
@@ -157,7 +155,6 @@ async fn stopped_member_responds_with_draining() {
     }
 }
 
-/// This test covers row 25 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_are_counted_by_route_and_code() {
     let client = Client::new().await;

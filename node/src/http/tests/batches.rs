@@ -6,7 +6,6 @@ use super::*;
 
 const JSON: &[(&str, &str)] = &[("content-type", "application/json")];
 
-/// This test covers rows 4, 15, 87 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batch_is_atomic() {
     let client = Client::upgraded().await;
@@ -51,7 +50,6 @@ async fn batch_is_atomic() {
     assert_eq!((client.usage().await, client.member.app.latest_view().revision()), before);
 }
 
-/// This test covers rows 83, 84 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn non_atomic_batch_is_applied_partially() {
     let client = Client::upgraded().await;
@@ -66,7 +64,6 @@ async fn non_atomic_batch_is_applied_partially() {
     assert_eq!(all.status, 200);
 }
 
-/// This test covers row 5 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batch_of_1000_is_one_log_entry() {
     let client = Client::upgraded().await;
@@ -207,7 +204,6 @@ async fn refusal_names_the_operation_and_its_reason() {
     assert_eq!(client.get("e").await.body.as_ref(), [0xff]);
 }
 
-/// This test covers row 20 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openapi_methods_match_the_allow_header() {
     let client = Client::new().await;

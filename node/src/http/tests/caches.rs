@@ -24,7 +24,6 @@ async fn keys(client: &Client) -> String {
     items.iter().map(|item| item["key"].as_str().unwrap()).collect()
 }
 
-/// This test covers rows 60, 90 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn least_recently_used_key_is_evicted() {
     let client = cache(3).await;
@@ -56,7 +55,6 @@ async fn least_recently_used_key_is_evicted() {
     );
 }
 
-/// This test covers rows 10, 60, 88 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_write_evicts_nothing() {
     let client = cache(3).await;

@@ -27,7 +27,6 @@ async fn extracted_swagger_files_are_complete_and_licensed() {
     }
 }
 
-/// This test covers row 42 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn swagger_page_and_its_assets_are_served() {
     let client = Client::new().await;

@@ -45,7 +45,6 @@ async fn expect_internal_error(send: impl AsyncFn() -> TestResponse) -> (String,
     (text, problem)
 }
 
-/// This test covers row 80 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreadable_value_is_an_internal_error() {
     let limits = TenantLimits {
@@ -70,7 +69,6 @@ async fn unreadable_value_is_an_internal_error() {
     assert_eq!(client.get("small").await.status, 200, "intact records are still served");
 }
 
-/// This test covers row 80 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_log_flush_is_an_internal_error() {
     let disk = FakeDisk::new();

@@ -57,7 +57,6 @@ fn events_of(response: &TestResponse) -> Vec<(String, String, u64)> {
     events.collect()
 }
 
-/// This test covers row 101 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_change_is_delivered_once_in_order() {
     let client = Client::new().await;

@@ -13,7 +13,6 @@ fn small_limits() -> TenantLimits {
     }
 }
 
-/// This test covers rows 7, 8, 44, 89 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sizes_are_limited() {
     let client = Client::with_limits(small_limits()).await;
@@ -56,7 +55,6 @@ async fn sizes_are_limited() {
     assert_eq!(client.usage().await, before, "refused requests write nothing");
 }
 
-/// This test covers rows 10, 11, 89 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quotas_are_enforced() {
     let client = Client::with_limits(small_limits()).await;
@@ -89,7 +87,6 @@ async fn quotas_are_enforced() {
     assert_eq!(client.run("DELETE keys/b").await.status, 204);
 }
 
-/// This test covers row 11 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expired_records_free_their_quota() {
     let limits = TenantLimits {

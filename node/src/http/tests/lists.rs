@@ -4,7 +4,6 @@ use serde_json::json;
 
 use super::*;
 
-/// This test covers rows 32, 33, 34 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn list_supports_push_and_pop_at_both_ends() {
     let client = Client::upgraded().await;

@@ -40,7 +40,6 @@ fn rate_param(response: &TestResponse, header: &str, parameter: &str) -> u64 {
     found.unwrap().parse().unwrap()
 }
 
-/// This test covers row 23 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_above_the_rate_are_refused_and_other_tenants_are_served() {
     let client = rate_limited(SLOW).await;
@@ -185,7 +184,6 @@ async fn bytes_count_in_both_directions() {
     assert_eq!(refused.await.unwrap().error(), (429, Code::RateLimited));
 }
 
-/// This test covers row 6 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batch_size_follows_the_tenant_limits() {
     let client = client_with(TenantLimits {

@@ -143,7 +143,6 @@ async fn multi_get_enforces_limits_and_points_to_errors() {
     }
 }
 
-/// This test covers row 59 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn delimited_scan_matches_a_plain_scan_grouped_by_prefix() {
     let client = Client::upgraded().await;

@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use super::*;
 
-/// This test covers rows 2, 3, 9, 10, 28, 30, 56, 78, 82, 96, 97, 99 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn record_is_written_read_and_deleted() {
     let client = Client::new().await;
@@ -56,7 +55,6 @@ async fn record_is_written_read_and_deleted() {
     assert_eq!(client.usage().await, (0, 0));
 }
 
-/// This test covers rows 29, 79 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn record_has_an_envelope_and_alternative_urls() {
     let client = Client::new().await;
@@ -91,7 +89,6 @@ async fn record_has_an_envelope_and_alternative_urls() {
     assert_eq!(client.run("DELETE keys?key=../x").await.header("kv-existed"), Some("true"));
 }
 
-/// This test covers row 120 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn preconditions_are_enforced() {
     let client = Client::new().await;
@@ -130,7 +127,6 @@ async fn preconditions_are_enforced() {
     current(send("DELETE", "kv-if-revision", "7").await);
 }
 
-/// This test covers rows 12, 35 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn record_expires() {
     let limits = TenantLimits {
@@ -173,7 +169,6 @@ async fn client_can_request_details_and_a_local_read() {
     assert_eq!(missing.problem().trace_id, trace);
 }
 
-/// This test covers row 69 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_read_honors_consistency_and_min_revision() {
     let client = Client::new().await;
@@ -227,7 +222,6 @@ async fn every_read_honors_consistency_and_min_revision() {
     assert_eq!((response.status, response.body.as_ref()), (StatusCode::OK, &b"2"[..]));
 }
 
-/// This test covers row 106 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_accepts_ack_quorum_and_ack_all() {
     let client = Client::new().await;

@@ -7,7 +7,6 @@ fn keys(page: &Value) -> Vec<&str> {
     items.iter().map(|item| item["key"].as_str().unwrap()).collect()
 }
 
-/// This test covers rows 59, 123 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn range_is_paginated_in_bytewise_order() {
     let client = Client::new().await;

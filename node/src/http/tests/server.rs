@@ -83,7 +83,7 @@ pub(super) async fn read_response(stream: &mut TcpStream) -> String {
     String::from_utf8(all).unwrap()
 }
 
-/// A client that sends far more than the limit before it reads still receives the error (covers row 8 of `tests/features.md`).
+/// A client that sends far more than the limit before it reads still receives the error.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn oversized_body_is_refused_while_it_streams() {
     let server = TestServer::start().await;

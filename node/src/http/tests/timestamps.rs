@@ -13,7 +13,6 @@ async fn state(client: &Client) -> (u64, Value) {
     (revision, client.run("GET usage").await.json())
 }
 
-/// This test covers rows 98, 100 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn last_writer_wins_on_every_route() {
     let client = Client::upgraded().await;

@@ -6,7 +6,6 @@ use super::*;
 
 const JSON: (&str, &str) = ("content-type", "application/json");
 
-/// This test covers rows 31, 81 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn patch_changes_only_the_given_fields() {
     let client = Client::upgraded().await;
@@ -103,7 +102,6 @@ async fn concurrent_patches_lose_no_update() {
     assert_eq!(client.get("o").await.json().as_object().unwrap().len(), 16);
 }
 
-/// This test covers row 1 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn post_creates_a_record_only_once() {
     let client = Client::new().await;

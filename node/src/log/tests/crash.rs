@@ -1,5 +1,5 @@
 //! Repeated power loss at random disk operations. After each, the log must reflect a prefix of the requests that includes all acknowledged
-//! ones (covers row 109 for the log, on a simulated disk).
+//! ones.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};

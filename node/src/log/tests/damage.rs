@@ -1,5 +1,4 @@
-//! Damage at every byte of a small log. Durable data is never lost silently, and a torn tail never prevents a start (covers row 111 for the
-//! log: damage is detected).
+//! Damage at every byte of a small log. Durable data is never lost silently, and a torn tail never prevents a start.
 
 use super::*;
 use crate::log::OpenError;

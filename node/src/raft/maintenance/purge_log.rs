@@ -362,7 +362,6 @@ impl LogRetention {
 mod tests {
     use super::*;
 
-    /// This test covers row 62 of `tests/features.md`.
     #[test]
     fn purge_is_due_by_entries_bytes_or_time() {
         for (entries, bytes, seconds, due) in [

@@ -2,7 +2,7 @@
 
 use super::test_cluster::TestCluster;
 
-/// A follower that catches up flushes each message before it responds, so its flushes count the messages. (covers row 65 of `tests/features.md`)
+/// A follower that catches up flushes each message before it responds, so its flushes count the messages.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn max_batch_limits_entries_per_message() {
     const ENTRIES: u64 = 200;

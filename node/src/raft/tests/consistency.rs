@@ -24,7 +24,6 @@ fn short_deadline() -> Instant {
     Instant::now() + Duration::from_millis(300)
 }
 
-/// This test covers row 69 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn isolated_member_reports_staleness_and_fails_fresh_reads() {
     let (cluster, leader, [isolated, other]) = TestCluster::with_leader().await;
@@ -185,7 +184,6 @@ async fn restarted_member_grants_no_vote_for_one_lease() {
     assert!(voted >= Duration::from_millis(600), "it voted {voted:?} after its start");
 }
 
-/// This test covers row 69 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiting_for_revision_gives_read_your_writes_on_every_member() {
     let cluster = TestCluster::formed(3).await;
@@ -202,7 +200,6 @@ async fn waiting_for_revision_gives_read_your_writes_on_every_member() {
     assert!(behind > 0, "no member was ever behind: not waiting would have passed too");
 }
 
-/// This test covers row 106 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_applied_by_all_voters_is_in_every_local_read() {
     let (mut cluster, leader, [offline, _]) = TestCluster::with_leader().await;

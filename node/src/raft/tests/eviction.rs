@@ -50,7 +50,6 @@ async fn next_victim(group: &Group) -> String {
     victims.into_iter().next().unwrap()
 }
 
-/// This test covers row 90 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn key_read_only_on_a_follower_is_not_evicted() {
     let (cluster, leader, other) = full_cache().await;

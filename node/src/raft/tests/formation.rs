@@ -115,7 +115,6 @@ async fn start_single(directory: &std::path::Path, configure: impl Fn(&mut Group
 }
 
 /// The member's background sweep removes expired records.
-/// This test covers rows 13, 36 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn single_member_serves_and_sweeps() {
     let directory = tempfile::tempdir().unwrap();

@@ -66,7 +66,6 @@ async fn overwrite(cluster: &TestCluster, via: usize, tags: std::ops::Range<u64>
     }
 }
 
-/// This test covers row 62 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn log_stays_small_when_one_key_is_overwritten() {
     let mut cluster = TestCluster::formed(3).await;
@@ -214,7 +213,6 @@ fn member_info(cluster: &TestCluster, leader: usize, idx: usize) -> MemberInfo {
 }
 
 /// A promoted learner counts towards the quorum at once, so writes that need it would wait for those bytes.
-/// This test covers row 63 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn learner_lagging_by_few_large_entries_is_not_promoted() {
     let mut cluster = TestCluster::formed(1).await;

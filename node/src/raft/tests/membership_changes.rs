@@ -47,7 +47,6 @@ async fn wait_for_voters(cluster: &TestCluster, idx: usize, indexes: &[usize]) {
         .await;
 }
 
-/// This test covers rows 67, 70, 113 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn group_grows_and_shrinks_under_load_without_losing_writes() {
     let mut cluster = TestCluster::formed(1).await;
@@ -74,7 +73,6 @@ async fn group_grows_and_shrinks_under_load_without_losing_writes() {
     assert_eq!(cluster.group(0).status().role, Some(Role::Primary));
 }
 
-/// This test covers row 113 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_voter_is_replaced_at_the_same_address() {
     let (mut cluster, third, [lost, follower]) = TestCluster::with_leader().await;
@@ -211,7 +209,6 @@ async fn last_voter_cannot_be_removed() {
     cluster.put(0, "k", "v").await;
 }
 
-/// This test covers row 113 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_change_is_refused_and_names_the_running_one() {
     let (mut cluster, leader, [old, third]) = TestCluster::with_leader().await;

@@ -69,7 +69,6 @@ fn vote_request(id: u64) -> Bytes {
     VoteRequest::<Types>::new(vote(7, id, false), None).encode()
 }
 
-/// This test covers row 74 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn foreign_certificates_are_rejected() {
     let cluster = TestCluster::formed(3).await;

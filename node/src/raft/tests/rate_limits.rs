@@ -67,7 +67,6 @@ async fn write(group: &Group) -> bool {
     }
 }
 
-/// This test covers row 23 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rate_limit_is_shared_by_all_members() {
     let (cluster, _) = cluster_with_limit(LOW_RATE).await;

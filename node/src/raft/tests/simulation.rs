@@ -73,7 +73,6 @@ const SEED_TIMEOUT: Duration = Duration::from_secs(180);
 const BEGIN: &str = "-- begin\n";
 const END: &str = "-- end\n";
 
-/// This test covers rows 50, 57 of `tests/features.md`.
 #[test]
 fn no_seed_breaks_an_invariant() {
     if let Some(seed) = env_number("SEED") {

@@ -38,7 +38,6 @@ async fn wait_applied(cluster: &TestCluster, idx: usize, index: Option<u64>) {
         .await;
 }
 
-/// This test covers rows 62, 67 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn follower_behind_purged_log_gets_snapshot_while_writes_continue() {
     let (mut cluster, leader, [offline, _]) = TestCluster::with_leader().await;
@@ -96,7 +95,6 @@ async fn purge_and_restart_lose_no_data() {
     cluster.put(0, "and", "on").await;
 }
 
-/// This test covers row 102 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn all_members_have_identical_state() {
     let cluster = TestCluster::formed(3).await;
@@ -125,7 +123,6 @@ async fn all_members_have_identical_state() {
     assert_eq!(digests[0], digests[2]);
 }
 
-/// This test covers row 67 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn new_member_gets_a_snapshot() {
     let (mut cluster, leader, _) = TestCluster::with_leader().await;
@@ -159,7 +156,6 @@ async fn damage(cluster: &mut TestCluster, idx: usize, keyspace: Keyspace, key: 
     cluster.start_ready(idx).await;
 }
 
-/// This test covers rows 64, 111 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn scrub_detects_corrupt_row_and_stops_member() {
     let (mut cluster, _, [damaged, _]) = TestCluster::with_leader().await;
@@ -178,7 +174,6 @@ async fn scrub_detects_corrupt_row_and_stops_member() {
     }
 }
 
-/// This test covers rows 64, 111 of `tests/features.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn member_with_minority_digest_stops() {
     let (mut cluster, _, [damaged, _]) = TestCluster::with_leader().await;

@@ -230,7 +230,6 @@ async fn deadlines_expire_while_nothing_is_taken() {
     assert_eq!(take(&queue).len(), 2);
 }
 
-/// This test covers row 86 of `tests/features.md`.
 #[tokio::test(start_paused = true)]
 async fn a_write_without_a_waiter_is_not_proposed() {
     let queue = ProposalQueue::new();

@@ -48,7 +48,6 @@ fn element_rows(view: &View) -> usize {
     view.rows(Keyspace::Elements).count()
 }
 
-/// This test covers rows 32, 33 of `tests/features.md`.
 #[test]
 fn push_and_pop_preserve_order() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -74,7 +73,6 @@ fn push_and_pop_preserve_order() {
     assert_eq!(shard.run(pop("none", ListEnd::Tail, 1)), refused(Refusal::KeyNotFound));
 }
 
-/// This test covers row 34 of `tests/features.md`.
 #[test]
 fn list_operations_on_a_string_are_refused() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());

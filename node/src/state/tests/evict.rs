@@ -44,7 +44,6 @@ fn evicted(shard: &TestShard) -> u64 {
     shard.view().change_counts().get(ChangeKind::Evict)
 }
 
-/// This test covers row 90 of `tests/features.md`.
 #[test]
 fn write_evicts_only_the_needed_victims_in_order() {
     let mut shard = full_cache();
@@ -63,7 +62,6 @@ fn write_evicts_only_the_needed_victims_in_order() {
     assert_eq!(shard.reopen().usage(), used);
 }
 
-/// This test covers row 88 of `tests/features.md`.
 #[test]
 fn refused_write_evicts_nothing() {
     let mut shard = full_cache();

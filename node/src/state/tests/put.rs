@@ -152,7 +152,6 @@ fn restricted_access_modes_refuse_writes_and_keep_records() {
     assert_eq!(shard.run(put_to(TenantId(99), new_put("a", "3"))), refused(Refusal::TenantUnknown));
 }
 
-/// This test covers row 104 of `tests/features.md`.
 #[test]
 fn tenants_do_not_see_each_other() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());

@@ -6,7 +6,6 @@ fn storage_quota(quota: u64) -> TenantLimits {
     limits(|limits| limits.quota_storage = quota)
 }
 
-/// This test covers row 9 of `tests/features.md`.
 #[test]
 fn storage_quota_is_exact_to_the_byte() {
     let mut shard = TestShard::with_tenant(storage_quota(10));
@@ -131,7 +130,7 @@ impl Reader for RecordingReader {
     }
 }
 
-/// A write always reads the record that it replaces. The tenant's usage is in memory. (covers row 24 of `tests/features.md`)
+/// A write always reads the record that it replaces. The tenant's usage is in memory.
 #[test]
 fn quota_check_does_not_read_the_store() {
     let log = ReadLog::default();

@@ -19,7 +19,6 @@ fn keys(shard: &TestShard, range: &ScanRange, limits: ScanLimits) -> (String, Op
     (found.iter().map(|(key, _)| key.as_str()).collect::<Vec<_>>().join(" "), next)
 }
 
-/// This test covers row 123 of `tests/features.md`.
 #[test]
 fn ranges_are_bytewise_and_every_bound_holds() {
     let shard = sample_shard();

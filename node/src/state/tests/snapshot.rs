@@ -79,7 +79,6 @@ fn wait_until_removed(path: &Path) {
     }
 }
 
-/// This test covers row 67 of `tests/features.md`.
 #[test]
 fn snapshot_round_trips() {
     let mut source = sample_shard();
@@ -209,7 +208,6 @@ fn snapshot_of_another_shard_or_cluster_is_refused() {
     assert!(matches!(receive(&frames, cluster), Err(SnapshotError::WrongOrigin { .. })));
 }
 
-/// This test covers rows 64, 111 of `tests/features.md`.
 #[test]
 fn corrupt_row_is_detected_and_aborts_the_stream() {
     let shard = sample_shard();

@@ -241,7 +241,6 @@ fn settings_take_a_revision_when_they_change() {
     assert_eq!(shard.reopen().view().settings_status(), status);
 }
 
-/// This test covers row 115 of `tests/features.md`.
 #[test]
 fn join_token_is_spent_on_the_first_member() {
     const DAY_MS: u64 = 24 * 3_600_000;

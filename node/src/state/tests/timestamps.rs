@@ -48,7 +48,6 @@ fn reap_tombstones(shard: &mut TestShard, limit: WorkLimit) -> u32 {
     removed
 }
 
-/// This test covers row 98 of `tests/features.md`.
 #[test]
 fn older_write_does_not_replace_a_newer_one() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());
@@ -89,7 +88,6 @@ fn record_without_a_timestamp_compares_by_its_write_time() {
     assert_eq!(timestamp(&shard, "a"), Some(START));
 }
 
-/// This test covers row 100 of `tests/features.md`.
 #[test]
 fn older_write_does_not_resurrect_a_deleted_record() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());

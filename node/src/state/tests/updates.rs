@@ -73,7 +73,6 @@ fn update_keeps_omitted_fields() {
     assert_eq!(shard.dump().iter().filter(|row| is_value(row)).count(), 0);
 }
 
-/// This test covers row 34 of `tests/features.md`.
 #[test]
 fn update_never_changes_the_kind() {
     let mut shard = TestShard::with_tenant(TenantLimits::default());

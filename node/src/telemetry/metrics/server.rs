@@ -141,7 +141,6 @@ mod tests {
         member
     }
 
-    /// This test covers row 25 of `tests/features.md`.
     #[test]
     fn scrape_includes_request_and_member_metrics() {
         let requests = RequestMetrics::default();
@@ -186,7 +185,6 @@ mod tests {
         assert!(text.contains("process_resident_memory_bytes "), "{text}");
     }
 
-    /// This test covers row 25 of `tests/features.md`.
     #[test]
     fn format_follows_the_accept_header() {
         let registry = registry(&RequestMetrics::default(), Vec::new(), &member(7, 5));

@@ -16,13 +16,11 @@ fn hash(spec: &str) -> String {
     build(&validated(spec)).spec_hash
 }
 
-/// This test covers row 71 of `tests/features.md`.
 #[test]
 fn minimal_spec_builds_expected_objects() {
     insta::assert_yaml_snapshot!(build(&validated(SMALL)));
 }
 
-/// This test covers row 118 of `tests/features.md`.
 #[test]
 fn full_spec_builds_expected_objects() {
     let spec = "
@@ -133,7 +131,6 @@ fn image_that_never_became_ready_is_not_kept() {
     assert_eq!(image_for(SMALL, Some(old), "example.org/kvnode:nope", false), old);
 }
 
-/// This test covers rows 38, 58 of `tests/features.md`.
 #[test]
 fn memory_engine_has_no_claim_and_adds_to_the_memory_request() {
     let built = |resources: &str| {

@@ -282,7 +282,6 @@ fn in_memory(formation: Formation, slots: [Option<(u64, MemberState)>; 3]) -> St
     plan(&input)
 }
 
-/// This test covers row 38 of `tests/features.md`.
 #[test]
 fn in_memory_group_forms_again_only_if_all_members_are_blank() {
     let formed = |slots| in_memory(Formation::Formed, slots);

@@ -114,7 +114,6 @@ mod tests {
         }
     }
 
-    /// This test covers row 129 of `tests/features.md`.
     #[test]
     fn steps_are_listed_until_converged_or_blocked() {
         let mut sim = Simulator::running(3);

@@ -93,7 +93,6 @@ fn is_owned(claim: &PersistentVolumeClaim) -> bool {
 }
 
 /// PVCs of an earlier cluster with the same name are neither adopted nor modified.
-/// This test covers row 58 of `tests/features.md`.
 #[tokio::test]
 async fn memory_cluster_creates_and_adopts_no_claims() -> Result<()> {
     let env = TestEnv::new("cluster").await?;

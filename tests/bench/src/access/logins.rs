@@ -1,6 +1,5 @@
 //! Measures a light load while the leader gets 200 logins per second. Each names a new user, so that no limit rejects it before its hash:
 //! the hashing thread is never idle, and its queue rejects the excess.
-//! (covers row 49 of `tests/features.md`)
 
 use std::{
     collections::BTreeMap,

@@ -40,7 +40,6 @@ fn plain() -> PutOptions {
     }
 }
 
-/// This test covers row 37 of `tests/features.md`.
 #[test]
 fn client_supports_every_data_operation() {
     let spec = FleetSpec {

@@ -38,7 +38,6 @@ enum DamageOutcome {
     DetectedLater,
 }
 
-/// This test covers row 111 of `tests/features.md`.
 #[test]
 fn damaged_member_is_excluded_or_has_all_data() {
     let rounds = rng::env_count("KVFLEET_CORRUPTIONS", 5);

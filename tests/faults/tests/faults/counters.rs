@@ -41,7 +41,6 @@ struct ClientLog {
     unknown: u64,
 }
 
-/// This test covers rows 15, 87, 92 of `tests/features.md`.
 #[test]
 fn increments_apply_once_and_batches_are_atomic() {
     let seed = rng::seed();

@@ -30,7 +30,6 @@ const IDLE_TIMEOUT: Duration = Duration::from_millis(700);
 /// Number of changes after which the reader switches to the next member.
 const CHANGES_PER_MEMBER: usize = 150;
 
-/// This test covers row 101 of `tests/features.md`.
 #[test]
 fn every_acknowledged_write_is_in_the_feed_once_and_in_order() {
     let seed = rng::seed();

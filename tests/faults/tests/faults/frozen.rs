@@ -16,7 +16,6 @@ const FREEZES_PER_HISTORY: usize = 10;
 /// Timeout for the other members to elect a leader and accept writes.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// This test covers row 92 of `tests/features.md`.
 #[test]
 fn a_leader_that_was_stopped_serves_no_stale_read() {
     let freezes = rng::env_count("KVFLEET_FREEZES", cases::count(3, 5));

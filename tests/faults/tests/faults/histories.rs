@@ -12,7 +12,6 @@ use kvfleet_proof::{
     rng::{self, SeededRng},
 };
 
-/// This test covers rows 92, 102 of `tests/features.md`.
 #[test]
 fn every_history_under_mixed_faults_is_linearizable() {
     let count = rng::env_count("KVFLEET_HISTORIES", cases::count(1, 2));

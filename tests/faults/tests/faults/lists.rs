@@ -30,7 +30,6 @@ const QUEUE: &str = "queue";
 /// The elements that one client pushed, in order, and whether each was acknowledged.
 type Pushed = Vec<(String, bool)>;
 
-/// This test covers rows 32, 33, 92 of `tests/features.md`.
 #[test]
 fn pushed_elements_are_popped_once_and_in_order() {
     let seed = rng::seed();

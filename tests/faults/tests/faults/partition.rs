@@ -9,7 +9,6 @@ use kvfleet_proof::{
     rng::{self, SeededRng},
 };
 
-/// This test covers row 102 of `tests/features.md`.
 #[test]
 fn members_converge_after_a_long_partition() {
     let duration = Duration::from_secs(rng::env_count("KVFLEET_PARTITION_SECONDS", 4) as u64);

@@ -16,7 +16,6 @@ use crate::acked_writes::AckedWrites;
 /// All writes acknowledged so far are verified after this many cuts, and at the end.
 const CUTS_PER_AUDIT: usize = 25;
 
-/// This test covers row 109 of `tests/features.md`.
 #[test]
 fn a_power_cut_loses_no_acknowledged_write() {
     let cuts = rng::env_count("KVFLEET_CUTS", cases::count(3, 6));

@@ -80,7 +80,6 @@ fn converged_group_needs_no_change() {
     assert_eq!(action(&formed(3, &[Some((1, MEMBER)), None, Some((3, MEMBER))]), &voters(3)), None);
 }
 
-/// This test covers row 67 of `tests/features.md`.
 #[test]
 fn new_pods_join_one_at_a_time() {
     let mut slots = healthy(3);

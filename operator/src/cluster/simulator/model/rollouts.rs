@@ -113,7 +113,6 @@ fn image_that_cannot_read_the_data_restarts_no_member() {
     }
 }
 
-/// This test covers row 127 of `tests/features.md`.
 #[test]
 fn window_delays_rollout_but_not_replacement() {
     let mut sim = Simulator::running(3);

@@ -12,6 +12,7 @@ use kube::{
     api::{Patch, PatchParams},
 };
 use kvfleet_crds::KvCluster;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::shard::MAX_SHARDS;
@@ -30,12 +31,26 @@ pub enum PreviewError {
     Operator(#[from] Error),
 }
 
-/// Describes the steps for each KvCluster in the manifest. `namespace` is the default for those that set none.
+/// The steps that a manifest would cause in one shard. `kubectl kv plan` prints these fields as JSON.
+#[derive(Debug, Serialize)]
+pub struct ShardPlan {
+    pub namespace: String,
+    pub cluster: String,
+    pub shard: u32,
+    pub steps: Vec<String>,
+}
+
+/// Returns the result of [`plan_shards`] as text.
+pub async fn preview(client: &Client, config: &Config, namespace: &str, manifest: &str) -> Result<String, PreviewError> {
+    Ok(render(&plan_shards(client, config, namespace, manifest).await?))
+}
+
+/// Plans each shard of each KvCluster in the manifest. `namespace` is the default for those that set none.
 ///
 /// # Errors
 /// Also fails if the API server or the operator would reject the manifest.
-pub async fn preview(client: &Client, config: &Config, namespace: &str, manifest: &str) -> Result<String, PreviewError> {
-    let mut lines = Vec::new();
+pub async fn plan_shards(client: &Client, config: &Config, namespace: &str, manifest: &str) -> Result<Vec<ShardPlan>, PreviewError> {
+    let mut plans = Vec::new();
     for document in documents(manifest)? {
         let text = |pointer| document.pointer(pointer).and_then(Value::as_str);
         let (Some("KvCluster"), Some(name)) = (text("/kind"), text("/metadata/name")) else {
@@ -48,19 +63,28 @@ pub async fn preview(client: &Client, config: &Config, namespace: &str, manifest
         for shard in 0..edited.spec.shards.unsigned_abs().min(MAX_SHARDS) {
             let mut sim = Box::pin(load::load_shard(client, config, live.as_ref().unwrap_or(&edited), shard)).await?;
             sim.cluster = edited.clone().into();
-            lines.push(format!("KvCluster {namespace}/{name}, shard {shard}:"));
-            let steps = report::describe_steps(sim, config)?;
-            if steps.is_empty() {
-                lines.push("  no step: pods, volumes and members stay as they are".to_owned());
-            }
-            lines.extend((1..).zip(steps).map(|(number, step)| format!("  {number}. {step}")));
+            plans.push(ShardPlan {
+                namespace: namespace.to_owned(),
+                cluster: name.to_owned(),
+                shard,
+                steps: report::describe_steps(sim, config)?,
+            });
         }
     }
-    if lines.is_empty() {
-        Err(PreviewError::NoCluster)
-    } else {
-        Ok(lines.join("\n"))
+    if plans.is_empty() { Err(PreviewError::NoCluster) } else { Ok(plans) }
+}
+
+/// Formats each plan as a heading and its numbered steps.
+pub fn render(plans: &[ShardPlan]) -> String {
+    let mut lines = Vec::new();
+    for plan in plans {
+        lines.push(format!("KvCluster {}/{}, shard {}:", plan.namespace, plan.cluster, plan.shard));
+        if plan.steps.is_empty() {
+            lines.push("  no step: pods, volumes and members stay as they are".to_owned());
+        }
+        lines.extend((1..).zip(&plan.steps).map(|(number, step)| format!("  {number}. {step}")));
     }
+    lines.join("\n")
 }
 
 fn documents(manifest: &str) -> Result<Vec<Value>, PreviewError> {

@@ -283,7 +283,7 @@ pub struct KvClusterSpec {
     #[serde(default)]
     pub expiry: Expiry,
 
-    /// The members' logs on standard output.
+    /// The members' logs on standard error.
     #[serde(default)]
     pub logging: Logging,
 

@@ -66,7 +66,7 @@ pub struct Limits {
     #[schemars(range(min = 1, max = 1_000))]
     pub scan_items: u32,
 
-    /// The maximum size of a scan page, from 1Ki to 8Mi. Default 1Mi.
+    /// The maximum size of a scan page if the request sets no `max_bytes`, from 1Ki to 8Mi. Default 1Mi.
     #[schemars(extend("x-kubernetes-validations" = rules::quantity("limits.scanBytes", "1Ki", "8Mi")))]
     pub scan_bytes: Quantity,
 
@@ -135,7 +135,7 @@ impl Default for Expiry {
     }
 }
 
-/// The members' logs on standard output.
+/// The members' logs on standard error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Logging {

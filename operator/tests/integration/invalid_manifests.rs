@@ -1,5 +1,7 @@
-//! Tests CRD validation: the API server rejects every manifest in `e2e/fixtures/invalid` with the message on its first line, and accepts
-//! every example.
+//! Tests CRD validation: the API server rejects every case in `invalid_manifests/`, and accepts every example.
+//!
+//! A case starts with the lines `# case: NAME` and `# expect: TEXT`, where TEXT is a part of the error message. A case with several
+//! documents tests an update: the API server must accept all but the last, in order.
 //!
 //! The tests use the API server of `KVFLEET_TEST_KUBECONFIG` without an operator, so every rejection comes from the schema.
 
@@ -65,8 +67,8 @@ async fn assert_rejected(env: &TestEnv, text: &str) -> Result<()> {
         .lines()
         .next()
         .and_then(|line| line.strip_prefix("# expect: "))
-        .context("the first line is not `# expect: TEXT`")?;
-    let mut documents = documents(text)?;
+        .context("`# expect: TEXT` must follow the name")?;
+    let mut documents = documents(text.trim_end().trim_end_matches("---"))?;
     let bad = documents.pop().context("no document")?;
     for good in documents {
         let result = submit(env, &good).await;
@@ -85,15 +87,17 @@ async fn assert_rejected(env: &TestEnv, text: &str) -> Result<()> {
 #[tokio::test]
 async fn invalid_manifests_are_rejected_with_expected_message() -> Result<()> {
     let env = TestEnv::new("invalid-manifests").await?;
-    let manifests = manifests("e2e/fixtures/invalid")?;
-    let (files, mut failures) = (manifests.len(), Vec::new());
-    for (path, text) in manifests {
-        if let Err(failure) = assert_rejected(&env, &text).await {
-            failures.push(format!("{path}: {failure:#}"));
+    let files = manifests("operator/tests/integration/invalid_manifests")?;
+    let cases: Vec<&str> = files.iter().flat_map(|(_, text)| text.split("# case: ").skip(1)).collect();
+    let (count, mut failures) = (cases.len(), Vec::new());
+    for case in cases {
+        let (name, text) = case.split_once('\n').context("a case is empty")?;
+        if let Err(failure) = assert_rejected(&env, text).await {
+            failures.push(format!("{name}: {failure:#}"));
         }
     }
-    ensure!(files > 50, "only {files} manifests were found");
-    ensure!(failures.is_empty(), "{} of {files}:\n{}", failures.len(), failures.join("\n"));
+    ensure!(count >= 195, "only {count} cases were found");
+    ensure!(failures.is_empty(), "{} of {count}:\n{}", failures.len(), failures.join("\n"));
     Ok(())
 }
 

@@ -441,7 +441,6 @@ pub fn is_true(conditions: &[Condition], type_: ConditionType, generation: Optio
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 mod tests {
     use super::*;
 

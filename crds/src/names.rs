@@ -292,7 +292,6 @@ pub fn with_label(mut labels: Labels, key: &str, value: &str) -> Labels {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 mod tests {
     use super::*;
 

@@ -176,7 +176,6 @@ fn api_message(error: &dyn std::error::Error) -> Option<&str> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

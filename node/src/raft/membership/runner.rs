@@ -10,7 +10,6 @@ use std::{
 use kvfleet_api::admin::MemberAddress;
 use openraft::{
     ChangeMembers,
-    async_runtime::watch::WatchReceiver as _,
     errors::{ChangeMembershipError, ClientWriteError, RaftError},
 };
 use tokio::{sync::watch, time::Instant};
@@ -305,16 +304,14 @@ impl ChangeRunner {
     /// Commits the change through openraft: for voters a joint configuration, then the new one. A member in neither is dropped.
     async fn commit(&self, changes: ChangeMembers<u64, Member>) -> Result<ChangeResponse, MembershipError> {
         let until = Instant::now() + self.core.settings.election_timeout;
-        let mut metrics = self.core.raft.metrics();
         loop {
-            metrics.borrow_and_update();
             match self.core.raft.change_membership(changes.clone(), false).await {
                 Ok(_) => return Ok(ChangeResponse::Done(Ok(()))),
                 // The previous leader's membership is not committed yet. This leader's first entry will commit it.
                 Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_))))
                     if Instant::now() < until =>
                 {
-                    let _ = tokio::time::timeout_at(until, metrics.changed()).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
                 Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_))) => {
                     return Ok(ChangeResponse::Retry);

@@ -1,4 +1,4 @@
-"""dev/prebuilt leaves no partial program. micromamba is optional and cannot be interrupted on demand, so a script stands in for it."""
+"""dev/tool leaves no partial program. micromamba is optional and cannot be interrupted on demand, so a script stands in for it."""
 
 import os
 import subprocess
@@ -6,14 +6,14 @@ from pathlib import Path
 
 import pytest
 
-SCRIPT = Path(__file__).resolve().parents[1] / "prebuilt"
+SCRIPT = Path(__file__).resolve().parents[1] / "tool"
 #: Writes half of the program and fails the first time, and all of it after that.
 MICROMAMBA = """#!/bin/sh
 while [ "$1" != --prefix ]; do shift; done
 mkdir -p "$2/bin"
-echo half > "$2/bin/tool"
+echo half > "$2/bin/cargo-deny"
 [ -e "$0.ran" ] || { touch "$0.ran"; exit 1; }
-echo "all of $3" > "$2/bin/tool"
+echo "all of $3" > "$2/bin/cargo-deny"
 """
 
 
@@ -22,9 +22,9 @@ def prebuilt(tmp_path):
     (tmp_path / "micromamba").write_text(MICROMAMBA)
     (tmp_path / "micromamba").chmod(0o755)
 
-    def run(setting=""):
-        environment = {**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}", "PREBUILT": setting}
-        command = [SCRIPT, tmp_path / "bin", "package=1.2.3", "tool"]
+    def run(setting="", *arguments):
+        environment = {**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}", "PREBUILT": setting, "KIND_CACHE": tmp_path}
+        command = [SCRIPT, *(arguments or ["--conda", tmp_path / "bin", "package=1.2.3", "cargo-deny"])]
         return subprocess.run(command, env=environment, check=False, capture_output=True, text=True)
 
     return run
@@ -37,7 +37,7 @@ def test_a_second_run_completes_an_interrupted_download(prebuilt, tmp_path):
     assert list((tmp_path / "bin").iterdir()) == []
 
     assert prebuilt().returncode == 0
-    assert {file.name: file.read_text() for file in (tmp_path / "bin").iterdir()} == {"tool": "all of package==1.2.3\n"}
+    assert {file.name: file.read_text() for file in (tmp_path / "bin").iterdir()} == {"cargo-deny": "all of package==1.2.3\n"}
 
 
 @pytest.mark.parametrize("setting", ["no", "No", "false", "0"])
@@ -49,3 +49,10 @@ def test_the_source_build_can_be_chosen(prebuilt, tmp_path, setting):
 def test_an_unknown_setting_is_named(prebuilt):
     result = prebuilt("maybe")
     assert (result.returncode, result.stderr) == (1, 'error: PREBUILT is "maybe": use yes or no\n')
+
+
+def test_a_tool_is_installed_whole_and_once(prebuilt):
+    interrupted, completed, repeated = (prebuilt("", "cargo-deny") for _ in range(3))
+    assert (interrupted.returncode, interrupted.stdout) == (1, "")
+    assert Path(completed.stdout.strip()).read_text().startswith("all of cargo-deny==")
+    assert (repeated.stdout, repeated.stderr) == (completed.stdout, "")

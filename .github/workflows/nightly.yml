@@ -10,7 +10,7 @@ jobs:
       fail-fast: false
       matrix:
         target: [test-all, test-mutations, test-simulation SEEDS=2000 CARGO_PROFILE_DEV_OPT_LEVEL=1, test-nodes, test-upgrade-cluster, test-lost-cluster,
-          bench-limits, bench-limits-cluster, lint-openapi]
+          bench NAME=limits, bench NAME=limits-cluster, lint-openapi]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:

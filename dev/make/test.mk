@@ -1,0 +1,217 @@
+# The test suites. CONTRIBUTING.md says which tier runs each.
+# All debug builds go through dev/cargo, which selects the whole workspace. So the name of a test binary must be unique in the workspace.
+TEST := dev/cargo test
+select = $(addprefix --test ,$(1))
+INTEGRATION_PROGRAMS = $(shell dev/crates --tests operator)
+# Every test binary that needs no API server, cluster or root. New ones are included automatically.
+UNIT_PROGRAMS = $(filter-out $(shell dev/crates --tests operator e2e) faults upgrade,$(shell dev/crates --tests))
+# Without FULL=yes, tests run fewer seeds (tests/harness/src/cases.rs), and those in dev/slow-tests.txt are left out.
+unless_full = $(if $(filter no,$(FULL)),$(1))
+if_full = $(if $(filter yes,$(FULL)),$(1))
+TIERED_TEST = $(call unless_full,KVFLEET_QUICK=1) $(TEST) --no-fail-fast
+skip_slow = $(call unless_full,$(shell awk '$$1 == "$(1)" {print "--skip", $$2}' dev/slow-tests.txt))
+# The tests of test-interop, which run other projects' programs.
+INTEROP_RUST := behind_nginx s3:: printed_curl_command
+INTEROP_CLIENTS := clients/tests/test_access.py $(patsubst %,tests/rest/test_%.py,demo_local generated guide proxy schema)
+INTEROP_CLI := cli/tests/local/test_local_examples.py
+
+test: export KVFLEET_TEST_TIMEOUT ?= $(call unless_full,1800)
+test: ## run the script, unit, process, model, backup, client and command-line tests; needs no root or cluster
+	@dev/preflight rust python disk=10
+	@dev/steps python-packages+build-tests
+	@dev/in-memory dev/steps --keep-going test-libraries,test-processes+test-cli,test-clients+test-backups,test-model,test-scripts,test-doc
+test-all: export override FULL = yes
+test-all: ## run the tests of CI with all their cases, and the image, installation and e2e tests
+	@dev/preflight rust python interop fuzz faults api browser cluster disk=25
+	@dev/steps cluster-downloads
+	@dev/steps --keep-going test test-interop test-compat-clients test-compat-members fuzz test-simulation fault-cases upgrade-cases integration \
+	  test-cli-servers test-optimized
+test-optimized test-upgrade-cluster test-nodes: export override OPTIMIZE = yes
+test-optimized:
+	@dev/steps images
+	@dev/steps --keep-going test-image test-push test-install e2e test-cli-kind
+
+build-tests:
+	@dev/cargo test --no-run --lib --bins $(call select,$(UNIT_PROGRAMS)) 2>&1 | sed --unbuffered '/^ *Executable /d'
+	@$(MAKE) programs
+python-packages:
+	@dev/pytest --version
+
+unit: ## run the Rust tests that need only loopback
+	@dev/steps build-tests
+	@dev/in-memory dev/steps --keep-going test-libraries,test-doc+test-processes
+# Many tests wait for timers, so they get more threads than there are cores. A process test starts up to three members.
+test-libraries t: export RUST_TEST_THREADS ?= 5
+test-libraries:
+	@$(TIERED_TEST) --quiet --lib --bins -- --skip raft::tests::simulation:: $(call skip_slow,unit)
+# The backup tests start the kvnode that is beside kvbackup.
+test-processes: programs
+	@$(TIERED_TEST) --quiet $(call select,$(UNIT_PROGRAMS)) -- --test-threads=4 $(INTEROP_RUST:%=--skip %) $(call skip_slow,unit)
+test-doc:
+	@$(TIERED_TEST) --quiet --doc | sed '/^$$/d; /^running 0 tests/d; /ok. 0 passed/d'
+t: ## run the library tests whose names contain T, for example make t T=log::
+	@dev/expect-tests 1 $(TEST) --quiet --lib -- $(T)
+test-scripts: ## test the scripts in dev, with bad input and missing tools
+	dev/pytest dev/tests
+test-interop: programs ## test with other projects' programs: nginx, an S3 server, Azurite, age, curl, a generated client and random requests
+	@dev/preflight python interop
+	@dev/tool nginx versitygw age age-keygen azurite > /dev/null
+	@dev/steps --keep-going interop-rust interop-clients interop-cli interop-clouds
+interop-rust:
+	@dev/expect-tests 7 $(TEST) --no-fail-fast --quiet --test backup --test conformance --test process -- $(INTEROP_RUST)
+interop-clients:
+	$(call unless_full,KVFLEET_FUZZ_SECONDS=15) dev/pytest $(INTEROP_CLIENTS)
+interop-cli:
+	dev/pytest $(INTEROP_CLI)
+interop-clouds:
+	dev/pytest tests/backups/test_clouds.py
+fuzz: ## fuzz each parser for SECONDS=2, or 5 with FULL=yes (PARSERS='patch cursor': only those)
+	@dev/preflight rust fuzz
+	@tests/fuzz/run $(or $(SECONDS),$(call unless_full,2),5) $(PARSERS)
+integration: ## test the operator against a temporary Kubernetes API server
+	@dev/preflight rust python api interop
+	@dev/cluster/build helm kubectl kube-apiserver kube-controller-manager etcd
+	$(TEST) --quiet $(call select,$(INTEGRATION_PROGRAMS)) --no-run
+	@dev/steps --keep-going test-fleet+test-api,test-manifests+test-access
+test-api:
+	@dev/cluster/api-server run $(TEST) --no-fail-fast $(call select,$(filter-out fleet,$(INTEGRATION_PROGRAMS))) -- --test-threads=6 $(call skip_slow,api)
+test-fleet:
+	@$(HELM) $(TIERED_TEST) --test fleet -- --test-threads=4 $(call skip_slow,fleet)
+test-access: programs
+	dev/cargo build --bin secret-client
+	dev/pytest tests/access
+test-manifests:
+	@dev/cluster/api-server run dev/pytest tests/compat/tests/api
+
+SMOKE_TESTS := keys::tenant_serves_put_get_and_delete limits::limits_are_enforced_and_editable \
+	failover::killed_primary_loses_no_writes rollouts::members_restart_on_request scaling::a_member_that_lost_its_volume_is_replaced \
+	access::pod_uses_tls_and_its_service_account_until_the_grant_is_removed \
+	guides::a_wrong_delete_is_undone_while_another_tenant_is_served \
+	backups::drill_passes_and_a_stopped_backup_is_not_current
+smoke: programs ## run the main e2e tests on kind: create, limits, failover, rollout, lost volume, access, backup, restore, uninstall
+	@dev/steps smoke-cluster smoke-e2e smoke-uninstall
+smoke-suites:
+	@dev/steps smoke-cluster
+	@dev/steps --keep-going smoke-e2e+smoke-cli smoke-uninstall
+smoke-cluster:
+	@$(CLUSTER_STEPS) cluster-up images load install probe s3
+smoke-e2e:
+	@dev/cluster/run dev/expect-tests $(words $(SMOKE_TESTS)) $(TEST) --test e2e -- --test-threads=3 --exact $(SMOKE_TESTS)
+smoke-cli:
+	@dev/cluster/run dev/pytest cli/tests/kind $(subst --skip,--deselect,$(call skip_slow,kind))
+smoke-uninstall:
+	@dev/cluster/run dev/expect-tests 1 $(TEST) --test uninstall -- --exact uninstalling_the_operator_leaves_data_alone
+e2e: programs ## run all end-to-end tests on kind, with freshly built images
+	@$(CLUSTER_STEPS) cluster-up images load install probe s3
+	@dev/cluster/run $(TEST) $(call select,$(filter-out nodes cluster_upgrade lost_cluster,$(shell dev/crates --tests e2e))) -- --test-threads=4
+
+# The operator with simulated pods and members (docs/internals/testing.md, "The operator"). KVFLEET_SEED repeats the random choices of a run.
+FLEET := $(HELM) KVFLEET_ENFORCE_LIMITS=1 KVFLEET_OPERATOR_BIN=$${KVFLEET_OPERATOR_BIN:-$(BUILT)/release/kvfleet-operator} \
+	$(TEST) --test fleet -- --nocapture --test-threads=1
+fleet-programs:
+	@dev/cluster/build helm etcd kube-apiserver kube-controller-manager
+	[ -n "$${KVFLEET_OPERATOR_BIN:-}" ] || $(RELEASE) -p kvfleet-operator
+test-operator: fleet-programs ## test the operator under crashes at every write, API faults (RUNS=200), an outage (OUTAGE=600 s) and random edits (EDITS=300); ONLY=crashes: one test
+	KVFLEET_CRASH_ONE_IN=1 KVFLEET_RUNS=$(or $(RUNS),200) KVFLEET_OUTAGE_SECONDS=$(or $(OUTAGE),600) KVFLEET_EDITS=$(or $(EDITS),300) $(FLEET) --skip scale:: $(ONLY)
+test-scale: fleet-programs ## measure the operator's memory, CPU, writes and latency (CLUSTERS=500 TENANTS=10000 FOREIGN=5000; IDLE=60 s)
+	ulimit -n "$$(ulimit -Hn)"; KVFLEET_CLUSTERS=$(or $(CLUSTERS),500) KVFLEET_TENANTS=$(or $(TENANTS),10000) KVFLEET_FOREIGN=$(or $(FOREIGN),5000) KVFLEET_IDLE_SECONDS=$(or $(IDLE),$(REST),60) $(FLEET) scale::
+
+test-model: programs ## compare every read of three members with a model (KVFLEET_SEED=0, KVFLEET_SEEDS=1; FULL=yes: for 10 min)
+	dev/cargo build --bin model-client
+	$(call if_full,KVFLEET_SECONDS=600) dev/pytest tests/model --capture=no
+test-backups: programs ## test ambiguous restores, damaged objects and failing buckets
+	$(call if_full,KVFLEET_FLIPS=200 KVFLEET_STALL_SECONDS=60 KVFLEET_INCREMENTS=500000 KVFLEET_TENANTS=1000) dev/pytest tests/backups -k 'not test_clouds'
+
+test-clients: programs ## test the REST API, the Python client, and the surface, accounts and backups of each release
+	dev/pytest clients/tests tests/rest $(INTEROP_CLIENTS:%=--ignore=%) tests/compat/tests --ignore=tests/compat/tests/api
+
+test-cli: programs ## test kubectl kv against kvnode processes
+	dev/pytest cli/tests/local --ignore=$(INTEROP_CLI)
+test-cli-servers: programs ## test kubectl kv against an API server, its importers against other stores, and the console in Chromium
+	@dev/preflight python api browser
+	@dev/cluster/build kubectl kube-apiserver etcd
+	dev/pytest cli/tests/{api,stores,browser}
+test-cli-kind: programs ## test kubectl kv and its documented examples on kind
+	@dev/steps smoke-cluster smoke-cli
+
+test-compat-clients: ## test the Rust and Python clients of each release in tests/compat/releases against this kvnode
+	dev/cargo build --bin kvnode
+	dev/pytest tests/compat/clients -k 'not earlier_member'
+test-compat-members: ## build the kvnode of each release and test this Rust client against it (KVNODE_RELEASES=dir: use dir/kvnode-VERSION)
+	dev/pytest tests/compat/clients -k earlier_member
+
+test-image: ## test the node image without Kubernetes, started as in docs/getting-started/install.md
+	@. dev/cluster/env; choose_engine; ENGINE=$$engine KVNODE_IMAGE=localhost/kvfleet-node:dev dev/pytest tests/rest/test_image.py
+
+test-push: ## test make push against a registry on loopback, and run the pulled images
+	@dev/images/test
+test-install: ## package the workspace, install kvnode and kubectl-kv from the packages and from a Git URL, and test a put and a get
+	@dev/preflight rust curl fuzz disk=6
+	@dev/test-install
+
+test-arm64: ## cross-compile kvnode for arm64 and test it under emulation (needs root)
+	@dev/images/arm64
+
+# Three processes in network namespaces, under faults. Needs root. Each run prints its seed, and KVFLEET_SEED repeats it.
+FAULTS := $(TEST) --test faults --
+faults: $(or $(call if_full,test-faults),fault-cases) ## kill, freeze and partition real processes, and cut their power (needs root; FULL=yes: for 90 min)
+fault-cases:
+	@dev/preflight rust faults
+	dev/cargo build --bin kvnode
+	@$(call unless_full,KVFLEET_QUICK=1) $(FAULTS) --test-threads=4 $(call skip_slow,faults)
+test-faults:
+	$(RELEASE) -p kvfleet-node --bin kvnode
+	KVNODE_BIN=$(BUILT)/release/kvnode KVFLEET_ENFORCE_LIMITS=1 KVFLEET_FULL=1 $(FAULTS) --nocapture --test-threads=1
+
+# Two versions in one group: the last release of tests/compat/releases and this one. KVFLEET_SEED repeats a round.
+UPGRADE := $(TEST) --test upgrade -- --nocapture --test-threads=1
+# On disk, also under dev/in-memory: a fault must be able to interrupt a flush.
+faults-and-upgrade:
+	@TMPDIR=/tmp dev/steps --keep-going fault-cases+previous-release,upgrade-cases
+previous-release:
+	@dev/before "$$(awk 'END {print $$2}' tests/compat/releases)"
+upgrade: upgrade-cases $(call if_full,test-upgrade) ## test an upgrade from the previous release (needs root; FULL=yes: from every release, also on kind, for 70 min)
+upgrade-cases:
+	@dev/preflight rust faults
+	dev/cargo build --bin kvnode
+	$(UPGRADE) $(call skip_slow,upgrade)
+	[ $(FULL) = no ] || KVFLEET_RELEASE=0.2.0 $(UPGRADE) previous_release_and
+test-upgrade-cluster: ## upgrade chart, operator and members from each release on kind (RELEASES=0.1.0: only that release)
+	@$(CLUSTER_STEPS) cluster-up images load probe
+	@for release in $(or $(RELEASES),$$(awk '/^[0-9]/ {print $$1}' tests/compat/releases)); do \
+	  dev/images/build release "$$release"; \
+	  KUBECONFIG="$(OWN_KUBECONFIG)" dev/cluster/load localhost/kvfleet-{operator,node}:"$$release"; \
+	  KVFLEET_ENFORCE_LIMITS=1 KVFLEET_RELEASE=$$release dev/cluster/run $(TEST) --test cluster_upgrade -- --nocapture; \
+	done
+test-upgrade: test-upgrade-cluster
+	$(RELEASE) -p kvfleet-node --bin kvnode
+	KVNODE_BIN=$(BUILT)/release/kvnode KVFLEET_ENFORCE_LIMITS=1 KVFLEET_FULL=1 $(ROUNDS:%=KVFLEET_UPGRADES=%) $(SECONDS:%=KVFLEET_MIXED_SECONDS=%) $(UPGRADE)
+
+test-simulation: ## run the deterministic cluster simulation (SEEDS=12, or 60 with FULL=yes; SEED=7: replay one seed)
+	$(call unless_full,SEEDS=$(or $(SEEDS),12)) dev/expect-tests 1 $(TEST) --quiet --lib raft::tests::simulation:: -- --nocapture
+
+test-lost-cluster: ## delete a temporary kind cluster, and recover its tenants in a new one from the bucket's files and the key
+	@dev/preflight rust backup cluster disk=10
+	dev/images/build
+	dev/images/build probe
+	dev/images/build s3
+	@export CLUSTER=$(CLUSTER)-lost KUBECONFIG="$(KIND_CACHE)/$(CLUSTER)-lost.kubeconfig"; trap dev/cluster/down EXIT; \
+	  dev/cluster/run $(TEST) --test lost_cluster -- --nocapture
+
+test-nodes: export KUBECONFIG = $(KIND_CACHE)/$(CLUSTER)-nodes.kubeconfig
+test-nodes: ## test pod spreading, a drain and a lost node under load, on a temporary kind cluster of four nodes
+	$(TEST) --quiet --test nodes --no-run
+	@export CLUSTER=$(CLUSTER)-nodes; trap dev/cluster/down EXIT; \
+	  WORKERS=3 $(MAKE) CLUSTER=$$CLUSTER cluster-up images load install probe && \
+	  dev/cluster/run $(TEST) --test nodes -- --nocapture
+
+probe:
+	@dev/images/build probe
+	@dev/cluster/load localhost/kvfleet-probe:dev
+s3:
+	@dev/images/build s3
+	@dev/cluster/load localhost/kvfleet-s3:dev
+
+test-mutations: ## apply each mutant in tests/mutants and expect its test to fail (MUTANTS='name …': only those)
+	@dev/cluster/build helm
+	@$(HELM) dev/cargo run mutations $(MUTANTS)

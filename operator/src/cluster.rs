@@ -52,10 +52,9 @@ use self::{
 use crate::{
     error::{Error, ErrorKind, chain},
     runtime::{
+        caches::triggers::Queues,
         context::Context,
-        controller::{self, Reconciler},
-        object_state::ObjectState,
-        triggers::Queues,
+        controller::{self, Reconciler, object_state::ObjectState},
     },
 };
 
@@ -177,7 +176,7 @@ mod tests {
     use kvfleet_crds::cluster::ShardStatus;
 
     use super::*;
-    use crate::runtime::retry;
+    use crate::runtime::controller::retry;
 
     #[test]
     fn error_backoff_of_formed_group_is_capped_at_poll_interval() {

@@ -30,11 +30,10 @@ use crate::{
     health::Readiness,
     runtime::{
         api_client::{self, Purpose},
-        caches::{Caches, scope::Scope},
+        caches::{Caches, scope::Scope, triggers},
         context::Context,
         lease::{LeaderElector, guard::LeaseGuard},
         metrics::{Metrics, conditions::ConditionsCollector},
-        triggers,
         watchdog::Watchdog,
     },
 };

@@ -29,10 +29,9 @@ use self::{
 use crate::{
     error::{Error, ErrorKind, chain},
     runtime::{
+        caches::triggers::Queues,
         context::Context,
-        controller::{self, Reconciler},
-        object_state::ObjectState,
-        triggers::Queues,
+        controller::{self, Reconciler, object_state::ObjectState},
     },
 };
 

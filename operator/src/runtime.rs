@@ -9,15 +9,12 @@
 //! ```
 
 pub mod admin_clients;
-pub mod adoption;
 pub mod api_client;
-pub mod applied;
 pub mod apply;
 pub mod caches;
 pub mod call_limiter;
 pub mod context;
 pub mod controller;
-pub mod events;
 pub mod fair_queue;
 pub mod issuers;
 pub mod key;
@@ -25,17 +22,8 @@ pub mod key_delivery;
 pub mod lease;
 pub mod locked;
 pub mod metrics;
-mod nesting;
-pub mod object_state;
-pub mod quantity;
-pub mod retry;
 pub mod role_binding;
-pub mod secret_changes;
 pub mod secret_watch;
-pub mod signed_tenants;
-pub mod terminating;
 #[cfg(test)]
 pub(crate) mod tests;
-pub mod triggers;
-pub mod watch;
 pub mod watchdog;

@@ -43,11 +43,10 @@ use self::{
 use crate::{
     error::Error,
     runtime::{
+        caches::triggers::{ClusterChange, Queues},
         context::Context,
-        controller::{self, Reconciler},
-        object_state::ObjectState,
+        controller::{self, Reconciler, object_state::ObjectState},
         secret_watch,
-        triggers::{ClusterChange, Queues},
     },
 };
 

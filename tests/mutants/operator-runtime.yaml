@@ -7,10 +7,10 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::caches
 ---
 name: a-deleted-owner-adopts
 proves: an owner that is being deleted does not adopt the objects that it has orphaned
-file: operator/src/runtime/adoption.rs
+file: operator/src/runtime/apply/adoption.rs
 find: ' && live.deletion_timestamp.is_none()'
 replace: ''
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::adoption::"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::apply::adoption::"]
 ---
 name: a-dropped-prefix-opens-all-keys
 proves: a rule whose prefix kubectl dropped is not applied
@@ -37,7 +37,7 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "error::tests::q
 ---
 name: a-secret-of-the-old-signing-key-counts-as-signed
 proves: a Tenant counts as signed only with the new key
-file: operator/src/runtime/signed_tenants.rs
+file: operator/src/runtime/context/signed_tenants.rs
 find: ".filter(|progress| progress.key_id == key_id)"
 replace: ".filter(|_| !key_id.is_empty())"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "only_secrets_of_the_new_key_count"]
@@ -74,10 +74,10 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::contro
 ---
 name: changed-secret-is-not-read-again
 proves: a Secret that has changed is read again
-file: operator/src/runtime/secret_changes.rs
+file: operator/src/runtime/caches/secret_changes.rs
 find: "*changed >= read_at) => false"
 replace: "*changed >= read_at) => true"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::secret_changes::tests::"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::caches::secret_changes::tests::"]
 ---
 name: deleted-lease-is-taken-at-once
 proves: a standby waits for the holder of a deleted Lease
@@ -96,10 +96,10 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::lease:
 ---
 name: events-repeat-the-first-message
 proves: the second event with the same reason has its own message
-file: operator/src/runtime/events.rs
+file: operator/src/runtime/context/events.rs
 find: "    hash::short(format!(\"{data:?}\").as_bytes())"
 replace: "    hash::short(format!(\"{:?} {}\", data.regarding, data.reason).as_bytes())"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::events::tests::different_note_or_object_starts_a_new_series"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::context::events::tests::different_note_or_object_starts_a_new_series"]
 ---
 name: namespaces-are-not-served-round-robin
 proves: a backlog of one namespace is not served before the others
@@ -206,14 +206,14 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::contro
 ---
 name: terminating-namespace-is-not-paused
 proves: reconciles pause for objects in a terminating namespace
-file: operator/src/runtime/terminating.rs
+file: operator/src/runtime/context/terminating.rs
 find: "(since + PAUSE)"
 replace: "(since - PAUSE)"
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::controller::tests::"]
 ---
 name: terminating-namespace-keeps-finalizers
 proves: a deleted Tenant is cleaned up at once in a terminating namespace
-file: operator/src/runtime/terminating.rs
+file: operator/src/runtime/context/terminating.rs
 find: |2-
   object.meta().deletion_timestamp.is_none()
 replace: |2-
@@ -229,10 +229,10 @@ check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "discovery_docum
 ---
 name: the-orphan-of-another-cluster-is-adopted
 proves: an orphan is adopted only with this cluster's labels
-file: operator/src/runtime/adoption.rs
+file: operator/src/runtime/apply/adoption.rs
 find: ".all(label_matches)"
 replace: ".any(label_matches)"
-check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::adoption::"]
+check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::apply::adoption::"]
 ---
 name: unknown-keys-cause-unlimited-fetches
 proves: tokens cause one fetch per issuer in ten seconds

@@ -16,7 +16,7 @@ use super::{
     shard::shard,
     spec_hash::{resources, spec_hash},
 };
-use crate::runtime::quantity;
+use crate::runtime::apply::quantity;
 
 /// The hashed fields of a spec that hold quantities or durations.
 #[derive(Default, PartialEq, Serialize, Deserialize)]

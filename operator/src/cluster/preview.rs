@@ -71,7 +71,11 @@ pub async fn plan_shards(client: &Client, config: &Config, namespace: &str, mani
             });
         }
     }
-    if plans.is_empty() { Err(PreviewError::NoCluster) } else { Ok(plans) }
+    if plans.is_empty() {
+        Err(PreviewError::NoCluster)
+    } else {
+        Ok(plans)
+    }
 }
 
 /// Formats each plan as a heading and its numbered steps.

@@ -7,7 +7,7 @@ use kvfleet_crds::{
 use serde_json::json;
 
 use super::{objects::template, observe::Observed, plan::rollout, validate::Validated};
-use crate::{config::split_image, error::Error, runtime::quantity::amount};
+use crate::{config::split_image, error::Error, runtime::apply::quantity::amount};
 
 /// Replaces the pod fields of a spec that fails [`check`] with the last good template, so members keep running and are still repaired.
 ///

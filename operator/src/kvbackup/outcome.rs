@@ -14,7 +14,7 @@ use kvfleet_api::backup::{Failure, FailureReason, RestoreReport};
 use kvfleet_crds::names::BACKUP_APPLICATION;
 
 use super::job::EXIT_USAGE;
-use crate::runtime::adoption::controller;
+use crate::runtime::apply::adoption::controller;
 
 /// Maximum length of text from a pod in a condition.
 const MAX_MESSAGE_CHARS: usize = 600;

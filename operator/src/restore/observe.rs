@@ -15,7 +15,7 @@ use kvfleet_crds::{KvBackup, KvCluster, KvRestore, backup::PodSettings, restore:
 use crate::{
     error::Error,
     kvbackup::job::agent_node,
-    runtime::{adoption::controller, context::Context, key::key},
+    runtime::{apply::adoption::controller, context::Context, key::key},
 };
 
 /// The annotation of a Job with the number of attempts that failed before it.

@@ -17,10 +17,10 @@ use kvfleet_crds::{
 };
 
 use super::{
+    caches::secret_changes::SecretChanges,
     key::{Key, key},
     lease::{epoch::Epoch, guard::LeaseGuard},
     locked::Locked,
-    secret_changes::SecretChanges,
 };
 use crate::error::Error;
 

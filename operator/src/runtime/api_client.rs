@@ -2,6 +2,8 @@
 //!
 //! kube's retries are disabled, because they would run below the Lease guard and could outlive the Lease.
 
+mod nesting;
+
 use std::{
     task::{Context, Poll},
     time::Duration,
@@ -16,7 +18,7 @@ use kube::{
 };
 use tower::{BoxError, Service, layer::layer_fn, util::MapResponseLayer};
 
-use super::{lease::guard::LeaseGuard, metrics::Metrics, nesting};
+use super::{lease::guard::LeaseGuard, metrics::Metrics};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Applies to reading one object and to starting a watch.

@@ -1,7 +1,10 @@
 //! Server-side apply for the objects that the operator manages. The write is skipped if it would change nothing.
 //!
-//! An existing object without the desired owner is adopted if it is an orphan of the same KvCluster ([`super::adoption`]), and is left
+//! An existing object without the desired owner is adopted if it is an orphan of the same KvCluster ([`adoption`]), and is left
 //! untouched otherwise.
+
+pub mod adoption;
+pub mod quantity;
 
 use std::fmt::Debug;
 
@@ -15,12 +18,8 @@ use kvfleet_crds::names::{LABEL_CLUSTER_ID, LABEL_MANAGED_BY, MANAGER};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::{
-    adoption::{adopt, controller, is_orphan_of},
-    applied::ObjectId,
-    context::Context,
-    quantity,
-};
+use self::adoption::{adopt, controller, is_orphan_of};
+use super::context::{Context, applied::ObjectId};
 use crate::error::{Error, ErrorKind};
 
 /// Holds the hash of the last applied state. Without it, a field that was removed from the desired state would stay in the object

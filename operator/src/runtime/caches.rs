@@ -1,6 +1,6 @@
 //! Watch caches shared by all controllers: the custom resources, trimmed pods and PVCs, and the metadata of the other managed objects.
 //!
-//! There is one set of watches per watched namespace, or one for all namespaces. Changes are sent to [`super::triggers`]. Secrets are not
+//! There is one set of watches per watched namespace, or one for all namespaces. Changes are sent to [`triggers`]. Secrets are not
 //! cached: they are read on demand.
 
 mod claims;
@@ -8,10 +8,13 @@ mod nodes;
 mod optional;
 pub mod packed;
 pub mod scope;
+pub mod secret_changes;
 pub mod stores;
 pub mod tenants;
+pub mod triggers;
 pub mod typed;
 mod unreadable;
+pub mod watch;
 pub mod workloads;
 
 use std::sync::{Arc, atomic::Ordering};
@@ -26,19 +29,19 @@ use k8s_openapi::api::{
 };
 use kube::{Client, Resource, api::PartialObjectMeta, runtime::reflector::Store};
 use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant};
-use tokio::sync::watch;
 
 use self::{
     scope::Scope,
     stores::Stores,
+    triggers::Triggers,
     typed::{TypedCache, WatchTask},
     workloads::WorkloadCaches,
 };
-use super::{key::Key, triggers::Triggers};
+use super::key::Key;
 
 pub struct Caches {
     scopes: Vec<Stores>,
-    synced: watch::Receiver<bool>,
+    synced: tokio::sync::watch::Receiver<bool>,
 }
 
 /// The watches that keep the stores up to date.
@@ -59,7 +62,7 @@ impl Watches {
 /// code uses [`Caches::wait_for_sync`], which wakes every waiter.
 struct SyncWaiter {
     stores: Vec<BoxFuture<'static, ()>>,
-    synced: watch::Sender<bool>,
+    synced: tokio::sync::watch::Sender<bool>,
 }
 
 impl SyncWaiter {
@@ -118,7 +121,7 @@ impl Caches {
     /// Creates the stores, which stay empty until the watches run.
     pub fn open(client: &Client, scopes: Vec<Scope>, triggers: &Arc<Triggers>) -> (Self, Watches) {
         let (scopes, watches): (Vec<Stores>, Vec<_>) = scopes.into_iter().map(|scope| Stores::open(client, scope, triggers)).unzip();
-        let (sender, synced) = watch::channel(false);
+        let (sender, synced) = tokio::sync::watch::channel(false);
         let waiter = SyncWaiter {
             stores: scopes.iter().flat_map(required_stores).collect(),
             synced: sender,
@@ -315,7 +318,7 @@ mod tests {
     #[tokio::test]
     async fn sync_wakes_all_waiters() {
         let (store, mut writer) = reflector::store::<KvCluster>();
-        let (sender, synced) = watch::channel(false);
+        let (sender, synced) = tokio::sync::watch::channel(false);
         let waiter = SyncWaiter {
             stores: vec![wait_for_store(store).boxed()],
             synced: sender,

@@ -10,11 +10,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::runtime::{
+use super::{
+    caches::triggers::Triggers,
     fair_queue::{FairQueue, max_share},
     key::{Key, reference},
     locked::Locked,
-    triggers::Triggers,
 };
 
 /// Permits per cluster. One shard gets at most 11, and one namespace 8 of those. Members respond within milliseconds, so this allows a few
@@ -216,7 +216,7 @@ mod tests {
     use kvfleet_crds::Tenant;
 
     use super::*;
-    use crate::runtime::{caches::scope::Scope, triggers};
+    use crate::runtime::caches::{scope::Scope, triggers};
 
     const FIRST: CallTarget = CallTarget::Shard(0);
     const PER_NAMESPACE: usize = 8;

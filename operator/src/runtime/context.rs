@@ -1,5 +1,10 @@
 //! The [`Context`] shared by all controllers: the Lease-guarded client, caches, admin clients and event recorder.
 
+pub mod applied;
+pub mod events;
+pub mod signed_tenants;
+pub mod terminating;
+
 use std::{
     collections::BTreeSet,
     sync::Arc,
@@ -10,20 +15,20 @@ use kube::{Client, Resource, runtime::events::EventType};
 use kvfleet_api::access::{Holder, TenantAccess};
 use kvfleet_crds::KvCluster;
 
+use self::{
+    applied::AppliedCache,
+    events::{EventData, Recorder},
+    signed_tenants::SignedTenants,
+    terminating::TerminatingNamespaces,
+};
 use super::{
     admin_clients::AdminClients,
-    applied::AppliedCache,
-    caches::Caches,
-    events::{EventData, Recorder},
+    caches::{Caches, secret_changes::SecretChanges, triggers::Triggers},
     issuers::{IssuerCache, Source, Subscribers},
     key::{Key, key, reference},
     lease::guard::LeaseGuard,
     locked::Locked,
     metrics::Metrics,
-    secret_changes::SecretChanges,
-    signed_tenants::SignedTenants,
-    terminating::TerminatingNamespaces,
-    triggers::Triggers,
     watchdog::Watchdog,
 };
 use crate::{config::Config, error::Error};
@@ -157,7 +162,7 @@ mod tests {
     use kube::client::Body;
 
     use super::*;
-    use crate::runtime::{lease::guard::ClockReading, triggers};
+    use crate::runtime::{caches::triggers, lease::guard::ClockReading};
 
     /// An API server that never responds.
     struct HangingServer;

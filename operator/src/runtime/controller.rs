@@ -1,7 +1,9 @@
 //! The controller loop. It queues the keys of changed objects and runs a [`Reconciler`] on each, with the object's in-memory state. Every
 //! reconcile is reported to the watchdog, and failures follow the [`retry`] policy.
 
+pub mod object_state;
 pub mod queue;
+pub mod retry;
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -16,14 +18,15 @@ use kube::{
 use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant};
 use tokio::task::JoinSet;
 
-use self::queue::{Cause, WorkQueue};
+use self::{
+    object_state::{ObjectState, ObjectStates},
+    queue::{Cause, WorkQueue},
+};
 use super::{
     caches::typed::TypedCache,
-    context::Context,
+    context::{Context, terminating},
     key::{Key, key, reference},
     metrics::controller::ControllerMetrics,
-    object_state::{ObjectState, ObjectStates},
-    retry, terminating,
     watchdog::{CachedObject, ReconcileTracker},
 };
 use crate::error::{Error, chain};

@@ -15,9 +15,9 @@ use kube::{
 use kvfleet_crds::names::{LABEL_CLUSTER, LABEL_INSTANCE, LABEL_MANAGED_BY, MANAGER};
 
 use super::{
+    caches::watch,
     context::Context,
     key::{Key, key, reference},
-    watch,
 };
 
 /// Receives the watch events for Tenants' credentials Secrets.

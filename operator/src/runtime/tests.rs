@@ -6,11 +6,10 @@ use kube::{Client, client::Body};
 use serde_json::Value;
 
 use super::{
-    caches::{Caches, scope::Scope},
+    caches::{Caches, scope::Scope, triggers},
     context::Context,
     lease::guard::{ClockReading, LeaseGuard},
     metrics::Metrics,
-    triggers,
     watchdog::Watchdog,
 };
 

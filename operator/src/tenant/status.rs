@@ -30,6 +30,7 @@ use kvfleet_crds::{
 };
 use serde_json::json;
 
+use self::outcome::{Acceptance, ApplyOutcome, ConfigProgress, CredentialsState, StatusReport};
 use super::{
     names::TenantNames,
     state::{ReconcileState, version},
@@ -37,9 +38,8 @@ use super::{
 };
 use crate::{
     error::{Error, ErrorKind},
-    runtime::{context::Context, object_state::ObjectState},
+    runtime::{context::Context, controller::object_state::ObjectState},
 };
-use outcome::{Acceptance, ApplyOutcome, ConfigProgress, CredentialsState, StatusReport};
 
 /// Consecutive failures, about 300 ms in total, before status reports an error that a retry may fix, such as a RoleBinding that has not
 /// reached the authorizer or an update conflict.

@@ -9,7 +9,7 @@ mod env;
 mod invalid_manifests;
 mod policies;
 mod restart;
+mod status;
 mod tenants;
 #[path = "../../../tests/faults/src/time_limit.rs"]
 mod time_limit;
-mod truth;

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use k8s_openapi::api::{core::v1::ObjectReference, events::v1::Event};
 use kube::{ResourceExt, api::ListParams, runtime::events::EventType};
 use kvfleet_crds::{KvCluster, Tenant};
-use kvfleet_operator::runtime::events::{EventData, Recorder};
+use kvfleet_operator::runtime::context::events::{EventData, Recorder};
 use serde_json::json;
 
 use crate::env::TestEnv;

@@ -19,7 +19,10 @@ use crate::{
         validate::Validated,
     },
     error::Error,
-    runtime::{adoption::controller, apply::Object, context::Context},
+    runtime::{
+        apply::{Object, adoption::controller},
+        context::Context,
+    },
 };
 
 /// With label tracking, Argo CD treats an object without an owner as part of the application that `app.kubernetes.io/instance` names.

@@ -8,8 +8,7 @@ use crate::{
     cluster::{objects::Objects, observe::Observed, validate::Validated},
     error::Error,
     runtime::{
-        adoption::controller,
-        apply::{adopt_if_orphan, apply as apply_object, difference},
+        apply::{adopt_if_orphan, adoption::controller, apply as apply_object, difference},
         context::Context,
         key::key,
     },

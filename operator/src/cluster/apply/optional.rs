@@ -28,8 +28,7 @@ use crate::{
     },
     error::Error,
     runtime::{
-        adoption::is_orphan_of,
-        apply::{Object, apply, difference},
+        apply::{Object, adoption::is_orphan_of, apply, difference},
         context::Context,
     },
 };

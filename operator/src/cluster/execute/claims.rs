@@ -17,7 +17,7 @@ use crate::{
         validate::Validated,
     },
     error::Error,
-    runtime::{adoption::confirm_owner, context::Context},
+    runtime::{apply::adoption::confirm_owner, context::Context},
 };
 
 /// The annotations that [`mark`] manages.

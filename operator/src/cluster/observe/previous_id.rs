@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::{
     error::Error,
     hash,
-    runtime::{adoption::controller, context::Context},
+    runtime::{apply::adoption::controller, context::Context},
 };
 
 /// Reads the id from the newest member ConfigMap that has no controller. Bypasses the cache, because the id is decided only once.

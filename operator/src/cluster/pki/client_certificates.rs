@@ -16,7 +16,7 @@ use crate::{
         plan::trust::{LEAF_VALIDITY, Leaf, TrustInput, next_for_client},
     },
     error::Error,
-    runtime::adoption::controller,
+    runtime::apply::adoption::controller,
 };
 
 /// The client Secrets during one check of the certificates.

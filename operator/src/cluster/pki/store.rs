@@ -26,8 +26,10 @@ use crate::{
     },
     error::Error,
     runtime::{
-        adoption::{adopt, controller},
-        apply::apply,
+        apply::{
+            adoption::{adopt, controller},
+            apply,
+        },
         context::Context,
     },
 };

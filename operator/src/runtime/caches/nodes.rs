@@ -13,8 +13,8 @@ use kube::{
 use super::{
     scope::Scope,
     typed::{TypedCache, WatchTask, open_cache},
+    watch,
 };
-use crate::runtime::watch;
 
 pub struct CordonedNodes(Option<TypedCache<PartialObjectMeta<Node>>>);
 

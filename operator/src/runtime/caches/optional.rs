@@ -9,8 +9,9 @@ use serde::de::DeserializeOwned;
 use super::{
     typed::{Presence, TypedCache, WatchTask},
     unreadable::open_tolerant,
+    watch,
 };
-use crate::{error::chain, runtime::watch};
+use crate::error::chain;
 
 const MIN_RETRY: Duration = Duration::from_millis(500);
 const MAX_RETRY: Duration = Duration::from_secs(30);

@@ -19,11 +19,10 @@ use kvfleet_crds::names::LABEL_INSTANCE;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::SetOnce;
 
-use super::typed::WatchTask;
+use super::{typed::WatchTask, watch};
 use crate::runtime::{
     key::{Key, key},
     locked::Locked,
-    watch,
 };
 
 /// The objects of one kind and scope.

@@ -23,15 +23,15 @@ use super::{
     packed::PackedCache,
     scope::Scope,
     tenants::{self, TenantIndex, cluster_of},
+    triggers::{ClusterChange, Triggers},
     typed::{Presence, TypedCache, WatchTask},
     unreadable::open_tolerant,
+    watch,
     workloads::{Dependents, WorkloadCaches},
 };
 use crate::runtime::{
     key::{Key, key, reference},
     locked::Locked,
-    triggers::{ClusterChange, Triggers},
-    watch,
 };
 
 pub struct Stores {

@@ -23,10 +23,8 @@ use kube::{
 };
 use serde::de::DeserializeOwned;
 
-use crate::runtime::{
-    key::{Key, reference},
-    watch,
-};
+use super::watch;
+use crate::runtime::key::{Key, reference};
 
 /// A future that keeps one cache up to date while it is polled.
 pub type WatchTask = BoxFuture<'static, ()>;

@@ -23,13 +23,15 @@ use kvfleet_crds::{
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::typed::{Presence, TypedCache, WatchItem, WatchTask, from_events};
+use super::{
+    typed::{Presence, TypedCache, WatchItem, WatchTask, from_events},
+    watch,
+};
 use crate::{
     error::chain,
     runtime::{
         key::{Key, key, reference},
         locked::Locked,
-        watch,
     },
 };
 

@@ -15,8 +15,8 @@ use kvfleet_crds::names::{BACKUP_APPLICATION, LABEL_APPLICATION, LABEL_MANAGED_B
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::SetOnce;
 
-use super::{packed::PackedCache, scope::Scope, typed::WatchTask};
-use crate::runtime::{key::Key, watch};
+use super::{packed::PackedCache, scope::Scope, typed::WatchTask, watch};
+use crate::runtime::key::Key;
 
 /// Triggers the KvBackups and KvRestores of a cluster.
 pub type Dependents = Arc<dyn Fn(&Key) + Send + Sync>;

@@ -16,7 +16,7 @@ use kube::{Client, client::Body};
 use tokio::time::Instant;
 use tower::{BoxError, Service};
 
-use crate::runtime::secret_changes::SecretChanges;
+use crate::runtime::caches::secret_changes::SecretChanges;
 
 /// Up to this many namespaces are watched continuously.
 const MAX_CONTINUOUS: usize = 64;
@@ -94,7 +94,7 @@ mod tests {
     use kube::Api;
 
     use super::*;
-    use crate::runtime::{locked::Locked, watch};
+    use crate::runtime::{caches::watch, locked::Locked};
 
     /// kube drops a watch that has not started in time, and the namespace would then miss its slot.
     #[tokio::test(start_paused = true)]

@@ -21,8 +21,10 @@ use serde_json::{json, value::RawValue};
 use crate::{
     error::Error,
     runtime::{
-        adoption::{adopt, controller},
-        apply::controller_of,
+        apply::{
+            adoption::{adopt, controller},
+            controller_of,
+        },
         context::Context,
     },
     tenant::{

@@ -10,7 +10,11 @@ use kvfleet_crds::Tenant;
 use super::adoption::adopt_secret;
 use crate::{
     error::{Error, chain},
-    runtime::{adoption::controller, apply::apply_after, context::Context, key::key},
+    runtime::{
+        apply::{adoption::controller, apply_after},
+        context::Context,
+        key::key,
+    },
     tenant::{observe::input::ReconcileInput, status::outcome::CredentialsState},
 };
 

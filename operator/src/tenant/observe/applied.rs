@@ -8,7 +8,7 @@ use kube::runtime::reflector::ObjectRef;
 use kvfleet_api::admin::MemberReport;
 use kvfleet_crds::Tenant;
 
-use crate::runtime::{key::Key, locked::Locked, triggers::Triggers};
+use crate::runtime::{caches::triggers::Triggers, key::Key, locked::Locked};
 
 /// A cluster and a shard index. Each shard has its own revision counter.
 pub type ShardKey = (Key, u32);

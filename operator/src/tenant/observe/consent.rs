@@ -20,7 +20,11 @@ use tokio::sync::Notify;
 
 use crate::{
     error::{Error, chain},
-    runtime::{caches::tenants::cluster_of, context::Context, locked::Locked, watch},
+    runtime::{
+        caches::{tenants::cluster_of, watch},
+        context::Context,
+        locked::Locked,
+    },
     tenant::validate::rejection::TenantRejection,
 };
 

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     error::chain,
-    runtime::{key::Key, triggers::ClusterChange},
+    runtime::{caches::triggers::ClusterChange, key::Key},
     tenant::{observe::applied::ShardKey, shared::SharedState},
 };
 

@@ -13,11 +13,10 @@ use kvfleet_operator::{
     error::ErrorKind,
     runtime::{
         apply::apply,
-        caches::Caches,
+        caches::{Caches, triggers},
         context::Context,
         lease::guard::{ClockReading, LeaseGuard},
         metrics::Metrics,
-        triggers,
         watchdog::Watchdog,
     },
 };

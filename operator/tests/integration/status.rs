@@ -31,7 +31,7 @@ use crate::{
 /// Starts an environment with an operator. Its timeout exceeds the 30 s after which a persistent error sets `Degraded` and Secrets are read
 /// again.
 async fn start_env() -> Result<(TestEnv, OperatorHandle)> {
-    let mut env = TestEnv::new("truth").await?;
+    let mut env = TestEnv::new("status").await?;
     env.timeout = Duration::from_secs(75);
     let operator = env.start_operator();
     Ok((env, operator))

@@ -13,8 +13,7 @@ use kvfleet_crds::{
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::context::Context;
-use crate::error::Error;
+use crate::{error::Error, runtime::context::Context};
 
 /// Returns the object's controller. The API server allows at most one.
 pub fn controller(object: &ObjectMeta) -> Option<&OwnerReference> {

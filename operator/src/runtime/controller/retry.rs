@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
-use super::key::Key;
-use crate::error::{Error, ErrorKind, chain};
+use crate::{
+    error::{Error, ErrorKind, chain},
+    runtime::key::Key,
+};
 
 /// Number of consecutive failures for which a retryable error is logged only at debug level, and a conflict is retried without backoff.
 const QUIET_FAILURES: u32 = 5;

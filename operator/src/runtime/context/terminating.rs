@@ -10,7 +10,7 @@ use std::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Resource, ResourceExt};
 
-use super::{caches::Caches, locked::Locked};
+use crate::runtime::{caches::Caches, locked::Locked};
 
 /// Time for which reconciles are paused after the first rejection. Objects that still exist afterwards are reconciled again, and retried at
 /// this interval.

@@ -7,7 +7,8 @@ use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use kube::{Resource, runtime::reflector::ObjectRef};
 use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant};
 
-use super::{caches::scope::Scope, key::Key};
+use super::scope::Scope;
+use crate::runtime::key::Key;
 
 /// One sender per scope.
 type Senders<K> = Vec<(Scope, UnboundedSender<ObjectRef<K>>)>;

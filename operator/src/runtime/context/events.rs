@@ -24,8 +24,7 @@ use kube::{
 use kvfleet_crds::names::MANAGER;
 use serde_json::json;
 
-use super::locked::Locked;
-use crate::hash;
+use crate::{hash, runtime::locked::Locked};
 
 /// Identical events within this time of each other form one series.
 const SERIES_WINDOW: Duration = Duration::from_secs(360);

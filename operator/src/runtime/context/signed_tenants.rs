@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{key::Key, locked::Locked};
+use crate::runtime::{key::Key, locked::Locked};
 
 #[derive(Default)]
 pub struct SignedTenants(Locked<HashMap<Key, Progress>>);

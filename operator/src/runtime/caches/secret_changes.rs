@@ -1,4 +1,4 @@
-//! Tracks whether data read from a cluster's Secrets is still current, to avoid repeated reads. [`super::secret_watch`] reports the
+//! Tracks whether data read from a cluster's Secrets is still current, to avoid repeated reads. [`crate::runtime::secret_watch`] reports the
 //! changes.
 
 use std::{
@@ -8,7 +8,7 @@ use std::{
 
 use tokio::sync::Notify;
 
-use super::{key::Key, locked::Locked};
+use crate::runtime::{key::Key, locked::Locked};
 
 /// Even an unchanged Secret is read again after this time, because certificates expire.
 const MAX_AGE: Duration = Duration::from_secs(3_600);
@@ -49,11 +49,11 @@ impl SecretChanges {
         }
     }
 
-    pub(super) fn namespace_count(&self) -> usize {
+    pub(in crate::runtime) fn namespace_count(&self) -> usize {
         self.namespaces.lock().len()
     }
 
-    pub(super) async fn next_pending(&self) -> String {
+    pub(in crate::runtime) async fn next_pending(&self) -> String {
         loop {
             if let Some(namespace) = self.pending.lock().pop() {
                 return namespace;
@@ -63,7 +63,7 @@ impl SecretChanges {
     }
 
     /// Marks all earlier reads as not covered by the watch.
-    pub(super) fn reset(&self, namespace: &str) {
+    pub(in crate::runtime) fn reset(&self, namespace: &str) {
         if let Some(state) = self.namespaces.lock().get_mut(namespace) {
             state.since = Some(Instant::now());
         }
@@ -78,7 +78,7 @@ impl SecretChanges {
         }
     }
 
-    pub(super) fn remove(&self, namespace: &str) {
+    pub(in crate::runtime) fn remove(&self, namespace: &str) {
         self.namespaces.lock().remove(namespace);
     }
 }

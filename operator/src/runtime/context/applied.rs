@@ -1,9 +1,9 @@
-//! Records the objects that [`super::apply`] found or left in their desired state, so that an unchanged object is neither read nor written
+//! Records the objects that [`crate::runtime::apply`] found or left in their desired state, so that an unchanged object is neither read nor written
 //! again.
 
 use std::collections::HashMap;
 
-use super::{caches::Caches, locked::Locked};
+use crate::runtime::{caches::Caches, locked::Locked};
 
 /// The hash of the desired state and the resource version of each up-to-date object.
 #[derive(Debug, Default)]

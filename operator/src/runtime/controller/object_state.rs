@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use super::{key::Key, locked::Locked};
+use crate::runtime::{key::Key, locked::Locked};
 
 /// Entries of deleted objects are not pruned until there are more entries than this.
 const PRUNE_THRESHOLD: usize = 16;

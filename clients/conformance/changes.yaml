@@ -1,4 +1,4 @@
-# Changes of a record that is there, and counters.
+# Updates and patches of existing records, and counters.
 
 - scenario: a change needs a record
   steps:

@@ -1,4 +1,4 @@
-# The feed: every change of the records, each once and in order.
+# The change feed delivers each change once and in order.
 
 - scenario: changes come in their order, each once
   steps:

@@ -1,4 +1,4 @@
-# Lists: strings in an order.
+# Lists of strings, used as queues and stacks.
 
 - scenario: a queue is pushed to at one end and popped at the other
   steps:

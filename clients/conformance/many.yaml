@@ -1,4 +1,4 @@
-# Many records in one call.
+# Batches, transactions, multi-key reads and scans.
 
 - scenario: a batch says which records it has changed
   steps:

@@ -1,4 +1,4 @@
-# Changes with an Idempotency-Key: `key` of a step, which the client sends with the call.
+# Idempotent writes. The client sends a step's `key` as its Idempotency-Key.
 
 - scenario: a change that is made again with its key is made once
   steps:

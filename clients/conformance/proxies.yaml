@@ -1,4 +1,4 @@
-# Requests that a proxy changes unless the client takes care. The runners also play every scenario through nginx.conf.
+# Requests and responses that a proxy may rewrite. The runners also send every scenario through nginx.conf.
 
 - scenario: a compressed record keeps its revision
   steps:

@@ -1,4 +1,4 @@
-# All records whose keys begin with a prefix.
+# Deletes of all keys with a prefix.
 
 - scenario: a range delete leaves the others alone
   steps:

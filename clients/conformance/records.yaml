@@ -1,4 +1,4 @@
-# One record: write, read, create, delete.
+# Put, get, create and delete of a single record.
 
 - scenario: a put says whether the record is new
   steps:

@@ -1,4 +1,4 @@
-# What a token is good for, what a tenant may have, and what it is told beyond that.
+# A token's identity, and a tenant's usage, quotas, access modes and rate limit.
 
 - scenario: a token says whose it is
   steps:

@@ -1,4 +1,4 @@
-# The tenants that the scenarios and the API suite expect; the form is that of `kvnode --tenants`.
+# The tenants that the scenarios and tests/rest need, in the format of `kvnode --tenants`.
 tenants:
 - name: acme
 - name: small

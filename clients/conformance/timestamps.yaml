@@ -1,4 +1,4 @@
-# Writes that say when they happened. What is gone leaves its timestamp behind, so each scenario has keys of its own.
+# Writes with a client timestamp. A deleted record leaves a tombstone, so each scenario uses its own keys.
 
 - scenario: an older write does not replace a later one
   steps:

@@ -1,4 +1,4 @@
-# All records of a tenant, and back into one.
+# Export and import of a tenant's records.
 
 - scenario: what is exported is imported as it was
   steps:
@@ -51,7 +51,7 @@
 - scenario: a copy keeps the timestamp
   steps:
   - {call: put, with: {key: copied, value: one, timestamp: 1700000000000}}
-  # A record that lost its timestamp would be written as of now.
+  # If the copy dropped the timestamp, the record would get the current time.
   - {call: import_records, with: {exported: {}}, gives: {imported: 1}}
   - {call: put, with: {key: copied, value: early, timestamp: 1699999999999}, fails: {code: stale-timestamp, current_timestamp: 1700000000000}}
   - {call: put, with: {key: copied, value: later, timestamp: 1700000000001}}

@@ -240,3 +240,10 @@ replace: |2-
           let _ = vote;
           Ok(())
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::storage_suite::save_vote"]
+---
+name: an-unfinished-membership-change-is-retried-at-once
+proves: a leader that cannot leave a joint configuration does not retry in a busy loop
+file: node/src/raft/membership/finish.rs
+find: "tokio::time::sleep(RETRY_DELAY).await;"
+replace: "let _ = RETRY_DELAY;"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::membership::finish"]

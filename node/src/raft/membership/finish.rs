@@ -1,32 +1,74 @@
 //! Finishes a joint consensus change that a previous leader left halfway. The learner of an unfinished replacement stays, harmlessly, until
 //! the replacement is requested again.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, fmt::Display, sync::Arc, time::Duration};
 
-use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver as _};
+use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver as _, type_config::alias::WatchReceiverOf};
 
 use super::runner::ChangeRunner;
+use crate::raft::engine::types::Types;
+
+/// Delay after a failed attempt, for example while the leader's lease has lapsed.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Leaves a committed joint configuration whenever this member leads and runs no change of its own. Runs until openraft stops.
 pub(crate) async fn finish_changes(changes: Arc<ChangeRunner>) {
     let core = &changes.core;
-    let mut metrics = core.raft.metrics();
-    loop {
-        let half_done = {
-            let current = metrics.borrow_and_update();
-            current.membership_config.get_joint_config().len() > 1
-                && current.membership_config.log_id() == current.committed_membership_config.log_id()
-        };
-        if half_done && core.leadership.borrow().is_leader && changes.is_idle() {
+    attempt_on_change(core.raft.metrics(), |current| {
+        let half_done = current.membership_config.get_joint_config().len() > 1
+            && current.membership_config.log_id() == current.committed_membership_config.log_id();
+        let changes = &changes;
+        async move {
+            if !(half_done && core.leadership.borrow().is_leader && changes.is_idle()) {
+                return Ok(());
+            }
             tracing::info!("finishing a membership change that another leader started");
             // An empty change makes openraft leave the joint configuration.
             let no_op = ChangeMembers::AddVoterIds(BTreeSet::new());
-            if let Err(error) = core.raft.change_membership(no_op, false).await {
-                tracing::info!(%error, "the membership change could not be finished; retrying");
-            }
+            core.raft.change_membership(no_op, false).await.map(drop)
+        }
+    })
+    .await;
+}
+
+/// Runs `attempt` now and after each change of `metrics`, until their sender is dropped.
+async fn attempt_on_change<T: Send + Sync, E: Display, F: Future<Output = Result<(), E>>>(
+    mut metrics: WatchReceiverOf<Types, T>,
+    mut attempt: impl FnMut(&T) -> F,
+) {
+    loop {
+        let result = attempt(&metrics.borrow_and_update());
+        if let Err(error) = result.await {
+            tracing::info!(%error, "the membership change could not be finished; retrying");
+            // openraft publishes its metrics after every call, even a failed one, so waiting for them is no delay.
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         if metrics.changed().await.is_err() {
             return;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::{async_runtime::watch::WatchSender as _, type_config::TypeConfigExt as _};
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_attempt_that_changes_the_metrics_is_retried_after_a_delay() {
+        let (sender, metrics) = Types::watch_channel(());
+        let mut senders = vec![sender; 2];
+        let (start, mut attempts) = (Instant::now(), Vec::new());
+        attempt_on_change(metrics, |()| {
+            attempts.push(start.elapsed());
+            if let Some(sender) = senders.pop() {
+                sender.send(()).unwrap();
+            }
+            std::future::ready(Err("the lease has lapsed"))
+        })
+        .await;
+        assert_eq!(attempts, [Duration::ZERO, RETRY_DELAY, 2 * RETRY_DELAY]);
     }
 }

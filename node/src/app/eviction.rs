@@ -4,25 +4,33 @@
 //! The victims are part of the write, so a write that is rejected or never proposed evicts nothing. They are requested when this member's
 //! view shows too little free capacity, or after the write was rejected. While the write fits, the leader is not consulted.
 
-use kvfleet_api::Code;
 use tokio::time::Instant;
 
-use super::{failure, operations::WriteOutcome, read::CountAs, service::App, write::MAX_ATTEMPTS};
+use super::{failure, propose::WriteOutcome, read::CountAs, service::App};
 use crate::{
     protocol::problem::Failure,
-    state::{Capacity, Operation, Refusal, Tenant, Write},
+    state::{Capacity, Operation, Tenant, Write},
 };
 
 /// Factor by which the capacity to free grows after it proved too small.
 const GROWTH_FACTOR: u64 = 4;
 
+/// The records to evict for one write.
+pub(super) struct Eviction<'a> {
+    write: &'a Write,
+    needed: Capacity,
+    /// The leader's last list.
+    pub(super) victims: Option<Vec<String>>,
+}
+
 impl App {
     /// Proposes a write, evicting records as needed.
     pub(super) async fn write_evicting(
         &self,
-        mut count_as: CountAs,
+        count_as: CountAs,
         tenant: &Tenant,
-        (mut write, bytes): (Write, u64),
+        write: Write,
+        bytes: u64,
         deadline: Instant,
     ) -> Result<WriteOutcome, Failure> {
         let records = write.all_operations().filter(|operation| Operation::may_grow(operation)).count() as u64;
@@ -38,41 +46,33 @@ impl App {
         if self.needs_sweep(tenant, bytes) {
             self.sweep_for_quota(tenant, bytes, deadline).await?;
         }
-        // The leader's last list of victims. An initial empty list is ignored: other writes may have freed capacity and used it since.
-        let mut last_victims = None;
+        let mut eviction = Eviction {
+            write: &write,
+            needed,
+            victims: None,
+        };
         if self.views.latest().shortfall(tenant.id, needed) != Capacity::default() {
-            write.victims = self.victims(tenant, needed, &write, deadline).await?;
-            last_victims = Some(write.victims.clone()).filter(|victims| !victims.is_empty());
+            // An initial empty list is ignored: other writes may free capacity and use it before the next list is requested.
+            eviction.victims = Some(self.victims(&eviction, deadline).await?).filter(|victims| !victims.is_empty());
         }
-        for _ in 0..MAX_ATTEMPTS {
-            let outcome = self.propose_write(count_as, write.clone(), deadline).await?;
-            count_as = CountAs::Part;
-            if !outcome.is_refused_for(Refusal::is_quota) {
-                return Ok(outcome);
-            }
-            if outcome.is_refused_for(Refusal::waits_for_sweep) {
-                self.sweep_for_quota(tenant, bytes, deadline).await?;
-            }
-            needed = grow(needed);
-            let victims = self.victims(tenant, needed, &write, deadline).await?;
-            if last_victims.as_ref() == Some(&victims) {
-                return Ok(outcome);
-            }
-            last_victims = Some(victims.clone());
-            write.victims = victims;
-        }
-        let detail = "concurrent writes used the space that was freed in the cache on every attempt; try again";
-        Err(failure::not_applied(Failure::new(Code::Overloaded, detail)))
+        self.propose_with_retries(count_as, tenant, || write.clone(), bytes, Some(&mut eviction), deadline)
+            .await
     }
 
-    fn needs_sweep(&self, tenant: &Tenant, bytes: u64) -> bool {
-        let quota = self.views.latest().check_quota(tenant, bytes);
-        quota.is_err_and(|refusal| refusal.waits_for_sweep())
+    /// Requests victims for more capacity. Returns false if the leader names the same ones again.
+    pub(super) async fn evict_more(&self, eviction: &mut Eviction<'_>, deadline: Instant) -> Result<bool, Failure> {
+        eviction.needed = grow(eviction.needed);
+        let victims = self.victims(eviction, deadline).await?;
+        let previous = eviction.victims.replace(victims);
+        Ok(previous != eviction.victims)
     }
 
-    async fn victims(&self, tenant: &Tenant, needed: Capacity, write: &Write, deadline: Instant) -> Result<Vec<String>, Failure> {
-        let written_keys = write.keys().map(str::to_owned).collect();
-        let victims = self.group.victims(tenant.id, needed, written_keys, deadline).await;
+    async fn victims(&self, eviction: &Eviction<'_>, deadline: Instant) -> Result<Vec<String>, Failure> {
+        let written_keys = eviction.write.keys().map(str::to_owned).collect();
+        let victims = self
+            .group
+            .victims(eviction.write.tenant, eviction.needed, written_keys, deadline)
+            .await;
         victims.map_err(|error| failure::not_applied(error.into()))
     }
 }

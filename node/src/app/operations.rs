@@ -1,7 +1,6 @@
 //! Writes other than a plain put or delete: updates, counters, patches, batches and transactions.
 //!
-//! All operations of a write go into one log entry. If expired records used up the quota and nothing was applied, they are swept and the
-//! write is proposed again. A partly applied write is never retried, because its operations would be applied twice or out of order.
+//! All operations of a write go into one log entry.
 
 use bytes::Bytes;
 use kvfleet_api::Code;
@@ -13,18 +12,13 @@ use super::{
     blocking::blocking,
     failure,
     principal::Principal,
+    propose::WriteOutcome,
     read::{CountAs, GetResult, ReadOptions},
     service::App,
-    sweep::SweepResult,
-    write::MAX_ATTEMPTS,
 };
 use crate::{
     protocol::problem::Failure,
-    raft,
-    state::{
-        Command, Condition, Kind, NewValue, OpOutcome, OpResponse, Operation, Record, Refusal, RequestId, Response, Ttl, Update, Write,
-        WritePart,
-    },
+    state::{Condition, Kind, NewValue, OpOutcome, OpResponse, Operation, Record, Refusal, RequestId, Response, Ttl, Update, Write},
 };
 
 /// Maximum attempts of a patch that conflicts with concurrent writes.
@@ -32,20 +26,6 @@ const MAX_PATCH_ATTEMPTS: u32 = 8;
 
 /// Maximum memory reserved for patching a value.
 const MAX_PATCH_MEMORY: u64 = 32 << 20;
-
-/// The result of a write of one or more operations.
-#[derive(Clone, Debug)]
-pub enum WriteOutcome {
-    /// The operations were executed: the main branch if all checks passed, and the else branch otherwise.
-    Applied {
-        /// Whether all checks passed.
-        succeeded: bool,
-        /// One result per operation.
-        results: Vec<OpOutcome>,
-    },
-    /// Nothing was applied, because `part` was refused.
-    Refused { part: WritePart, refusal: Refusal },
-}
 
 /// The parameters of a patch, apart from the change to the value.
 #[derive(Clone, Debug)]
@@ -73,13 +53,7 @@ impl App {
     }
 
     /// Executes a write. Only the first proposal counts as `count_as`, so the leader counts a request once.
-    async fn write_as(
-        &self,
-        mut count_as: CountAs,
-        admission: &Admission,
-        write: Write,
-        deadline: Instant,
-    ) -> Result<WriteOutcome, Failure> {
+    async fn write_as(&self, count_as: CountAs, admission: &Admission, write: Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
         let tenant = admission.tenant();
         // Only now are all keys known. This also catches a credential that was revoked during the upload.
         let action = Action::new(&tenant.name, Verb::Put, Keys::Write(&write), 0);
@@ -91,26 +65,14 @@ impl App {
             return Ok(WriteOutcome::Refused { part, refusal });
         }
         if tenant.config.limits.evicts() {
-            return Box::pin(self.write_evicting(count_as, tenant, (write, charge), deadline)).await;
+            return Box::pin(self.write_evicting(count_as, tenant, write, charge, deadline)).await;
         }
         // A non-atomic batch may be partly applied and then cannot be retried, so sweep first if expired records use up the quota.
-        let quota = self.views.latest().check_quota(tenant, charge);
-        if !write.all_or_nothing && write.operations.len() > 1 && quota.is_err_and(|refusal| refusal.waits_for_sweep()) {
+        if !write.all_or_nothing && write.operations.len() > 1 && self.needs_sweep(tenant, charge) {
             self.sweeper.sweep(tenant.id, deadline).await.map_err(failure::not_applied)?;
         }
-        for _ in 0..MAX_ATTEMPTS {
-            let outcome = self.propose_write(count_as, write.clone(), deadline).await?;
-            count_as = CountAs::Part;
-            if !outcome.is_refused_for(Refusal::waits_for_sweep) {
-                return Ok(outcome);
-            }
-            match self.sweep_for_quota(tenant, charge, deadline).await? {
-                SweepResult::Progress => {}
-                SweepResult::NoneLeft => return self.propose_write(count_as, write, deadline).await,
-                SweepResult::Inconclusive => break,
-            }
-        }
-        Err(failure::not_applied(failure::sweep_incomplete()))
+        self.propose_with_retries(count_as, tenant, || write.clone(), charge, None, deadline)
+            .await
     }
 
     /// Executes one operation that depends on the stored record. Fails like [`App::put`].
@@ -149,10 +111,10 @@ impl App {
                 failure
             }
         };
-        match self.write_as(count_as, admission, write, deadline).await.map_err(at_key)? {
-            WriteOutcome::Applied { mut results, .. } => results.pop().ok_or_else(|| failure::unexpected_response(&Response::None)),
-            WriteOutcome::Refused { refusal, .. } => Ok(Err(refusal)),
-        }
+        self.write_as(count_as, admission, write, deadline)
+            .await
+            .map_err(at_key)?
+            .into_single()
     }
 
     /// Applies `patch` to the latest version of a JSON value. Retries if a concurrent write changed the record.
@@ -249,21 +211,6 @@ impl App {
         let detail = format!("concurrent writes changed the record during all {MAX_PATCH_ATTEMPTS} attempts to patch it; try again");
         Err(failure::not_applied(Failure::new(Code::Overloaded, detail)))
     }
-
-    pub(super) async fn propose_write(&self, count_as: CountAs, write: Write, deadline: Instant) -> Result<WriteOutcome, Failure> {
-        let bytes = write.all_operations().map(Operation::charge).sum();
-        let cost = match count_as {
-            CountAs::Request => raft::ForwardCost::request(bytes),
-            CountAs::Part => raft::ForwardCost::part(bytes),
-        };
-        match self.group.propose_with_cost(Command::Write(write), cost, deadline).await? {
-            Response::Written { results } => Ok(WriteOutcome::Applied { succeeded: true, results }),
-            Response::Otherwise { results, .. } => Ok(WriteOutcome::Applied { succeeded: false, results }),
-            Response::NotWritten { part, refusal } => Ok(WriteOutcome::Refused { part, refusal }),
-            Response::Refused(refusal) => Err(failure::refusal(refusal)),
-            other => Err(failure::unexpected_response(&other)),
-        }
-    }
 }
 
 /// Whether the caller has lost access, and so must not get a stored response either.
@@ -272,17 +219,4 @@ fn is_denial(code: Code) -> bool {
         code,
         Code::TokenInvalid | Code::TokenExpired | Code::TenantForbidden | Code::ScopeMissing
     )
-}
-
-impl WriteOutcome {
-    /// Whether nothing was applied and at least one refusal matches `predicate`.
-    pub(super) fn is_refused_for(&self, predicate: impl Fn(&Refusal) -> bool) -> bool {
-        match self {
-            WriteOutcome::Refused { refusal, .. } => predicate(refusal),
-            WriteOutcome::Applied { results, .. } => {
-                let mut refusals = results.iter().map(|result| result.as_ref().err());
-                refusals.clone().all(|refusal| refusal.is_some()) && refusals.any(|refusal| refusal.is_some_and(&predicate))
-            }
-        }
-    }
 }

@@ -9,8 +9,8 @@ use tokio::time::{Duration, Instant};
 use super::{
     action::{Action, Keys},
     failure,
-    operations::WriteOutcome,
     principal::Principal,
+    propose::WriteOutcome,
     service::App,
 };
 use crate::{

@@ -13,18 +13,18 @@ use super::{
     admission::Admission,
     blocking::{ReadPools, blocking},
     failure,
+    propose::WriteOutcome,
+    read::CountAs,
     service::App,
     sweep::SweepResult,
 };
 use crate::{
     protocol::problem::Failure,
     raft,
-    state::{Command, Condition, DeleteResult, OpOutcome, OpResponse, Operation, Put, PutResult, Refusal, Response, Tenant, View, checks},
+    state::{
+        Command, Condition, DeleteResult, OpOutcome, OpResponse, Operation, Put, PutResult, Refusal, Response, Tenant, View, Write, checks,
+    },
 };
-
-/// Maximum proposals of a write that exceeds its tenant's quota. Between attempts, expired records are swept until the write should fit, so
-/// a further attempt is needed only if concurrent writes take that space. Each attempt logs the value again.
-pub(super) const MAX_ATTEMPTS: u32 = 4;
 
 /// Checks the key and metadata sizes, which do not depend on stored data. Runs before the body is read, so that an oversized key costs
 /// nothing.
@@ -51,40 +51,19 @@ impl App {
         let action = Action::new(&tenant.name, Verb::Put, Keys::One(&put.key), 0);
         self.admit_part(admission.principal(), action, deadline).await?;
         self.check_quota(tenant, &put, deadline).await?;
-        // The leader counts the request once, however often it is proposed.
-        let mut cost = raft::ForwardCost::request(bytes);
-        for _ in 0..MAX_ATTEMPTS {
-            let result = self.propose_one(tenant, Operation::Put(put.clone()), cost, deadline).await?;
-            cost = raft::ForwardCost::part(bytes);
-            // Expired records may be using up the quota. The leader's background sweep would come too late for this request.
-            if !result.as_ref().is_err_and(Refusal::waits_for_sweep) {
-                return put_result(result);
-            }
-            // Boxed to keep the future of the hot path small.
-            match Box::pin(self.sweep_for_quota(tenant, bytes, deadline)).await? {
-                SweepResult::Progress => {}
-                // Other writes may have freed space, so try one last time.
-                SweepResult::NoneLeft => return put_result(self.propose_one(tenant, Operation::Put(put), cost, deadline).await?),
-                SweepResult::Inconclusive => break,
-            }
-        }
-        Err(failure::not_applied(failure::sweep_incomplete()))
-    }
-
-    /// Sweeps the tenant's expired records until the write should fit or none remain.
-    pub(super) async fn sweep_for_quota(&self, tenant: &Tenant, charge: u64, deadline: Instant) -> Result<SweepResult, Failure> {
-        loop {
-            let swept = self.sweeper.sweep(tenant.id, deadline).await.map_err(failure::not_applied)?;
-            if swept != SweepResult::Progress || self.views.latest().check_quota(tenant, charge).is_ok() {
-                return Ok(swept);
-            }
-        }
+        let write = || Write::single(tenant.id, Operation::Put(put.clone()));
+        let outcome = self
+            .propose_with_retries(CountAs::Request, tenant, write, bytes, None, deadline)
+            .await?;
+        put_result(outcome.into_single()?)
     }
 
     /// Deletes one record. Fails like [`App::put`].
     pub async fn delete(&self, admission: &Admission, delete: Operation, deadline: Instant) -> Result<DeleteResult, Failure> {
         let cost = raft::ForwardCost::request(admission.estimate().bytes_in);
-        match self.propose_one(admission.tenant(), delete, cost, deadline).await? {
+        let command = Command::single(admission.tenant().id, delete);
+        let response = self.group.propose_with_cost(command, cost, deadline).await?;
+        match WriteOutcome::from_response(response)?.into_single()? {
             Ok(OpResponse::Delete(deletion)) => Ok(deletion),
             result => Err(into_failure(result)),
         }
@@ -106,23 +85,6 @@ impl App {
         };
         let applied = self.group.wait_all_applied(revision, deadline).await;
         applied.map_err(|error| failure::ack_all_timeout(revision, error))
-    }
-
-    /// Proposes a write of one operation. `cost` is forwarded to the leader with the command.
-    async fn propose_one(
-        &self,
-        tenant: &Tenant,
-        operation: Operation,
-        cost: raft::ForwardCost,
-        deadline: Instant,
-    ) -> Result<OpOutcome, Failure> {
-        let command = Command::single(tenant.id, operation);
-        let response = self.group.propose_with_cost(command, cost, deadline).await;
-        match response?.into_single() {
-            Ok(done) => Ok(Ok(done)),
-            Err(Response::Refused(refusal)) => Ok(Err(refusal)),
-            Err(other) => Err(failure::unexpected_response(&other)),
-        }
     }
 
     /// Keeps a tenant at its quota from filling the log with writes that will be refused. This is free while the write fits. Otherwise it

@@ -167,7 +167,6 @@ fn parameters(common_name: &str, validity: Option<Duration>) -> CertificateParam
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
     use crate::{Certificate, Role};

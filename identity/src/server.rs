@@ -260,7 +260,6 @@ fn certificates(file: &'static str, text: &str) -> Result<Vec<Certificate>, Serv
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 

@@ -215,7 +215,6 @@ impl KeySet {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use kvfleet_api::token::Claims;
 

@@ -20,28 +20,29 @@ mod trust;
 
 use std::{
     path::Path,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
 use arc_swap::ArcSwap;
 use axum::http::{HeaderMap, header};
-pub use credential::{AuthError, CachedRow, ClaimedTenant, Credential, CredentialKind, IssuedToken, Purpose, unix_seconds};
 use files::Files;
-pub use files::KeysError;
-pub use issued::{SignedPair, TokenSigner, TokenTemplate, hash_token, random_u128, random_uuid};
 use kvfleet_api::{
     access::{AccessReport, InvalidField, IssuerKeySet, TlsMode},
     token::JoinClaims,
 };
 use kvfleet_identity::ClusterId;
-pub(crate) use password::is_supported_hash;
-pub use password::{HasherBusy, Lane, PasswordHasher};
 use quick_cache::{Weighter, sync::Cache};
 use tokio::time::Instant;
-pub use trust::Trust;
 
-use crate::state::accounts::TokenHash;
+use crate::{locked::Locked, state::accounts::TokenHash};
+
+pub use credential::{AuthError, CachedRow, ClaimedTenant, Credential, CredentialKind, IssuedToken, Purpose, unix_seconds};
+pub use files::KeysError;
+pub use issued::{SignedPair, TokenSigner, TokenTemplate, hash_token, random_u128, random_uuid};
+pub(crate) use password::is_supported_hash;
+pub use password::{HasherBusy, Lane, PasswordHasher};
+pub use trust::Trust;
 
 /// Poll interval of the files. A new key is trusted, and a removed one rejected, within this time.
 const FILE_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -64,7 +65,7 @@ pub struct Authenticator {
 
 struct Inner {
     cluster: Arc<str>,
-    files: Mutex<Files>,
+    files: Locked<Files>,
     trust: ArcSwap<Trust>,
     /// The tokens themselves are not stored.
     verified: Cache<TokenHash, Arc<Credential>, CredentialBytes>,
@@ -90,7 +91,7 @@ impl Authenticator {
         let inner = Arc::new(Inner {
             trust: ArcSwap::from_pointee(Trust::new(Arc::clone(&cluster), &files, None)),
             cluster,
-            files: Mutex::new(files),
+            files: Locked::new(files),
             verified: Cache::with_weighter(8_192, CACHE_BYTES, CredentialBytes),
         });
         tokio::spawn(watch_files(Arc::downgrade(&inner)));
@@ -178,7 +179,7 @@ impl Authenticator {
     /// # Errors
     /// Fails if the file has no such issuer, or the keys are unusable.
     pub fn push_keys(&self, keys: &IssuerKeySet) -> Result<(), InvalidField> {
-        let mut files = self.inner.files.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut files = self.inner.files.lock();
         if files.push_keys(keys)? {
             tracing::info!(issuer = keys.name, "received new keys of an issuer");
             self.inner.publish(&files);
@@ -205,7 +206,7 @@ impl Authenticator {
 impl Inner {
     /// Reloads the files that have changed, and returns the reasons why some are not in use.
     fn reload(&self) -> Vec<String> {
-        let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut files = self.files.lock();
         if files.reload() {
             self.publish(&files);
         }

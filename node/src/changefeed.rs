@@ -39,7 +39,6 @@ mod recovery;
 mod retention;
 mod segment;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
 mod timeline;
 mod writer;

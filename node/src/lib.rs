@@ -16,6 +16,7 @@ pub mod fuzzing;
 pub mod http;
 pub mod lifecycle;
 pub mod limits;
+mod locked;
 pub mod log;
 pub mod logging;
 pub mod migration;

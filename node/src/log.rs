@@ -51,7 +51,6 @@ mod wal;
 mod writer;
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
 
 #[cfg(test)]

@@ -16,7 +16,6 @@ mod old_rows;
 mod row;
 mod step;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
 
 use std::{io, path::Path, time::Instant};

@@ -20,7 +20,6 @@ mod frame;
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
 pub(crate) mod fuzzing;
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 pub(crate) mod golden;
 mod hello;
 mod lane;
@@ -34,7 +33,6 @@ mod session;
 pub(crate) mod simulated;
 mod states;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
 mod tls_dialer;
 mod transport;

@@ -24,7 +24,6 @@ mod service;
 mod settings;
 mod snapshot;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
 mod write;
 

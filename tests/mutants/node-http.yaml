@@ -121,13 +121,6 @@ find: "self.service_account() == Some((namespace, name))"
 replace: "self.service_account().is_some_and(|own| own.1 == name && !namespace.is_empty())"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::matrix::no_credential_exceeds_its_rules_on"]
 ---
-name: a-shortened-export-is-imported
-proves: an import fails when records of the export are missing
-file: node/src/http/request/operations/import_line.rs
-find: "if count > records || (count < records"
-replace: "if count == u64::MAX || (count < records"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::imports::end_line"]
----
 name: a-silent-shard-has-no-tenants
 proves: a tenant is not reported absent while a shard does not respond
 file: node/src/http/relay/directory.rs

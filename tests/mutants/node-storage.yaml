@@ -44,9 +44,9 @@ name: a-rewritten-row-undoes-a-write
 proves: freeing disk space never puts an old value over a newer one
 file: node/src/storage/engine.rs
 find: |2-
-          let _between_batches = self.lock();
+          let _between_batches = self.latest.lock();
 replace: |2-
-          drop(self.lock());
+          drop(self.latest.lock());
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "storage::maintenance::tests::rewriting_a_row"]
 ---
 name: a-stale-staged-log-is-installed

@@ -1,5 +1,4 @@
 //! Tests of external tokens with each algorithm, and of the tokens that must be rejected.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 use ring::{
     rand::SystemRandom,

@@ -104,7 +104,6 @@ pub fn resident_bytes() -> Option<u64> {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use std::time::UNIX_EPOCH;
 

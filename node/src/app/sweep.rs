@@ -9,7 +9,7 @@
 use std::{
     collections::HashMap,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -24,6 +24,7 @@ use super::{
     failure,
 };
 use crate::{
+    locked::Locked,
     protocol::problem::Failure,
     raft::{self, Group},
     state::{Command, ExpiredKeys, Response, TenantId, View, WorkLimit},
@@ -47,7 +48,7 @@ pub(super) enum SweepResult {
 pub(super) struct Sweeper {
     group: Group,
     pools: Arc<ReadPools>,
-    flights: Mutex<HashMap<TenantId, Arc<SingleFlight>>>,
+    flights: Locked<HashMap<TenantId, Arc<SingleFlight>>>,
     searches: Semaphore,
 }
 
@@ -64,7 +65,7 @@ impl Sweeper {
         Sweeper {
             group,
             pools,
-            flights: Mutex::default(),
+            flights: Locked::default(),
             searches: Semaphore::new(1),
         }
     }
@@ -129,7 +130,7 @@ impl Sweeper {
     }
 
     fn flight(&self, tenant: TenantId) -> Arc<SingleFlight> {
-        let mut flights = self.flights.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut flights = self.flights.lock();
         if flights.len() > MAX_IDLE_FLIGHTS {
             flights.retain(|_, flight| Arc::strong_count(flight) > 1);
         }

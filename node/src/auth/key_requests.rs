@@ -1,15 +1,13 @@
 //! The issuers whose keys may be outdated. The operator polls for them, fetches their keys and pushes those to the member.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::MutexGuard, time::Duration};
 
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
     time::Instant,
 };
+
+use crate::locked::Locked;
 
 /// Lifetime of an entry, and the time after its last poll for which the operator counts as present.
 const TTL: Duration = Duration::from_secs(2);
@@ -17,7 +15,7 @@ const TTL: Duration = Duration::from_secs(2);
 const MAX_WAITERS: usize = 32;
 
 pub(super) struct KeyRequests {
-    state: Mutex<State>,
+    state: Locked<State>,
     waiters: Semaphore,
 }
 
@@ -31,7 +29,7 @@ struct State {
 impl Default for KeyRequests {
     fn default() -> Self {
         KeyRequests {
-            state: Mutex::default(),
+            state: Locked::default(),
             waiters: Semaphore::new(MAX_WAITERS),
         }
     }
@@ -59,7 +57,7 @@ impl KeyRequests {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.requested_at.retain(|_, time| time.elapsed() < TTL);
         state
     }

@@ -3,11 +3,7 @@
 //! One thread bounds the memory and CPU that logins can take from the data path. It runs only while hashes are queued. The queue is served
 //! round-robin by lane, and when it is full the longest lane loses its newest job, so a flood of logins delays no other tenant for long.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use argon2::{Algorithm, Argon2, Params, PasswordHasher as _, PasswordVerifier as _, Version};
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
@@ -16,7 +12,10 @@ use kvfleet_api::account::Secret;
 use tokio::sync::oneshot;
 
 use super::issued::random_u128;
-use crate::state::{TenantId, accounts::PasswordHash};
+use crate::{
+    locked::Locked,
+    state::{TenantId, accounts::PasswordHash},
+};
 
 /// The KiB of memory, the passes and the lanes of new hashes. A stored hash is verified with its own.
 const COSTS: [u32; 3] = [19 << 10, 2, 1];
@@ -45,7 +44,7 @@ type Job = Box<dyn FnOnce() + Send>;
 
 /// Cheap to clone.
 #[derive(Clone, Default)]
-pub struct PasswordHasher(Arc<Mutex<Queue>>);
+pub struct PasswordHasher(Arc<Locked<Queue>>);
 
 #[derive(Default)]
 struct Queue {
@@ -121,7 +120,7 @@ impl PasswordHasher {
     }
 
     fn submit(&self, lane: Lane, job: Job) -> Result<(), HasherBusy> {
-        let mut queue = self.lock();
+        let mut queue = self.0.lock();
         if !queue.is_running {
             let hasher = self.clone();
             let thread = std::thread::Builder::new().name("passwords".to_owned());
@@ -134,14 +133,10 @@ impl PasswordHasher {
     fn work(&self) {
         crate::runtime::lower_priority();
         // The lock must be released before the job runs.
-        let next = || self.lock().pop();
+        let next = || self.0.lock().pop();
         while let Some(job) = next() {
             job();
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

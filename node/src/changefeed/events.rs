@@ -5,10 +5,10 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
-use crate::state::TenantId;
+use crate::{locked::Locked, state::TenantId};
 
 /// Size limit of the cache.
 const MAX_BYTES: u64 = 8 << 20;
@@ -61,13 +61,9 @@ impl Entries {
 
 /// The encoded events of all tenants. Its lock is separate from that of the changes, so encoding never delays the apply thread.
 #[derive(Clone, Default)]
-pub(super) struct EventCache(Arc<Mutex<Entries>>);
+pub(super) struct EventCache(Arc<Locked<Entries>>);
 
 impl EventCache {
-    fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn scoped(&self, tenant: TenantId, format: u8) -> SharedEvents {
         SharedEvents {
             cache: self.clone(),
@@ -78,7 +74,7 @@ impl EventCache {
 
     /// Drops the events of a deleted tenant.
     pub(super) fn remove_tenant(&self, tenant: TenantId) {
-        let mut entries = self.entries();
+        let mut entries = self.0.lock();
         let Entries { events, order, bytes } = &mut *entries;
         order.retain(|key| {
             let is_deleted = key.tenant == tenant;
@@ -112,7 +108,7 @@ impl SharedEvents {
         let Some(first) = slots.peek().map(|(revision, _)| self.key(*revision)) else {
             return;
         };
-        let entries = self.cache.entries();
+        let entries = self.cache.0.lock();
         let mut cached = entries.events.range(first..=self.key(u64::MAX)).peekable();
         for (revision, slot) in slots {
             while cached.next_if(|(key, _)| key.revision < revision).is_some() {}
@@ -127,7 +123,7 @@ impl SharedEvents {
         if events.is_empty() {
             return;
         }
-        let mut entries = self.cache.entries();
+        let mut entries = self.cache.0.lock();
         for (revision, event) in events {
             entries.insert(self.key(revision), event);
         }
@@ -168,7 +164,7 @@ mod tests {
         assert_eq!(sizes(&cache.scoped(OTHER, 0), [2, 6]), [None, Some(60)]);
         cache.remove_tenant(ACME);
         assert_eq!(sizes(&cache.scoped(ACME, 0), [2, 3, 5]), [None; 3]);
-        assert_eq!(cache.entries().bytes, cost(&event(60)));
+        assert_eq!(cache.0.lock().bytes, cost(&event(60)));
     }
 
     #[test]
@@ -182,7 +178,7 @@ mod tests {
         }
         let found = sizes(&events, [1, 10, 11, 12, 13]).map(|size| size.is_some());
         assert_eq!(found, [true, false, true, true, true]);
-        let entries = cache.entries();
+        let entries = cache.0.lock();
         assert_eq!((entries.bytes, entries.order.len()), (MAX_BYTES, 4));
     }
 }

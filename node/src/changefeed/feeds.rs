@@ -1,7 +1,7 @@
 //! Subscriptions to a tenant's changes. A subscriber buffers nothing: it pulls changes from memory or from files when its client can accept
 //! them, so a slow client affects only itself.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use tokio::sync::watch;
 
@@ -12,7 +12,7 @@ use super::{
     footer::Position,
     page::{CacheRead, ChangePage, Compacted, ReadLimits},
 };
-use crate::state::TenantId;
+use crate::{locked::Locked, state::TenantId};
 
 /// A cheaply cloneable handle to the change feeds of all tenants.
 #[derive(Clone)]
@@ -22,7 +22,7 @@ pub struct Feeds(pub(super) Arc<FeedState>);
 pub(super) struct FeedState {
     pub(super) files: SegmentFiles,
     pub(super) events: EventCache,
-    cache: Mutex<ChangeCache>,
+    cache: Locked<ChangeCache>,
 }
 
 /// The tenant has reached its limit of open feeds on this member.
@@ -49,12 +49,12 @@ impl FeedState {
         Arc::new(FeedState {
             files: SegmentFiles::default(),
             events: EventCache::default(),
-            cache: Mutex::new(ChangeCache::new(start, has_files)),
+            cache: Locked::new(ChangeCache::new(start, has_files)),
         })
     }
 
     pub(super) fn cache(&self) -> MutexGuard<'_, ChangeCache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{
     io,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -13,14 +13,14 @@ use super::{
     page::{ChangePage, Compacted, ReadLimits},
     segment::{Frame, Segment},
 };
-use crate::state::TenantId;
+use crate::{locked::Locked, state::TenantId};
 
 /// Maximum bytes that one read scans in a segment before it returns the revision that it has reached.
 const MAX_SCAN_BYTES: u64 = 32 << 20;
 
 #[derive(Default)]
 pub(super) struct SegmentFiles {
-    index: Mutex<SegmentIndex>,
+    index: Locked<SegmentIndex>,
     /// Number of times that history was lost to an error.
     lost: AtomicU64,
 }
@@ -35,7 +35,7 @@ pub(super) struct Query<'w> {
 
 impl SegmentFiles {
     pub(super) fn index(&self) -> MutexGuard<'_, SegmentIndex> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
+        self.index.lock()
     }
 
     /// Deletes all segments but the active one.

@@ -5,10 +5,7 @@ use std::{
     io::{self, BufReader, Read, Seek, SeekFrom},
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
 };
 
 use bytes::{Buf, BufMut, Bytes};
@@ -17,6 +14,7 @@ use super::{
     footer::{Footer, Position, TRAILER_BYTES},
     frame::{FrameHeader, HEADER_BYTES, mark_start},
 };
+use crate::locked::Locked;
 
 const MAGIC: &[u8; 8] = b"kvfl-chg";
 const FORMAT: u32 = 1;
@@ -52,7 +50,7 @@ pub(super) struct Segment {
     /// The offset up to which frames are visible to readers.
     end: AtomicU64,
     /// A sparse index of batch boundaries, filled in as the segment is read.
-    boundaries: Mutex<Vec<Boundary>>,
+    boundaries: Locked<Vec<Boundary>>,
 }
 
 impl Segment {
@@ -143,7 +141,7 @@ impl Segment {
             file,
             first,
             end: AtomicU64::new(FILE_HEADER_BYTES),
-            boundaries: Mutex::default(),
+            boundaries: Locked::default(),
         }
     }
 
@@ -188,7 +186,7 @@ impl Segment {
 
     /// Returns the last indexed boundary that satisfies `is_before`, or the start of the segment.
     pub(super) fn seek(&self, is_before: impl Fn(&Boundary) -> bool) -> Boundary {
-        let boundaries = self.boundaries.lock().unwrap_or_else(PoisonError::into_inner);
+        let boundaries = self.boundaries.lock();
         let next = boundaries.partition_point(is_before);
         next.checked_sub(1)
             .and_then(|last| boundaries.get(last))
@@ -197,7 +195,7 @@ impl Segment {
     }
 
     fn index_boundary(&self, boundary: Boundary) {
-        let mut boundaries = self.boundaries.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut boundaries = self.boundaries.lock();
         if boundaries.last().map_or(FILE_HEADER_BYTES, |last| last.offset) + SEEK_INTERVAL_BYTES <= boundary.offset {
             boundaries.push(boundary);
         }

@@ -1,10 +1,7 @@
 //! Records in `rebuild.json` that this member must become the only voter of a new group; `raft` makes the change to the log. The file is
 //! written first and removed last, and every step in between is idempotent, so a crash leaves either the old member or the new one.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
-};
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
@@ -13,9 +10,10 @@ use super::{
     error::{DataDirError, io_error},
     identity::MemberIdentity,
 };
+use crate::locked::Locked;
 
 /// Serializes writers, which share one temporary file.
-static WRITE_LOCK: Mutex<()> = Mutex::new(());
+static WRITE_LOCK: Locked<()> = Locked::new(());
 
 /// An unfinished rebuild. All methods block.
 #[derive(Debug, Serialize, Deserialize)]
@@ -30,7 +28,7 @@ pub struct PendingRebuild {
 impl PendingRebuild {
     /// Schedules a rebuild for the next start.
     pub fn write(directory: &Path, term: u64) -> Result<(), DataDirError> {
-        let _guard = WRITE_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = WRITE_LOCK.lock();
         let member = MemberIdentity::new_member_id(directory)?;
         durable::write_json(&path(directory), &PendingRebuild { term, member })
     }

@@ -3,7 +3,6 @@
 
 use std::{
     hash::{BuildHasher, RandomState},
-    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -11,7 +10,10 @@ use kvfleet_api::account::Secret;
 use quick_cache::unsync::Cache;
 use tokio::time::Instant;
 
-use crate::state::{TenantId, accounts::PasswordHash};
+use crate::{
+    locked::Locked,
+    state::{TenantId, accounts::PasswordHash},
+};
 
 /// Requests per second of each bucket.
 pub const ACCOUNT_RATE: u32 = 20;
@@ -67,16 +69,16 @@ struct Failures {
 
 pub struct AccountLimits {
     /// The time at which each bucket is full again.
-    buckets: Mutex<Cache<Bucket, Instant>>,
-    failures: Mutex<Cache<LoginName, Failures>>,
+    buckets: Locked<Cache<Bucket, Instant>>,
+    failures: Locked<Cache<LoginName, Failures>>,
     digest_key: RandomState,
 }
 
 impl Default for AccountLimits {
     fn default() -> Self {
         AccountLimits {
-            buckets: Mutex::new(Cache::new(MAX_ENTRIES)),
-            failures: Mutex::new(Cache::new(MAX_ENTRIES)),
+            buckets: Locked::new(Cache::new(MAX_ENTRIES)),
+            failures: Locked::new(Cache::new(MAX_ENTRIES)),
             digest_key: RandomState::new(),
         }
     }
@@ -86,7 +88,7 @@ impl AccountLimits {
     /// Counts a request, or returns false if its bucket is empty.
     pub fn try_acquire(&self, bucket: Bucket) -> bool {
         let (now, cost) = (Instant::now(), Duration::from_secs(1) / ACCOUNT_RATE);
-        let mut buckets = lock(&self.buckets);
+        let mut buckets = self.buckets.lock();
         let full_at = buckets.get(&bucket).map_or(now, |full_at| now.max(*full_at)) + cost;
         let is_allowed = full_at <= now + cost * BURST;
         if is_allowed {
@@ -106,7 +108,7 @@ impl AccountLimits {
 
     /// Decides whether the password is verified now. A throttled name spends its attempt here, so concurrent requests get only one.
     pub fn check_attempt(&self, attempt: &Attempt) -> AttemptVerdict {
-        let mut table = lock(&self.failures);
+        let mut table = self.failures.lock();
         let Some(mut failures) = table.get_mut(&attempt.name).filter(|failures| failures.apply_to(attempt)) else {
             return AttemptVerdict::Allowed;
         };
@@ -122,7 +124,7 @@ impl AccountLimits {
     }
 
     pub fn record_failure(&self, attempt: Attempt) {
-        let mut table = lock(&self.failures);
+        let mut table = self.failures.lock();
         let earlier = table.get(&attempt.name).filter(|failures| failures.apply_to(&attempt));
         let others = earlier
             .iter()
@@ -139,7 +141,7 @@ impl AccountLimits {
     }
 
     pub fn record_success(&self, attempt: &Attempt) {
-        lock(&self.failures).remove(&attempt.name);
+        self.failures.lock().remove(&attempt.name);
     }
 }
 
@@ -147,10 +149,6 @@ impl Failures {
     fn apply_to(&self, attempt: &Attempt) -> bool {
         self.stored == attempt.stored && self.last.elapsed() < FAILURE_TTL
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

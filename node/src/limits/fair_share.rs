@@ -15,16 +15,16 @@
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use tokio::{sync::oneshot, time::Instant};
 
-use crate::state::TenantId;
+use crate::{locked::Locked, state::TenantId};
 
 /// A resource, in arbitrary units, that is shared fairly among tenants.
 pub struct SharePool {
-    state: Mutex<State>,
+    state: Locked<State>,
 }
 
 /// No capacity became available before the deadline.
@@ -73,7 +73,7 @@ struct State {
 impl SharePool {
     pub fn new(capacity: u64) -> Arc<Self> {
         Arc::new(SharePool {
-            state: Mutex::new(State {
+            state: Locked::new(State {
                 capacity,
                 held: 0,
                 last_id: 0,
@@ -97,11 +97,11 @@ impl SharePool {
     }
 
     pub(crate) fn held(&self) -> u64 {
-        self.state().held
+        self.state.lock().held
     }
 
     fn empty_share(self: &Arc<Self>, tenant: TenantId) -> Share {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.last_id += 1;
         Share {
             pool: Arc::clone(self),
@@ -109,10 +109,6 @@ impl SharePool {
             id: state.last_id,
             amount: 0,
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -126,7 +122,7 @@ impl Share {
     /// Grows the share to `amount` if that is possible immediately.
     pub fn try_grow(&mut self, amount: u64) -> bool {
         let extra = amount.saturating_sub(self.amount);
-        let granted = extra == 0 || self.pool.state().try_grant(self.tenant, self.key(), extra);
+        let granted = extra == 0 || self.pool.state.lock().try_grant(self.tenant, self.key(), extra);
         if granted {
             self.amount += extra;
         }
@@ -146,7 +142,7 @@ impl Share {
     async fn wait(&self, extra: u64, deadline: Instant) -> Result<(), ShareTimeout> {
         let key = self.key();
         let granted = {
-            let mut state = self.pool.state();
+            let mut state = self.pool.state.lock();
             if state.try_grant(self.tenant, key, extra) {
                 return Ok(());
             }
@@ -169,7 +165,7 @@ impl Share {
         let excess = self.amount.saturating_sub(amount);
         if excess > 0 {
             self.amount -= excess;
-            self.pool.state().release(self.tenant, excess);
+            self.pool.state.lock().release(self.tenant, excess);
         }
     }
 
@@ -184,7 +180,7 @@ impl Share {
 impl Drop for Share {
     fn drop(&mut self) {
         if self.amount > 0 {
-            let mut state = self.pool.state();
+            let mut state = self.pool.state.lock();
             if let Some(account) = state.accounts.get_mut(&self.tenant) {
                 account.overdraft = account.overdraft.filter(|overdraft| *overdraft != self.id);
             }
@@ -206,7 +202,7 @@ impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         if !self.is_done {
             let Share { pool, tenant, .. } = self.share;
-            pool.state().cancel(*tenant, self.key, self.extra);
+            pool.state.lock().cancel(*tenant, self.key, self.extra);
         }
     }
 }

@@ -14,7 +14,7 @@ mod work;
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError, RwLock,
+        Arc,
         atomic::{AtomicU32, Ordering::Relaxed},
     },
     time::Duration,
@@ -22,9 +22,13 @@ use std::{
 
 use tokio::time::Instant;
 
-pub use self::work::{Work, before_processing, charged, checkpoint};
 use self::{account::Account, gate::Gate};
-use crate::state::TenantId;
+use crate::{
+    locked::{Locked, RwLocked},
+    state::TenantId,
+};
+
+pub use self::work::{Work, before_processing, charged, checkpoint};
 
 /// A tenant stays active for one to two of these intervals after its last work.
 const ACTIVITY_INTERVAL: Duration = Duration::from_secs(1);
@@ -32,8 +36,8 @@ const ACTIVITY_INTERVAL: Duration = Duration::from_secs(1);
 /// The scheduler of one member.
 pub struct Scheduler {
     /// Tenants that are active or have a request in progress.
-    accounts: RwLock<BTreeMap<TenantId, Arc<Account>>>,
-    next_expiry: Mutex<Instant>,
+    accounts: RwLocked<BTreeMap<TenantId, Arc<Account>>>,
+    next_expiry: Locked<Instant>,
     gate: Arc<Gate>,
     active: Arc<AtomicU32>,
 }
@@ -54,8 +58,8 @@ impl Scheduler {
 
     fn new(cpus: u32) -> Self {
         Scheduler {
-            accounts: RwLock::default(),
-            next_expiry: Mutex::new(Instant::now() + ACTIVITY_INTERVAL),
+            accounts: RwLocked::default(),
+            next_expiry: Locked::new(Instant::now() + ACTIVITY_INTERVAL),
             gate: Arc::new(Gate::new(cpus)),
             active: Arc::default(),
         }
@@ -79,7 +83,7 @@ impl Scheduler {
     }
 
     pub fn stats(&self) -> SchedulerStats {
-        let accounts = self.accounts.read().unwrap_or_else(PoisonError::into_inner);
+        let accounts = self.accounts.read();
         SchedulerStats {
             heavy_tenants: accounts.values().filter(|account| account.is_heavy()).count() as u64,
             queued_steps: self.gate.queued_steps(),
@@ -87,9 +91,9 @@ impl Scheduler {
     }
 
     fn active_account(&self, tenant: TenantId) -> Arc<Account> {
-        let known = self.accounts.read().unwrap_or_else(PoisonError::into_inner).get(&tenant).cloned();
+        let known = self.accounts.read().get(&tenant).cloned();
         let account = known.unwrap_or_else(|| {
-            let mut accounts = self.accounts.write().unwrap_or_else(PoisonError::into_inner);
+            let mut accounts = self.accounts.write();
             let new = || Arc::new(Account::new(tenant, Arc::clone(&self.gate), Arc::clone(&self.active)));
             Arc::clone(accounts.entry(tenant).or_insert_with(new))
         });
@@ -100,13 +104,15 @@ impl Scheduler {
     /// Deactivates the tenants that did no work in the last interval, and removes their accounts unless a request holds them. Called
     /// at every heartbeat interval.
     pub fn expire_inactive(&self) {
-        let Ok(mut next_expiry) = self.next_expiry.try_lock() else { return };
+        let Some(mut next_expiry) = self.next_expiry.try_lock() else {
+            return;
+        };
         let now = Instant::now();
         if now < *next_expiry {
             return;
         }
         *next_expiry = now + ACTIVITY_INTERVAL;
-        let mut accounts = self.accounts.write().unwrap_or_else(PoisonError::into_inner);
+        let mut accounts = self.accounts.write();
         accounts.retain(|_, account| {
             // Checked first, because the holder may activate the account again and then drop it.
             let is_held = Arc::strong_count(account) > 1;

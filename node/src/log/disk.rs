@@ -9,7 +9,6 @@ use std::sync::Arc;
 use ring::rand::{SecureRandom, SystemRandom};
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 pub(crate) mod fake;
 
 /// An open file. All positions are absolute; there is no cursor.

@@ -167,7 +167,6 @@ impl EntryTable {
     }
 }
 
-#[allow(clippy::unwrap_used)]
 #[cfg(test)]
 mod tests {
     use super::*;

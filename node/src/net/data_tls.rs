@@ -6,7 +6,7 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -22,6 +22,8 @@ use rustls::{
     sign::CertifiedKey,
 };
 
+use crate::locked::Locked;
+
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The ALPN name of HTTP/2.
@@ -35,7 +37,7 @@ pub struct DataTls {
     http1: Arc<ServerConfig>,
     http2: Arc<ServerConfig>,
     /// The reason why the files cannot be used. The lock also serialises reloads.
-    error: Mutex<Option<String>>,
+    error: Locked<Option<String>>,
 }
 
 #[derive(Debug, Default)]
@@ -79,7 +81,7 @@ impl DataTls {
             resolver,
             http1: Arc::new(http1),
             http2: Arc::new(http2),
-            error: Mutex::default(),
+            error: Locked::default(),
         });
         tls.reload();
         tokio::spawn(poll(Arc::downgrade(&tls)));
@@ -110,7 +112,7 @@ impl DataTls {
         if self.mode() != TlsMode::Required || self.expires().is_some_and(|expires| check_expiry(expires).is_ok()) {
             return Ok(());
         }
-        let cause = self.error.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let cause = self.error.lock().clone();
         Err(format!(
             "TLS is required, but {}",
             cause.as_deref().unwrap_or("there is no valid certificate")
@@ -125,7 +127,7 @@ impl DataTls {
 
     /// Returns the reason why the files cannot be used, and logs it when it changes.
     fn reload(&self) -> Option<String> {
-        let mut last_error = self.error.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_error = self.error.lock();
         let error = self.load().err();
         if let Some(error) = error.as_ref().filter(|_| error != *last_error) {
             let effect = match self.expires() {
@@ -230,7 +232,7 @@ mod tests {
         };
         let install = |certificate: &str, key: &str| {
             // The lock keeps the poll from seeing half of the change.
-            let _reloads = tls.error.lock().unwrap();
+            let _reloads = tls.error.lock();
             fs::write(directory.path().join("data.crt"), certificate).unwrap();
             fs::write(directory.path().join("data.key"), key).unwrap();
         };

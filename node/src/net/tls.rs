@@ -6,7 +6,7 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::SystemTime,
 };
 
@@ -14,6 +14,8 @@ use kvfleet_api::admin::Trust;
 use kvfleet_identity::{ClusterId, MaterialError, Role, TlsMaterial, fingerprint};
 use kvfleet_units::encoding::{self, EncodingError};
 use rustls::{ClientConfig, ServerConfig};
+
+use crate::locked::Locked;
 
 /// The server name that a member sends in a handshake. The data port requires a member's certificate for it. No certificate has this name.
 pub const MEMBER_SERVER_NAME: &str = "member.kvfleet.invalid";
@@ -52,7 +54,7 @@ pub struct TlsDirectory {
 struct Inner {
     directory: PathBuf,
     cluster: ClusterId,
-    current: Mutex<(FileVersions, TlsConfigs)>,
+    current: Locked<(FileVersions, TlsConfigs)>,
 }
 
 /// The modification time and length of each file, used to detect changes.
@@ -70,7 +72,7 @@ impl TlsDirectory {
     /// Loads the files in `directory`, which must belong to `cluster`.
     pub fn open(directory: &Path, cluster: ClusterId) -> Result<Self, TlsError> {
         let versions = file_versions(directory);
-        let current = Mutex::new((versions, TlsConfigs::read(directory, cluster)?));
+        let current = Locked::new((versions, TlsConfigs::read(directory, cluster)?));
         Ok(TlsDirectory {
             inner: Arc::new(Inner {
                 directory: directory.to_owned(),
@@ -103,7 +105,7 @@ impl TlsDirectory {
 
     fn current_configs(&self) -> TlsConfigs {
         let (directory, cluster) = (&self.inner.directory, self.inner.cluster);
-        let mut current = self.inner.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.inner.current.lock();
         let versions = file_versions(directory);
         if versions != current.0 {
             match TlsConfigs::read(directory, cluster) {

@@ -17,16 +17,13 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
 
 use tokio::time::Instant;
 
-use crate::runtime;
+use crate::{locked::Locked, runtime};
 
 /// Older readings are ignored, because the member may be down and its clock may have drifted.
 const READING_TTL: Duration = Duration::from_secs(30);
@@ -48,7 +45,7 @@ const MAX_UNKNOWN_CLOCKS: usize = 16;
 pub struct ShardClock {
     /// The leader defines the shard's time. Other members only follow the timestamps that they receive.
     leading: AtomicBool,
-    state: Mutex<State>,
+    state: Locked<State>,
     /// Test offset of the wall clock.
     #[cfg(test)]
     offset_ms: std::sync::atomic::AtomicI64,
@@ -106,7 +103,7 @@ impl ShardClock {
         };
         ShardClock {
             leading: AtomicBool::new(false),
-            state: Mutex::new(state),
+            state: Locked::new(state),
             #[cfg(test)]
             offset_ms: std::sync::atomic::AtomicI64::new(0),
         }
@@ -126,13 +123,9 @@ impl ShardClock {
         self.offset_ms.store(milliseconds, Ordering::Relaxed);
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets the members whose clocks count.
     pub fn set_voters(&self, voters: Vec<u64>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         // A group has no voters during formation, but its first timestamp needs the clocks received with the votes.
         if !voters.is_empty() {
             state.clocks.retain(|member, _| voters.contains(member));
@@ -154,7 +147,7 @@ impl ShardClock {
     }
 
     fn observe_at(&self, sender: u64, clock_ms: u64, timestamp_ms: u64, now: Instant) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.raise(timestamp_ms, now) {
             state.resumed = false;
         }
@@ -170,7 +163,7 @@ impl ShardClock {
 
     /// Records the timestamp of an applied entry.
     pub fn observe_timestamp(&self, timestamp_ms: u64) {
-        self.lock().raise(timestamp_ms, Instant::now());
+        self.state.lock().raise(timestamp_ms, Instant::now());
     }
 
     /// Issues a timestamp. Only the leader may use it.
@@ -179,7 +172,7 @@ impl ShardClock {
     }
 
     fn timestamp_at(&self, wall_ms: impl FnOnce() -> u64, now: Instant) -> u64 {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.advance(wall_ms, now);
         state.timestamp_ms()
     }
@@ -191,7 +184,7 @@ impl ShardClock {
     }
 
     fn frame_times_at(&self, wall_ms: u64, now: Instant) -> (u64, u64) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if self.is_leading() {
             state.advance(|| wall_ms, now);
         }
@@ -205,7 +198,7 @@ impl ShardClock {
     }
 
     fn local_now_at(&self, min_ms: u64, wall_ms: impl FnOnce() -> u64, now: Instant) -> u64 {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let estimate = if self.is_leading() {
             state.advance(wall_ms, now);
             state.timestamp_ms()
@@ -223,7 +216,7 @@ impl ShardClock {
     pub fn skew_of(&self, member: u64) -> Option<i64> {
         let wall_ms = self.wall_ms();
         let now = Instant::now();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let reading = *state.clocks.get(&member)?;
         let median = state.median(wall_ms, now);
         reading.is_fresh(now).then(|| difference(reading.extrapolate(now), median))
@@ -232,7 +225,7 @@ impl ShardClock {
     /// Returns how many milliseconds the local clock is ahead of the voters' median.
     pub fn skew_ms(&self) -> i64 {
         let wall_ms = self.wall_ms();
-        difference(wall_ms, self.lock().median(wall_ms, Instant::now()))
+        difference(wall_ms, self.state.lock().median(wall_ms, Instant::now()))
     }
 
     /// Checks the local wall clock; call it several times per second. If the clock was stepped since the last poll, returns the step in
@@ -245,7 +238,7 @@ impl ShardClock {
     }
 
     fn poll_at(&self, wall_ms: u64, now: Instant, was_delayed: bool) -> Option<i64> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if self.is_leading() {
             // Advance even without requests, so that the estimates of followers and sweeps stay close to the next timestamp.
             state.advance(|| wall_ms, now);

@@ -205,7 +205,6 @@ pub(super) fn decompress(mut body: Bytes) -> Result<Bytes, DecompressError> {
     }
 }
 
-#[allow(clippy::unwrap_used)]
 #[cfg(test)]
 mod tests {
     use ring::rand::{SecureRandom, SystemRandom};

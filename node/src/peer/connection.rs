@@ -6,7 +6,7 @@ use std::{
     future::Future,
     pin::Pin,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     task::{Context, Poll},
@@ -29,7 +29,7 @@ use super::{
     lane::Lane,
     outgoing::{self, OutgoingFrame},
 };
-use crate::runtime;
+use crate::{locked::Locked, runtime};
 
 /// Ping interval for an idle connection. The peer closes a connection that is idle for three times as long.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(60);
@@ -41,7 +41,7 @@ pub(super) struct PeerConnection {
     outgoing: mpsc::UnboundedSender<OutgoingFrame>,
     budget: MemoryBudget,
     context: Arc<PeerContext>,
-    waiters: Arc<Mutex<Waiters>>,
+    waiters: Arc<Locked<Waiters>>,
     next_id: AtomicU64,
 }
 
@@ -57,17 +57,13 @@ struct Waiters {
     responses: HashMap<u64, oneshot::Sender<Result<Bytes, CallError>>>,
 }
 
-fn lock(waiters: &Mutex<Waiters>) -> MutexGuard<'_, Waiters> {
-    waiters.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The future response to a request. Dropping it abandons the request.
 #[derive(Debug)]
 pub(crate) struct PendingResponse {
     target: u64,
     request_id: u64,
     response: oneshot::Receiver<Result<Bytes, CallError>>,
-    waiters: Arc<Mutex<Waiters>>,
+    waiters: Arc<Locked<Waiters>>,
 }
 
 impl Future for PendingResponse {
@@ -83,7 +79,7 @@ impl Future for PendingResponse {
 
 impl Drop for PendingResponse {
     fn drop(&mut self) {
-        let mut waiters = lock(&self.waiters);
+        let mut waiters = self.waiters.lock();
         if waiters.responses.remove(&self.request_id).is_some() {
             let since = waiters.since;
             waiters.abandoned_since.get_or_insert(since);
@@ -105,7 +101,7 @@ impl PeerConnection {
         S: AsyncRead + AsyncWrite + Send + 'static,
     {
         let (outgoing, queue) = mpsc::unbounded_channel();
-        let waiters = Arc::new(Mutex::new(Waiters {
+        let waiters = Arc::new(Locked::new(Waiters {
             close_reason: None,
             since: Instant::now(),
             abandoned_since: None,
@@ -123,7 +119,7 @@ impl PeerConnection {
                 reason = outgoing::send(writer, endpoints, &shared_context, queue) => reason,
             };
             let responses = {
-                let mut waiters = lock(&shared);
+                let mut waiters = shared.lock();
                 waiters.close_reason = Some(reason.clone());
                 std::mem::take(&mut waiters.responses)
             };
@@ -146,7 +142,7 @@ impl PeerConnection {
     }
 
     pub(super) fn is_open(&self) -> bool {
-        lock(&self.waiters).close_reason.is_none()
+        self.waiters.lock().close_reason.is_none()
     }
 
     /// Queues a request. One caller's requests are sent in call order.
@@ -162,7 +158,7 @@ impl PeerConnection {
         let request_id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let (sender, response) = oneshot::channel();
         {
-            let mut waiters = lock(&self.waiters);
+            let mut waiters = self.waiters.lock();
             if let Some(reason) = &waiters.close_reason {
                 return Err(reason.clone());
             }
@@ -194,7 +190,7 @@ async fn receive<R: AsyncRead + Unpin>(
     endpoints: Endpoints,
     lane: Lane,
     context: &PeerContext,
-    waiters: &Mutex<Waiters>,
+    waiters: &Locked<Waiters>,
     pings: mpsc::WeakUnboundedSender<OutgoingFrame>,
 ) -> String {
     let ping = || {
@@ -241,12 +237,12 @@ async fn receive<R: AsyncRead + Unpin>(
             Ok(Ok(0)) => return "the peer closed it".to_owned(),
             Ok(Ok(_)) => {
                 last_read = Instant::now();
-                lock(waiters).abandoned_since = None;
+                waiters.lock().abandoned_since = None;
             }
             Ok(Err(error)) => return error.to_string(),
             Err(_) => {
                 let waiting_since = {
-                    let waiters = lock(waiters);
+                    let waiters = waiters.lock();
                     waiters.abandoned_since.or((!waiters.responses.is_empty()).then_some(waiters.since))
                 };
                 let now = Instant::now();
@@ -257,7 +253,7 @@ async fn receive<R: AsyncRead + Unpin>(
                     }
                     Some(_) => ping(),
                     None if now >= last_read + KEEPALIVE_INTERVAL => {
-                        lock(waiters).abandoned_since = Some(now);
+                        waiters.lock().abandoned_since = Some(now);
                         ping();
                     }
                     None => {}
@@ -272,7 +268,7 @@ async fn dispatch(
     body: Bytes,
     endpoints: Endpoints,
     context: &PeerContext,
-    waiters: &Mutex<Waiters>,
+    waiters: &Locked<Waiters>,
 ) -> Result<(), DecompressError> {
     let wire_len = body.len();
     let body = if header.compressed {
@@ -302,14 +298,13 @@ async fn dispatch(
             refusal: PeerRefusal::Malformed,
         }),
     };
-    if let Some(waiter) = lock(waiters).responses.remove(&header.request_id) {
+    if let Some(waiter) = waiters.lock().responses.remove(&header.request_id) {
         // The caller may have timed out.
         let _ = waiter.send(response);
     }
     Ok(())
 }
 
-#[allow(clippy::unwrap_used)]
 #[cfg(test)]
 mod tests {
     use super::*;

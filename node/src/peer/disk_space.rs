@@ -3,14 +3,13 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
     time::Duration,
 };
 
 use tokio::time::Instant;
+
+use crate::locked::Locked;
 
 /// Older reports are ignored.
 const REPORT_TTL: Duration = Duration::from_secs(5);
@@ -35,7 +34,7 @@ pub struct DiskSpace {
     /// A local write is waiting for space, regardless of what the file system reports.
     blocked: AtomicBool,
     stalled: AtomicBool,
-    reports: Mutex<BTreeMap<u64, Report>>,
+    reports: Locked<BTreeMap<u64, Report>>,
 }
 
 impl Default for DiskSpace {
@@ -45,7 +44,7 @@ impl Default for DiskSpace {
             volume: AtomicU64::new(0),
             blocked: AtomicBool::new(false),
             stalled: AtomicBool::new(false),
-            reports: Mutex::default(),
+            reports: Locked::default(),
         }
     }
 }
@@ -106,13 +105,15 @@ impl DiskSpace {
 
     /// Whether [`DiskSpace::is_stalled`] holds for any other member.
     pub fn is_any_peer_stalled(&self) -> bool {
-        self.lock()
+        self.reports
+            .lock()
             .values()
             .any(|report| report.is_stalled && report.received_at.elapsed() <= REPORT_TTL)
     }
 
     fn report(&self, member: u64) -> Option<Report> {
-        self.lock()
+        self.reports
+            .lock()
             .get(&member)
             .copied()
             .filter(|report| report.received_at.elapsed() <= REPORT_TTL)
@@ -120,7 +121,7 @@ impl DiskSpace {
 
     pub(super) fn observe(&self, member: u64, advertised: u64) {
         let received_at = Instant::now();
-        let mut reports = self.lock();
+        let mut reports = self.reports.lock();
         let is_stalled = advertised == STALLED;
         let free_bytes = if is_stalled {
             reports.get(&member).map_or(u64::MAX, |report| report.free_bytes)
@@ -141,10 +142,6 @@ impl DiskSpace {
         {
             reports.retain(|_, report| received_at.saturating_duration_since(report.received_at) <= REPORT_TTL);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Report>> {
-        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

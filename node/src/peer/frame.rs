@@ -244,7 +244,6 @@ pub(super) fn read(bytes: &mut BytesMut) -> Result<Option<(FrameHeader, Bytes)>,
     Ok(Some((header, body)))
 }
 
-#[allow(clippy::unwrap_used)]
 #[cfg(test)]
 mod tests {
     use super::*;

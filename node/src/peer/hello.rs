@@ -12,10 +12,7 @@ use std::{
     collections::BTreeMap,
     io,
     net::IpAddr,
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 
@@ -30,7 +27,7 @@ use tokio::{
 };
 
 use super::frame;
-use crate::logging::LogSampler;
+use crate::{locked::Locked, logging::LogSampler};
 
 const MAGIC: &[u8; 4] = b"kvhi";
 /// The maximum accepted length. A typical hello has about 65 bytes.
@@ -112,7 +109,7 @@ pub(super) enum HelloError {
 #[derive(Debug)]
 pub(super) struct Greeter {
     local: Hello,
-    members: Mutex<BTreeMap<u64, PeerRecord>>,
+    members: Locked<BTreeMap<u64, PeerRecord>>,
     /// Broadcasts the sender of each hello to the dials in progress.
     senders: broadcast::Sender<u64>,
     refused: AtomicU64,
@@ -142,7 +139,7 @@ impl Greeter {
     pub(super) fn new(local: Hello) -> Self {
         Greeter {
             local,
-            members: Mutex::default(),
+            members: Locked::default(),
             senders: broadcast::Sender::new(MAX_PEERS),
             refused: AtomicU64::new(0),
             error_log: LogSampler::new(),
@@ -155,25 +152,25 @@ impl Greeter {
 
     /// Returns the feature levels from a member's last hello.
     pub(super) fn levels_of(&self, member: u64) -> Option<FeatureLevels> {
-        let members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+        let members = self.members.lock();
         members.get(&member).map(|record| record.levels)
     }
 
     /// The address from which `member` last dialed this member.
     pub(super) fn source_of(&self, member: u64) -> Option<IpAddr> {
-        self.members.lock().unwrap_or_else(PoisonError::into_inner).get(&member)?.source
+        self.members.lock().get(&member)?.source
     }
 
     /// Records that `member` has dialed from `source`.
     pub(super) fn set_source(&self, member: u64, source: IpAddr) {
-        if let Some(record) = self.members.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&member) {
+        if let Some(record) = self.members.lock().get_mut(&member) {
             record.source = Some(source);
         }
     }
 
     /// Forgets a source at which `member` was not found, unless a newer one has replaced it.
     pub(super) fn forget_source(&self, member: u64, source: IpAddr) {
-        if let Some(current) = self.members.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&member) {
+        if let Some(current) = self.members.lock().get_mut(&member) {
             current.source.take_if(|current| *current == source);
         }
     }
@@ -238,7 +235,7 @@ impl Greeter {
             self.refused.fetch_add(1, Ordering::Relaxed);
         }
         let is_foreign = remote.cluster != self.local.cluster || remote.shard != self.local.shard;
-        let mut members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut members = self.members.lock();
         let previous = members.get(&remote.sender).and_then(|record| record.error.as_ref());
         let new_error = rejection.as_ref().filter(|error| previous != Some(error));
         if let Some(error) = new_error {

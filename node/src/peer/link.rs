@@ -2,10 +2,7 @@
 //!
 //! Dialing runs in its own task, so that a caller that gives up after one heartbeat interval does not cancel a slower handshake.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use futures::{
     FutureExt,
@@ -23,7 +20,7 @@ use super::{
     hello::Negotiated,
     lane::Lane,
 };
-use crate::runtime;
+use crate::{locked::Locked, runtime};
 
 /// Covers the TCP connect, the TLS handshake and the hello.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -119,8 +116,8 @@ enum LinkState {
 pub(super) struct Link {
     pub(super) peer: PeerAddress,
     params: DialParams,
-    state: Mutex<LinkState>,
-    failures: Mutex<u32>,
+    state: Locked<LinkState>,
+    failures: Locked<u32>,
 }
 
 impl Link {
@@ -128,19 +125,15 @@ impl Link {
         Link {
             peer,
             params,
-            state: Mutex::new(LinkState::Idle),
-            failures: Mutex::new(0),
+            state: Locked::new(LinkState::Idle),
+            failures: Locked::new(0),
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, LinkState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the open connection, dialing if there is none. After an error, nothing was sent.
     pub(super) async fn connection(self: &Arc<Self>, dialer: &dyn Dialer) -> Result<Arc<PeerConnection>, String> {
         let dialing = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             match &*state {
                 LinkState::Open(open) if open.is_usable() => return Ok(Arc::clone(&open.connection)),
                 LinkState::Backoff { until, reason } if Instant::now() < *until => return Err(reason.clone()),
@@ -161,8 +154,8 @@ impl Link {
         let task = runtime::spawn(async move {
             let result = tokio::time::timeout(DIAL_TIMEOUT, dialing).await;
             let result = result.unwrap_or_else(|_| Err(format!("no connection or no hello within {DIAL_TIMEOUT:?}")));
-            let mut failures = link.failures.lock().unwrap_or_else(PoisonError::into_inner);
-            *link.state() = match &result {
+            let mut failures = link.failures.lock();
+            *link.state.lock() = match &result {
                 Ok(open) => {
                     *failures = 0;
                     if open.reaches_target() {

@@ -1,6 +1,6 @@
 //! The local member's identity and request handler, shared by all its connections.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kvfleet_identity::ClusterId;
@@ -11,6 +11,7 @@ use super::{
     hello::{self, FeatureLevels},
     service::PeerService,
 };
+use crate::locked::RwLocked;
 
 /// Longer member names are truncated.
 const MAX_NAME_BYTES: usize = 253;
@@ -55,7 +56,7 @@ pub(super) struct LocalMember {
     pub(super) shard: u32,
     pub(super) id: u64,
     pub(super) context: Arc<PeerContext>,
-    service: RwLock<Option<Arc<dyn PeerService>>>,
+    service: RwLocked<Option<Arc<dyn PeerService>>>,
 }
 
 impl LocalMember {
@@ -75,7 +76,7 @@ impl LocalMember {
             shard,
             id,
             context: Arc::new(PeerContext::new(hello, compress_above)),
-            service: RwLock::new(None),
+            service: RwLocked::default(),
         }
     }
 
@@ -92,11 +93,11 @@ impl LocalMember {
 
     /// Sets the request handler. With `None`, requests are refused.
     pub(super) fn set_service(&self, service: Option<Arc<dyn PeerService>>) {
-        *self.service.write().unwrap_or_else(PoisonError::into_inner) = service;
+        *self.service.write() = service;
     }
 
     pub(super) fn service(&self) -> Option<Arc<dyn PeerService>> {
-        self.service.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.service.read().clone()
     }
 
     pub(super) fn identify(&self, blank: bool) -> Bytes {

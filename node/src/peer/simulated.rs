@@ -1,9 +1,6 @@
 //! A transport over streams supplied by a test, without sockets or TLS. All layers above are the production code.
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex},
-};
+use std::{net::SocketAddr, sync::Arc};
 
 use futures::{FutureExt, future::BoxFuture};
 use tokio::{
@@ -17,6 +14,7 @@ use super::{
     session,
     transport::{PeerPort, Transport},
 };
+use crate::locked::Locked;
 
 /// Serves the incoming connections of a simulated member.
 #[derive(Clone)]
@@ -41,7 +39,7 @@ impl SimServer {
             dialer: Box::new(StreamDialer(Arc::new(connect))),
             local_addr,
             listener: task.abort_handle(),
-            task: Mutex::new(Some(task)),
+            task: Locked::new(Some(task)),
         };
         Transport::new(Arc::clone(&self.0), Some(port))
     }

@@ -1,9 +1,8 @@
 //! Logs one line when a peer goes down and one when it is back, however many connections and requests fail in between.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::BTreeSet;
+
+use crate::locked::Locked;
 
 /// Peers that are remembered as down: many times the size of a group, because replaced members never come back.
 const MAX_DOWN: usize = 64;
@@ -11,17 +10,13 @@ const MAX_DOWN: usize = 64;
 /// The peers that this member has reported as down.
 #[derive(Debug, Default)]
 pub struct PeerStates {
-    down: Mutex<BTreeSet<u64>>,
+    down: Locked<BTreeSet<u64>>,
 }
 
 impl PeerStates {
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {
-        self.down.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records a failure. Returns whether the peer was up before.
     pub fn down(&self, member: u64, address: &str, reason: &str) -> bool {
-        let mut down = self.lock();
+        let mut down = self.down.lock();
         if down.len() >= MAX_DOWN && !down.contains(&member) {
             down.pop_first();
         }
@@ -34,7 +29,7 @@ impl PeerStates {
 
     /// Records a success. Returns whether the peer was down before.
     pub fn up(&self, member: u64, address: &str) -> bool {
-        let changed = self.lock().remove(&member);
+        let changed = self.down.lock().remove(&member);
         if changed {
             tracing::info!(member = %member, address, "peer is reachable again");
         }

@@ -5,7 +5,7 @@ use std::{
     io,
     net::SocketAddr,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -35,6 +35,7 @@ use super::{
     tls_dialer::TlsDialer,
 };
 use crate::{
+    locked::Locked,
     net::{connections, tls::TlsDirectory},
     runtime,
 };
@@ -62,7 +63,7 @@ pub struct Transport {
 struct Inner {
     member: Arc<LocalMember>,
     port: Option<PeerPort>,
-    links: Mutex<BTreeMap<(u64, Lane), Arc<Link>>>,
+    links: Locked<BTreeMap<(u64, Lane), Arc<Link>>>,
     closed: AtomicBool,
 }
 
@@ -70,7 +71,7 @@ pub(super) struct PeerPort {
     pub(super) dialer: Box<dyn Dialer>,
     pub(super) local_addr: SocketAddr,
     pub(super) listener: AbortHandle,
-    pub(super) task: Mutex<Option<JoinHandle<()>>>,
+    pub(super) task: Locked<Option<JoinHandle<()>>>,
 }
 
 impl Drop for Inner {
@@ -99,7 +100,7 @@ impl Transport {
             dialer: Box::new(TlsDialer::new(tls)),
             local_addr,
             listener: task.abort_handle(),
-            task: Mutex::new(Some(task)),
+            task: Locked::new(Some(task)),
         };
         Ok(Transport::new(member, Some(port)))
     }
@@ -109,7 +110,7 @@ impl Transport {
             inner: Arc::new(Inner {
                 member,
                 port,
-                links: Mutex::default(),
+                links: Locked::default(),
                 closed: AtomicBool::new(false),
             }),
         }
@@ -179,17 +180,13 @@ impl Transport {
         if let Some(port) = &self.inner.port {
             port.listener.abort();
         }
-        self.inner.links.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.inner.links.lock().clear();
     }
 
     /// [Closes](Transport::close) the transport and waits until the port can be reused.
     pub async fn close_and_wait(&self) {
         self.close();
-        let handle = self
-            .inner
-            .port
-            .as_ref()
-            .and_then(|port| port.task.lock().unwrap_or_else(PoisonError::into_inner).take());
+        let handle = self.inner.port.as_ref().and_then(|port| port.task.lock().take());
         if let Some(task) = handle {
             // The task was aborted, so an error is expected.
             let _ = task.await;
@@ -254,7 +251,7 @@ impl Transport {
     }
 
     fn link(&self, peer: &PeerAddress, lane: Lane) -> Arc<Link> {
-        let mut links = self.inner.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.inner.links.lock();
         match links.get(&(peer.id, lane)) {
             Some(link) if link.peer == *peer => Arc::clone(link),
             _ => {

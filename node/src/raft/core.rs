@@ -9,7 +9,7 @@ mod silence;
 use std::{
     collections::BTreeSet,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -28,6 +28,7 @@ use super::{
 };
 use crate::{
     limits::{rate::RateLimiter, scheduler::Scheduler},
+    locked::Locked,
     log::Wal,
     peer::{PeerAddress, Transport},
     raft::lru::ReadRecency,
@@ -54,8 +55,8 @@ pub(crate) struct Core {
     started: Instant,
     draining: AtomicBool,
     recovered: AtomicBool,
-    leader_contact: Mutex<Option<Instant>>,
-    tasks: Mutex<Vec<AbortHandle>>,
+    leader_contact: Locked<Option<Instant>>,
+    tasks: Locked<Vec<AbortHandle>>,
 }
 
 impl Core {
@@ -86,8 +87,8 @@ impl Core {
             started,
             draining: AtomicBool::new(false),
             recovered: AtomicBool::new(false),
-            leader_contact: Mutex::new(None),
-            tasks: Mutex::default(),
+            leader_contact: Locked::new(None),
+            tasks: Locked::default(),
         }
     }
 
@@ -108,19 +109,15 @@ impl Core {
         self.recovered.load(Ordering::Acquire)
     }
 
-    fn tasks(&self) -> MutexGuard<'_, Vec<AbortHandle>> {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Registers tasks to be aborted when the group shuts down.
     pub(super) fn track_tasks(&self, handles: impl IntoIterator<Item = JoinHandle<()>>) {
-        let mut tasks = self.tasks();
+        let mut tasks = self.tasks.lock();
         tasks.retain(|task| !task.is_finished());
         tasks.extend(handles.into_iter().map(|task| task.abort_handle()));
     }
 
     pub(super) fn abort_tasks(&self) {
-        for task in self.tasks().drain(..) {
+        for task in self.tasks.lock().drain(..) {
             task.abort();
         }
     }
@@ -133,11 +130,11 @@ impl Core {
     }
 
     pub(super) fn leader_contact(&self) -> Option<Instant> {
-        *self.leader_contact.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.leader_contact.lock()
     }
 
     pub(super) fn record_leader_contact(&self) {
-        *self.leader_contact.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.leader_contact.lock() = Some(Instant::now());
     }
 
     pub(super) fn publish_leadership(&self, leadership: Leadership) {

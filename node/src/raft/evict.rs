@@ -3,11 +3,7 @@
 //! Followers report their reads to the leader with each request for victims, and otherwise a few times a second, so a very recent read on a
 //! follower may be counted late. A new leader starts with only the reads that it has observed itself.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use tokio::{
     sync::Semaphore,
@@ -21,6 +17,7 @@ use super::{
     read::point::check_reads,
 };
 use crate::{
+    locked::Locked,
     peer::{Lane, RpcMethod},
     raft::lru::{EvictionPool, ReadEvent, VictimQuery},
     runtime,
@@ -37,7 +34,7 @@ const MAX_CONCURRENT_CHOICES: usize = 4;
 /// The eviction pools of all caches. Only the leader uses them.
 pub(crate) struct Evictor {
     core: Arc<Core>,
-    pools: Mutex<HashMap<TenantId, Arc<tokio::sync::Mutex<EvictionPool>>>>,
+    pools: Locked<HashMap<TenantId, Arc<tokio::sync::Mutex<EvictionPool>>>>,
     permits: Semaphore,
 }
 
@@ -45,7 +42,7 @@ impl Evictor {
     pub(super) fn new(core: Arc<Core>) -> Self {
         Evictor {
             core,
-            pools: Mutex::default(),
+            pools: Locked::default(),
             permits: Semaphore::new(MAX_CONCURRENT_CHOICES),
         }
     }
@@ -111,7 +108,7 @@ impl Evictor {
     }
 
     fn pool(&self, tenant: TenantId) -> Arc<tokio::sync::Mutex<EvictionPool>> {
-        let mut pools = self.pools.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pools = self.pools.lock();
         if pools.len() > MAX_IDLE_POOLS {
             pools.retain(|_, pool| Arc::strong_count(pool) > 1);
         }

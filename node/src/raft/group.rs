@@ -1,6 +1,6 @@
 //! `Group`, the public interface of a running member: startup, shutdown, commands, reads and membership changes.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use kvfleet_api::admin::{DiskStats, MemberAddress, MemberInfo, MembershipChange};
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -204,7 +204,7 @@ impl Group {
         }
         core.abort_tasks();
         core.publish_leadership(Leadership::STOPPED);
-        let exit = self.parts.apply_exit.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let exit = self.parts.apply_exit.lock().take();
         if let Some(exit) = exit {
             match exit.await {
                 Ok(Ok(()) | Err(StoreError::Failed)) => {}

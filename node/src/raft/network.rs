@@ -8,7 +8,7 @@ mod pipeline;
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -42,7 +42,10 @@ use super::{
     read::freshness::{Freshness, LastTick},
     snapshot::transfers::SnapshotTransfers,
 };
-use crate::peer::{CallError, Lane, PeerAddress, RpcMethod, Transport};
+use crate::{
+    locked::Locked,
+    peer::{CallError, Lane, PeerAddress, RpcMethod, Transport},
+};
 
 /// An append that takes longer is retried.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
@@ -59,7 +62,7 @@ struct Shared {
     freshness: Arc<Freshness>,
     retention: Arc<LogRetention>,
     /// The latest tick received from each follower, shared by all clients of that follower.
-    last_ticks: Mutex<BTreeMap<u64, LastTick>>,
+    last_ticks: Locked<BTreeMap<u64, LastTick>>,
     transfers: Arc<SnapshotTransfers>,
 }
 
@@ -74,14 +77,14 @@ impl RaftNetwork {
             transport,
             freshness,
             retention,
-            last_ticks: Mutex::default(),
+            last_ticks: Locked::default(),
             transfers,
             streams: AtomicU64::new(1),
         }))
     }
 
     fn client(&self, target: u64, node: &Member, lane: Lane) -> Client {
-        let mut last_ticks = self.0.last_ticks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_ticks = self.0.last_ticks.lock();
         Client {
             shared: Arc::clone(&self.0),
             peer: node.peer_address(target),

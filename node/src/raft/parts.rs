@@ -1,6 +1,6 @@
 //! Assembles the components of a running member around one shared `Core`.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use super::{
     core::Core,
@@ -18,11 +18,12 @@ use super::{
     snapshot::transfers::SnapshotTransfers,
     write::propose::WriteRouter,
 };
+use crate::locked::Locked;
 
 pub(super) struct GroupParts {
     pub(super) core: Arc<Core>,
     pub(super) progress: Arc<ApplyProgress>,
-    pub(super) apply_exit: Mutex<Option<ApplyExit>>,
+    pub(super) apply_exit: Locked<Option<ApplyExit>>,
     pub(super) status: Arc<StatusWatch>,
     pub(super) health: Arc<LeaderHealth>,
     pub(super) writes: Arc<WriteRouter>,
@@ -62,7 +63,7 @@ impl GroupParts {
             remote_history: RemoteHistory::new(Arc::clone(&core)),
             core,
             progress,
-            apply_exit: Mutex::new(Some(exit)),
+            apply_exit: Locked::new(Some(exit)),
             health,
             writes,
             freshness,

@@ -12,6 +12,5 @@ pub(super) mod propose;
 mod proposer;
 mod queue;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
 pub(super) mod wait_for_all;

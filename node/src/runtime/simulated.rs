@@ -7,7 +7,7 @@ use std::{
     io,
     pin::Pin,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
     },
     task::{Context, Poll, Waker},
@@ -21,6 +21,7 @@ use openraft::{
 use tokio::task::JoinHandle;
 
 use super::machine;
+use crate::locked::Locked;
 
 thread_local! {
     static IS_ACTIVE: Cell<bool> = const { Cell::new(false) };
@@ -42,7 +43,7 @@ tokio::task_local! {
 /// One incarnation of a simulated member.
 pub(crate) struct SimProcess {
     paused: AtomicBool,
-    wakers: Mutex<Vec<Waker>>,
+    wakers: Locked<Vec<Waker>>,
     /// Offset of the process's clock from the true time.
     offset_ms: AtomicI64,
     /// The true time, shared by all processes.
@@ -54,7 +55,7 @@ impl SimProcess {
     pub(crate) fn new(now_ms: Arc<AtomicU64>, offset_ms: i64, seed: u64) -> Arc<Self> {
         Arc::new(SimProcess {
             paused: AtomicBool::new(false),
-            wakers: Mutex::default(),
+            wakers: Locked::default(),
             offset_ms: AtomicI64::new(offset_ms),
             now_ms,
             next_seed: AtomicU64::new(seed),
@@ -68,7 +69,7 @@ impl SimProcess {
 
     pub(crate) fn resume(&self) {
         self.paused.store(false, Ordering::Relaxed);
-        for waker in self.wakers.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
+        for waker in self.wakers.lock().drain(..) {
             waker.wake();
         }
     }
@@ -110,11 +111,7 @@ impl<F: Future> Future for Pausable<F> {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
         if self.process.is_paused() {
-            self.process
-                .wakers
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .push(context.waker().clone());
+            self.process.wakers.lock().push(context.waker().clone());
             return Poll::Pending;
         }
         self.future.as_mut().poll(context)

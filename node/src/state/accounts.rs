@@ -9,7 +9,6 @@ mod editor;
 pub(super) mod keys;
 pub(super) mod rows;
 #[cfg(test)]
-#[allow(clippy::indexing_slicing)]
 pub(crate) mod samples;
 mod sessions;
 pub(super) mod table;

@@ -4,7 +4,7 @@ use std::{
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -18,7 +18,10 @@ use super::{
     open_keyspaces::{JOURNAL_BYTES, OpenKeyspaces},
     tree_usage::TreeUsage,
 };
-use crate::runtime::{descriptors::FdBudget, memory::MemoryBudget};
+use crate::{
+    locked::Locked,
+    runtime::{descriptors::FdBudget, memory::MemoryBudget},
+};
 
 /// Independent of the CPU count, because a single worker deadlocks when it waits for space in the queue that only it drains. With several
 /// workers, the first only flushes, and spins while all others compact; so one flushes and two compact. [`super::flush_monitor`] covers the
@@ -36,7 +39,7 @@ pub(super) type BatchSnapshot = Arc<ArcSwap<Snapshot>>;
 /// The database with its keyspaces.
 pub(super) struct Engine {
     /// Locked while a batch is committed.
-    latest: Mutex<BatchSnapshot>,
+    latest: Locked<BatchSnapshot>,
     pub(super) database: Database,
     pub(super) keyspaces: Arc<OpenKeyspaces>,
     pub(super) directory: PathBuf,
@@ -57,7 +60,7 @@ impl Engine {
             .map_err(StoreError::open(directory))?;
         let keyspaces = Arc::new(OpenKeyspaces::open(&database, directory)?);
         Ok(Engine {
-            latest: Mutex::new(Arc::new(ArcSwap::from_pointee(database.snapshot()))),
+            latest: Locked::new(Arc::new(ArcSwap::from_pointee(database.snapshot()))),
             database,
             keyspaces,
             directory: directory.to_owned(),
@@ -66,18 +69,14 @@ impl Engine {
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, BatchSnapshot> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The snapshot after the last batch.
     pub(super) fn latest(&self) -> BatchSnapshot {
-        Arc::clone(&self.lock())
+        Arc::clone(&self.latest.lock())
     }
 
     /// Commits `batch` and returns the snapshot after it.
     pub(super) fn commit(&self, batch: OwnedWriteBatch) -> fjall::Result<BatchSnapshot> {
-        let mut latest = self.lock();
+        let mut latest = self.latest.lock();
         batch.commit()?;
         *latest = Arc::new(ArcSwap::from_pointee(self.database.snapshot()));
         Ok(Arc::clone(&latest))
@@ -89,7 +88,7 @@ impl Engine {
         for keyspace in keyspaces {
             batch.remove(self.keyspaces.get(*keyspace), UNUSED_KEY);
         }
-        let latest = self.lock();
+        let latest = self.latest.lock();
         batch.commit()?;
         latest.store(Arc::new(self.database.snapshot()));
         Ok(())
@@ -101,7 +100,7 @@ impl Engine {
         // Brings the value into the page cache, so that batches do not wait for this read.
         tree.get(key)?;
         // No batch may change the row between the read and the write.
-        let _between_batches = self.lock();
+        let _between_batches = self.latest.lock();
         let Some(value) = tree.get(key)? else { return Ok(()) };
         self.deleted_bytes.get(keyspace).fetch_add(value.len() as u64, Ordering::Relaxed);
         let mut batch = self.database.batch();

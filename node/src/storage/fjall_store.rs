@@ -281,7 +281,6 @@ fn row(keyspace: Keyspace, guard: fjall::Guard) -> Result<Row, StoreError> {
     Ok((Bytes::from_owner(key), Bytes::from_owner(value)))
 }
 
-#[allow(clippy::unwrap_used)]
 #[cfg(test)]
 mod tests {
     use super::*;

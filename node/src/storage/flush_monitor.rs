@@ -9,7 +9,7 @@
 use std::{
     path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        Arc, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, Instant},
@@ -19,6 +19,7 @@ use super::{
     engine::Engine,
     open_keyspaces::{JOURNAL_BYTES, Memtable},
 };
+use crate::locked::Locked;
 
 /// A poll is cheap: it reads the size of each memtable and of a few files.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -53,8 +54,8 @@ pub struct FlushMonitor {
 
 #[derive(Default)]
 struct Shared {
-    engine: Mutex<Weak<Engine>>,
-    stall_reason: Mutex<Option<String>>,
+    engine: Locked<Weak<Engine>>,
+    stall_reason: Locked<Option<String>>,
     memtable_bytes: AtomicU64,
     journal_bytes: AtomicU64,
 }
@@ -68,19 +69,15 @@ impl Drop for FlushMonitorGuard {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl FlushMonitor {
     /// Switches the monitor to `engine`, without keeping the engine open.
     pub(super) fn attach(&self, engine: &Arc<Engine>) {
-        *lock(&self.shared.engine) = Arc::downgrade(engine);
+        *self.shared.engine.lock() = Arc::downgrade(engine);
     }
 
     /// The current engine, or `None` while the store is being replaced or reopened.
     pub(super) fn engine(&self) -> Option<Arc<Engine>> {
-        lock(&self.shared.engine).upgrade()
+        self.shared.engine.lock().upgrade()
     }
 
     /// Starts the polling thread. While `is_disk_stalled` returns true, missing flushes are the disk's fault and do not count.
@@ -109,13 +106,13 @@ impl FlushMonitor {
         FlushStats {
             memtable_bytes: self.shared.memtable_bytes.load(Ordering::Relaxed),
             journal_bytes: self.shared.journal_bytes.load(Ordering::Relaxed),
-            stalled: lock(&self.shared.stall_reason).is_some(),
+            stalled: self.shared.stall_reason.lock().is_some(),
         }
     }
 
     /// Fails with a human-readable reason if flushing appears to have stopped.
     pub fn check(&self) -> Result<(), String> {
-        lock(&self.shared.stall_reason).clone().map_or(Ok(()), Err)
+        self.shared.stall_reason.lock().clone().map_or(Ok(()), Err)
     }
 
     fn sample(&self) -> Option<Sample> {
@@ -131,7 +128,7 @@ impl FlushMonitor {
         self.shared.memtable_bytes.store(bytes, Ordering::Relaxed);
         self.shared.journal_bytes.store(sample.journal_bytes, Ordering::Relaxed);
         let stall = detector.detect(sample, now);
-        let mut current = lock(&self.shared.stall_reason);
+        let mut current = self.shared.stall_reason.lock();
         match (&stall, current.is_some()) {
             (Some(reason), false) => tracing::error!(reason, "the storage engine has stopped flushing"),
             (None, true) => tracing::info!("the storage engine has resumed flushing"),
@@ -196,7 +193,6 @@ impl StallDetector {
     }
 }
 
-#[allow(clippy::unwrap_used)]
 #[cfg(test)]
 mod tests {
     use super::*;

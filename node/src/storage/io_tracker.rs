@@ -2,12 +2,11 @@
 //! thread is not a stalled disk.
 
 use std::{
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
+
+use crate::locked::Locked;
 
 /// Flush throughput of the slowest supported disk. It determines the extra time that a large flush may take.
 const MIN_FLUSH_BYTES_PER_SECOND: u64 = 16 << 20;
@@ -21,7 +20,7 @@ pub struct IoTracker {
     /// Odd while an operation is in progress.
     count: AtomicU64,
     extra_ms: AtomicU64,
-    is_written: Mutex<Option<IsWritten>>,
+    is_written: Locked<Option<IsWritten>>,
 }
 
 /// A store operation in progress.
@@ -55,24 +54,20 @@ impl IoTracker {
     /// Runs `write` inside a tracked operation, which stops counting as pending once `is_written` returns true. The rows are then on disk,
     /// and any further wait is back-pressure from the engine's background threads. Other threads call `is_written`, so it must not block.
     pub(super) fn track_until<T>(&self, is_written: impl Fn() -> bool + Send + 'static, write: impl FnOnce() -> T) -> T {
-        *self.lock() = Some(Box::new(is_written));
+        *self.is_written.lock() = Some(Box::new(is_written));
         let outcome = write();
-        *self.lock() = None;
+        *self.is_written.lock() = None;
         outcome
     }
 
     /// Returns the operation that is currently waiting for the disk, if any.
     pub fn pending(&self) -> Option<PendingIo> {
         let id = self.count.load(Ordering::Relaxed);
-        if id.is_multiple_of(2) || self.lock().as_ref().is_some_and(|is_written| is_written()) {
+        if id.is_multiple_of(2) || self.is_written.lock().as_ref().is_some_and(|is_written| is_written()) {
             return None;
         }
         let extra_time = Duration::from_millis(self.extra_ms.load(Ordering::Relaxed));
         Some(PendingIo { id, extra_time })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<IsWritten>> {
-        self.is_written.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -82,7 +77,6 @@ impl std::fmt::Debug for IoTracker {
     }
 }
 
-#[allow(clippy::unwrap_used)]
 #[cfg(test)]
 mod tests {
     use std::sync::{Arc, atomic::AtomicBool};

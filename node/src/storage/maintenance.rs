@@ -4,7 +4,6 @@
 mod flusher;
 mod reclaimer;
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests;
 
 use std::{

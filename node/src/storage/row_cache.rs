@@ -6,13 +6,14 @@
 
 use std::{
     hash::{BuildHasher, RandomState},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::MutexGuard,
 };
 
 use bytes::Bytes;
 use quick_cache::{Equivalent, Weighter, unsync::Cache};
 
 use super::keyspace::Keyspace;
+use crate::locked::Locked;
 
 /// Larger rows are not cached: they would evict many small ones, and reading them costs more than the thread switch that a hit saves.
 const MAX_ROW_BYTES: usize = 32 << 10;
@@ -70,7 +71,7 @@ struct Shard {
 
 /// Row cache shared by all keyspaces that enable caching.
 pub(super) struct RowCache {
-    shards: Vec<Mutex<Shard>>,
+    shards: Vec<Locked<Shard>>,
     hasher: RandomState,
 }
 
@@ -84,7 +85,7 @@ impl RowCache {
             last_write: 0,
         };
         RowCache {
-            shards: (0..shards).map(|_| Mutex::new(shard())).collect(),
+            shards: (0..shards).map(|_| Locked::new(shard())).collect(),
             hasher: RandomState::new(),
         }
     }
@@ -121,7 +122,7 @@ impl RowCache {
     /// Frees all rows, and stops caching the rows that readers load.
     pub(super) fn close(&self) {
         for shard in &self.shards {
-            *shard.lock().unwrap_or_else(PoisonError::into_inner) = Shard {
+            *shard.lock() = Shard {
                 rows: Cache::with_weighter(1, 0, RowWeighter),
                 last_write: u64::MAX,
             };
@@ -131,7 +132,7 @@ impl RowCache {
     fn shard(&self, lookup: KeyRef<'_>) -> MutexGuard<'_, Shard> {
         let index = self.hasher.hash_one(lookup) as usize % self.shards.len();
         let shard = self.shards.get(index).expect("the remainder is below the number of shards");
-        shard.lock().unwrap_or_else(PoisonError::into_inner)
+        shard.lock()
     }
 }
 
@@ -156,7 +157,6 @@ fn update(shard: &mut Shard, lookup: KeyRef<'_>, row: Option<&Bytes>, since: u64
     }
 }
 
-#[allow(clippy::unwrap_used)]
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -256,7 +256,7 @@ mod tests {
         for number in 0..(2 * CAPACITY_BYTES / 1024) {
             cache.on_write(ROWS, &number.to_be_bytes(), Some(&value), 3);
         }
-        let used: u64 = cache.shards.iter().map(|shard| shard.lock().unwrap().rows.weight()).sum();
+        let used: u64 = cache.shards.iter().map(|shard| shard.lock().rows.weight()).sum();
         assert!(used <= CAPACITY_BYTES, "{used}");
         assert!(used > CAPACITY_BYTES / 2, "{used}");
     }

@@ -8,7 +8,7 @@ use std::{
     io,
     net::SocketAddr,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -21,7 +21,7 @@ use tokio::{
 };
 
 use super::{addresses::ShardAddresses, connection::Connection};
-use crate::{logging::LogSampler, net::tls::TlsDirectory};
+use crate::{locked::Locked, logging::LogSampler, net::tls::TlsDirectory};
 
 /// Time limit for connecting and probing.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,7 +42,7 @@ pub(super) struct Links {
     /// One permit per idle connection.
     idle_permits: Arc<Semaphore>,
     /// Keyed by shard. Only a signed token or a configured shard can add an entry.
-    selections: Mutex<HashMap<u32, Arc<tokio::sync::Mutex<Selection>>>>,
+    selections: Locked<HashMap<u32, Arc<tokio::sync::Mutex<Selection>>>>,
     error_log: LogSampler,
 }
 
@@ -58,7 +58,7 @@ pub(super) struct Link {
     tls: TlsDirectory,
     idle_permits: Arc<Semaphore>,
     /// The most recently used connection comes last.
-    idle: Mutex<Vec<(Connection, Instant, OwnedSemaphorePermit)>>,
+    idle: Locked<Vec<(Connection, Instant, OwnedSemaphorePermit)>>,
     /// A retired link gets no new requests.
     is_retired: AtomicBool,
     lost: watch::Sender<bool>,
@@ -70,14 +70,14 @@ impl Links {
             addresses,
             tls,
             idle_permits: Arc::new(Semaphore::new(idle)),
-            selections: Mutex::default(),
+            selections: Locked::default(),
             error_log: LogSampler::new(),
         }
     }
 
     /// Returns the link to `shard`, or `None` if no member responds. One request runs the discovery, and the others for that shard wait.
     pub(super) async fn get(&self, shard: u32) -> Option<Arc<Link>> {
-        let selection = Arc::clone(lock(&self.selections).entry(shard).or_default());
+        let selection = Arc::clone(self.selections.lock().entry(shard).or_default());
         let mut selection = selection.lock().await;
         if let Some(link) = selection.link.upgrade().filter(|link| !link.is_retired.load(Ordering::SeqCst)) {
             return Some(link);
@@ -93,7 +93,7 @@ impl Links {
             address: connection.address,
             tls: self.tls.clone(),
             idle_permits: Arc::clone(&self.idle_permits),
-            idle: Mutex::default(),
+            idle: Locked::default(),
             is_retired: AtomicBool::new(false),
             lost: watch::Sender::new(false),
         });
@@ -144,7 +144,7 @@ impl Link {
     /// Returns an idle or new connection. If connecting fails, retires the link so that another member is selected, and returns `None`.
     pub(super) async fn connection(&self) -> Option<Connection> {
         {
-            let mut idle = lock(&self.idle);
+            let mut idle = self.idle.lock();
             if let Some(index) = idle.iter().rposition(|(connection, ..)| connection.sender.is_ready()) {
                 return Some(idle.remove(index).0);
             }
@@ -156,7 +156,7 @@ impl Link {
     /// Returns a connection to the pool. Its response must have been read to the end.
     pub(super) fn release(&self, connection: Connection) {
         if let Ok(permit) = Arc::clone(&self.idle_permits).try_acquire_owned() {
-            lock(&self.idle).push((connection, Instant::now(), permit));
+            self.idle.lock().push((connection, Instant::now(), permit));
         }
     }
 
@@ -170,7 +170,7 @@ impl Link {
 
     fn retire(&self) {
         self.is_retired.store(true, Ordering::SeqCst);
-        lock(&self.idle).clear();
+        self.idle.lock().clear();
     }
 
     /// Runs until the member is lost or the link is unused.
@@ -178,8 +178,10 @@ impl Link {
         let (mut cached, mut last_seen) = (Some(connection), Instant::now());
         loop {
             sleep(CHECK_INTERVAL).await;
-            lock(&self.idle).retain(|(connection, since, _)| since.elapsed() < IDLE_TIMEOUT && !connection.sender.is_closed());
-            let is_unused = Arc::strong_count(&self) == 1 && lock(&self.idle).is_empty();
+            self.idle
+                .lock()
+                .retain(|(connection, since, _)| since.elapsed() < IDLE_TIMEOUT && !connection.sender.is_closed());
+            let is_unused = Arc::strong_count(&self) == 1 && self.idle.lock().is_empty();
             if is_unused || self.is_retired.load(Ordering::SeqCst) || expires_at.is_some_and(|expires_at| expires_at <= Instant::now()) {
                 // Order matters: a request first takes a reference to the link, then checks whether it is retired.
                 self.retire();
@@ -217,8 +219,4 @@ impl Link {
 
 async fn with_timeout<T>(future: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     timeout(PROBE_TIMEOUT, future).await?
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,13 +4,12 @@
 //! one for the newest token seen here, and one shared by all older tokens, however many there are. Grants' tokens and issued
 //! tokens get one more key each. Anyone may hold an external token, so those are keyed by namespace or issuer, and all logins share a key.
 
-use std::sync::{Mutex, PoisonError};
-
 use kvfleet_api::token::Claims;
 use quick_cache::unsync::Cache;
 
 use crate::{
     auth::{Credential, CredentialKind},
+    locked::Locked,
     state::TenantId,
 };
 
@@ -26,7 +25,7 @@ const EXTERNAL_BIT: u32 = 1 << 27;
 const LOGIN_KEY: u32 = GRANT_BIT | ISSUED_BIT;
 
 /// Keyed by shard and tenant name, so that the tokens of a deleted tenant of the same name also count as older.
-pub(super) struct ShareKeys(Mutex<Cache<(u32, String), NewestToken>>);
+pub(super) struct ShareKeys(Locked<Cache<(u32, String), NewestToken>>);
 
 #[derive(Clone, Copy)]
 struct NewestToken {
@@ -37,7 +36,7 @@ struct NewestToken {
 
 impl ShareKeys {
     pub(super) fn new() -> Self {
-        ShareKeys(Mutex::new(Cache::new(MAX_TENANTS)))
+        ShareKeys(Locked::new(Cache::new(MAX_TENANTS)))
     }
 
     /// A login has no credential.
@@ -57,7 +56,7 @@ impl ShareKeys {
 
     fn key_for_own(&self, claims: &Claims) -> TenantId {
         let (tenant, token) = ((claims.shard, claims.sub.clone()), (claims.tid, claims.iat, claims.r#gen));
-        let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.0.lock();
         let key = match cache.get(&tenant) {
             Some(newest) if token == newest.token => return TenantId(newest.key),
             Some(newest) if token < newest.token => return TenantId(newest.key ^ ALTERNATE_BIT),

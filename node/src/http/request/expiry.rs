@@ -101,7 +101,6 @@ fn invalid(name: &str, detail: &str) -> Failure {
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

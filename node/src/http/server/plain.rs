@@ -5,7 +5,7 @@ use std::{
     io,
     pin::Pin,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     task::{Context, Poll},
@@ -24,7 +24,7 @@ use hyper::body::{Body as _, Frame};
 use kvfleet_api::{access::TlsMode, error::ExtendedCode, path::TENANTS, token::Claims};
 use tokio::time::Instant;
 
-use crate::{net::data_tls::DataTls, protocol::problem::Failure};
+use crate::{locked::Locked, net::data_tls::DataTls, protocol::problem::Failure};
 
 /// A tenant is logged at most once in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -49,7 +49,7 @@ pub(super) struct PlainRequests {
     tls: Arc<DataTls>,
     count: AtomicU64,
     /// The start of the log interval, and the tenants that were logged since.
-    logged: Mutex<(Instant, HashSet<String>)>,
+    logged: Locked<(Instant, HashSet<String>)>,
 }
 
 impl PlainRequests {
@@ -57,7 +57,7 @@ impl PlainRequests {
         Arc::new(PlainRequests {
             tls,
             count: AtomicU64::new(0),
-            logged: Mutex::new((Instant::now(), HashSet::new())),
+            logged: Locked::new((Instant::now(), HashSet::new())),
         })
     }
 
@@ -108,7 +108,7 @@ impl PlainRequests {
     }
 
     fn log(&self, tenant: String) {
-        let (since, logged) = &mut *self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let (since, logged) = &mut *self.logged.lock();
         if since.elapsed() >= LOG_INTERVAL {
             *since = Instant::now();
             logged.clear();

@@ -1,6 +1,6 @@
 //! Tests of fair sharing between tenants.
 
-use std::time::Duration;
+use std::{sync::Mutex, time::Duration};
 
 use futures::FutureExt;
 
@@ -33,7 +33,7 @@ async fn greedy_tenant_leaves_as_much_free_as_it_holds() {
     assert_eq!(fill(&pool, B).len(), 30);
     drop(second);
     assert_eq!(pool.held(), 0);
-    assert!(pool.state().accounts.is_empty(), "idle tenants are removed");
+    assert!(pool.state.lock().accounts.is_empty(), "idle tenants are removed");
     assert!(pool.try_acquire(A, 120).is_some(), "one request may take the whole capacity");
     assert!(pool.try_acquire(A, 121).is_none());
 }
@@ -80,7 +80,7 @@ async fn timed_out_or_canceled_waiter_leaks_nothing() {
     // Canceled after it was granted, but before it was polled again.
     drop(small);
     assert_eq!(pool.held(), 0);
-    let state = pool.state();
+    let state = pool.state.lock();
     assert!(state.accounts.is_empty() && state.round_robin.is_empty());
 }
 

@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicU8, AtomicU32, Ordering::Relaxed},
     },
     time::Duration,
@@ -11,7 +11,7 @@ use std::{
 use tokio::{sync::oneshot, time::Instant};
 
 use super::gate::{Gate, RunningSlice};
-use crate::state::TenantId;
+use crate::{locked::Locked, state::TenantId};
 
 /// A light tenant uses at most one in this many parts of the CPUs. With many active tenants, the limit is half of an equal share.
 const LIGHT_SHARE_DIVISOR: u32 = 10;
@@ -34,7 +34,7 @@ pub(super) struct Account {
     active: Arc<AtomicU32>,
     activity: AtomicU8,
     weight: AtomicU32,
-    usage: Mutex<Usage>,
+    usage: Locked<Usage>,
 }
 
 struct Usage {
@@ -52,7 +52,7 @@ impl Account {
             active,
             activity: AtomicU8::new(INACTIVE),
             weight: AtomicU32::new(1),
-            usage: Mutex::new(Usage {
+            usage: Locked::new(Usage {
                 debt: Duration::ZERO,
                 updated: Instant::now(),
                 average_step: Duration::ZERO,
@@ -114,7 +114,7 @@ impl Account {
     }
 
     fn current_usage(&self) -> MutexGuard<'_, Usage> {
-        let mut usage = self.usage.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut usage = self.usage.lock();
         let now = Instant::now();
         let capacity = now.duration_since(usage.updated).saturating_mul(self.gate.cpus());
         let share = capacity / LIGHT_SHARE_DIVISOR.max(self.active.load(Relaxed).saturating_mul(2));

@@ -7,7 +7,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU32, Ordering::Relaxed},
     },
     time::Duration,
@@ -18,7 +18,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use crate::{limits::fair_queue::FairQueue, state::TenantId};
+use crate::{limits::fair_queue::FairQueue, locked::Locked, state::TenantId};
 
 /// The CPU time for which a heavy tenant runs before others get their turn.
 pub(super) const SLICE: Duration = Duration::from_micros(250);
@@ -33,7 +33,7 @@ const MAX_OFFLOADED_POLLS: u32 = 16;
 
 pub(super) struct Gate {
     cpus: u32,
-    state: Mutex<State>,
+    state: Locked<State>,
     /// Wakes the dispatcher when a CPU becomes free.
     freed: Notify,
     offloaded: AtomicU32,
@@ -92,7 +92,7 @@ impl Gate {
     pub(super) fn new(cpus: u32) -> Self {
         Gate {
             cpus,
-            state: Mutex::new(State {
+            state: Locked::new(State {
                 queue: FairQueue::default(),
                 queued_steps: 0,
                 has_dispatcher: false,
@@ -113,7 +113,7 @@ impl Gate {
     }
 
     pub(super) fn queued_steps(&self) -> u64 {
-        self.state().queued_steps
+        self.state.lock().queued_steps
     }
 
     /// Queues a step with an estimated cost. Must be called within the runtime that runs the steps.
@@ -136,7 +136,7 @@ impl Gate {
     /// Adds a step with `push`, and starts the dispatcher unless it is running.
     fn add(self: &Arc<Self>, push: impl FnOnce(&mut FairQueue<TenantId, QueuedStep>)) {
         let had_dispatcher = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             push(&mut state.queue);
             state.queued_steps += 1;
             std::mem::replace(&mut state.has_dispatcher, true)
@@ -151,7 +151,7 @@ impl Gate {
     }
 
     pub(super) fn reserve(self: &Arc<Self>) -> Reservation {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.last_reservation += 1;
         let id = state.last_reservation;
         state.reservations.insert(id, Instant::now() + MAX_RESERVATION);
@@ -159,7 +159,7 @@ impl Gate {
     }
 
     pub(super) fn start_slice(self: &Arc<Self>) -> RunningSlice {
-        self.state().running += 1;
+        self.state.lock().running += 1;
         RunningSlice(Arc::clone(self))
     }
 
@@ -173,7 +173,7 @@ impl Gate {
 
     /// Releases one slice of work for each free CPU.
     fn dispatch(self: &Arc<Self>) -> Dispatch {
-        let (mut state, now) = (self.state(), Instant::now());
+        let (mut state, now) = (self.state.lock(), Instant::now());
         let reserved_until = state.reserved_until(now);
         if state.queue.is_empty() {
             state.has_dispatcher = false;
@@ -205,10 +205,6 @@ impl Gate {
             }
         }
         Dispatch::Released
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -242,7 +238,7 @@ impl Dispatcher {
 impl Drop for Dispatcher {
     fn drop(&mut self) {
         if !self.has_finished {
-            let mut state = self.gate.state();
+            let mut state = self.gate.state.lock();
             state.has_dispatcher = false;
             let queue = std::mem::take(&mut state.queue);
             drop(state);
@@ -253,7 +249,7 @@ impl Drop for Dispatcher {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let mut state = self.0.state();
+        let mut state = self.0.state.lock();
         state.reservations.remove(&self.1);
         let is_stalled = state.stalled_since.is_some();
         drop(state);
@@ -265,7 +261,7 @@ impl Drop for Reservation {
 
 impl Drop for RunningSlice {
     fn drop(&mut self) {
-        self.0.state().running -= 1;
+        self.0.state.lock().running -= 1;
         self.0.freed.notify_one();
     }
 }

@@ -1,6 +1,11 @@
 //! Tests of the scheduler. They charge tenants directly, so that no result depends on the machine's speed.
 
-use std::{future::poll_fn, pin::pin, sync::mpsc, task::Poll};
+use std::{
+    future::poll_fn,
+    pin::pin,
+    sync::{Mutex, mpsc},
+    task::Poll,
+};
 
 use futures::{FutureExt, future::join_all, poll};
 use tokio::time::{advance, sleep};
@@ -58,7 +63,7 @@ async fn idle_tenant_stops_competing_and_is_forgotten() {
         scheduler.expire_inactive();
     }
     assert!(!scheduler.is_contended());
-    assert_eq!(scheduler.accounts.read().unwrap().len(), 1);
+    assert_eq!(scheduler.accounts.read().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]

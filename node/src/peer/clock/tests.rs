@@ -116,7 +116,7 @@ fn time_catches_up_after_a_full_outage() {
             }
             let mut cluster = Cluster::new(members);
             for clock in &cluster.clocks {
-                clock.lock().raise(NOON.saturating_add_signed(-DAY), cluster.now);
+                clock.state.lock().raise(NOON.saturating_add_signed(-DAY), cluster.now);
             }
             cluster.offsets[skewed] = offset;
             cluster.run(Duration::from_millis(300), 0);
@@ -134,7 +134,7 @@ fn time_slows_down_until_wall_clocks_catch_up() {
     for members in [1, 2, 3, 5] {
         let mut cluster = Cluster::new(members);
         for clock in &cluster.clocks {
-            clock.lock().raise(NOON.saturating_add_signed(DAY), cluster.now);
+            clock.state.lock().raise(NOON.saturating_add_signed(DAY), cluster.now);
         }
         cluster.run(Duration::from_secs(100), 0);
         let elapsed = cluster.timestamp(0) - NOON.saturating_add_signed(DAY);
@@ -142,7 +142,7 @@ fn time_slows_down_until_wall_clocks_catch_up() {
 
         let mut cluster = Cluster::new(members);
         for clock in &cluster.clocks {
-            clock.lock().raise(NOON + 1_000, cluster.now);
+            clock.state.lock().raise(NOON + 1_000, cluster.now);
         }
         cluster.run(Duration::from_secs(11), 0);
         assert!(is_close(cluster.timestamp(0), cluster.true_time()), "{members} members");
@@ -164,7 +164,7 @@ fn single_voter_slews_to_its_clock_and_jumps_only_at_startup() {
     // The process restarts.
     let restarted = ShardClock::new(0);
     restarted.set_voters(vec![0]);
-    restarted.lock().raise(last, cluster.now);
+    restarted.state.lock().raise(last, cluster.now);
     assert_eq!(restarted.timestamp_at(|| cluster.wall(0), cluster.now), cluster.wall(0));
     let later = cluster.now + Duration::from_secs(10);
     let stepped = cluster.wall(0) + HOUR.unsigned_abs();
@@ -251,7 +251,7 @@ fn unknown_clocks_are_bounded() {
     for sender in 2..1_000 {
         clock.observe_at(sender, NOON, 0, Instant::now());
     }
-    assert_eq!(clock.lock().clocks.len(), MAX_UNKNOWN_CLOCKS);
+    assert_eq!(clock.state.lock().clocks.len(), MAX_UNKNOWN_CLOCKS);
 }
 
 #[test]

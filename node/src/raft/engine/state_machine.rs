@@ -11,7 +11,6 @@ mod full_disk;
 pub(crate) mod input;
 pub(crate) mod progress;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
 
 use std::{io, sync::Arc};

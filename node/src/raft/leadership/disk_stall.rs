@@ -1,14 +1,13 @@
 //! Measures disk stalls on this member, and distinguishes a broken disk from a pause of storage that all members share.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::raft::core::Core;
-use crate::raft::engine::state_machine::progress::ApplyProgress;
+use crate::{
+    locked::Locked,
+    raft::{core::Core, engine::state_machine::progress::ApplyProgress},
+};
 
 /// Stall duration above which a member should neither lead nor receive requests, if another member's disk works.
 pub(crate) const SLOW_STALL: Duration = Duration::from_millis(1_500);
@@ -61,7 +60,7 @@ struct State {
 pub(crate) struct StallMonitor {
     core: Arc<Core>,
     progress: Arc<ApplyProgress>,
-    state: Mutex<State>,
+    state: Locked<State>,
 }
 
 impl StallMonitor {
@@ -77,12 +76,8 @@ impl StallMonitor {
         StallMonitor {
             core,
             progress,
-            state: Mutex::new(state),
+            state: Locked::new(state),
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The call that has waited longest, if any waits.
@@ -91,7 +86,7 @@ impl StallMonitor {
         let apply = self.progress.stalled_for().map(|waited| (waited, "the state machine"));
         let longest = log.max(apply);
         let waited = longest.map_or(Duration::ZERO, |(waited, _)| waited);
-        let duration = self.lock().clock.sample(waited, Instant::now());
+        let duration = self.state.lock().clock.sample(waited, Instant::now());
         longest.map(|(_, caller)| Stall { caller, duration })
     }
 
@@ -105,7 +100,7 @@ impl StallMonitor {
             let space = self.core.transport.disk_space();
             space.set_stalled(is_stalled || self.leads_stalled_quorum());
             if is_stalled || space.is_any_peer_stalled() {
-                self.lock().last_reported = Some(Instant::now());
+                self.state.lock().last_reported = Some(Instant::now());
             }
         }
     }
@@ -123,13 +118,13 @@ impl StallMonitor {
 
     /// Records an append or heartbeat from `leader`.
     pub(crate) fn record_append(&self, leader: u64) {
-        self.lock().last_append = Some((leader, Instant::now()));
+        self.state.lock().last_append = Some((leader, Instant::now()));
     }
 
     /// The stall, if it has lasted `limit` while another member leads and reports no stall of its own.
     pub(crate) fn isolated(&self, limit: Duration) -> Option<Stall> {
         let stall = self.current().filter(|stall| stall.duration >= limit)?;
-        let (leader, at) = self.lock().last_append?;
+        let (leader, at) = self.state.lock().last_append?;
         let space = self.core.transport.disk_space();
         // Later appends may be queued behind the stalled one, so any frame counts as a sign of life.
         let has_led_during_stall = at.elapsed() <= stall.duration + self.core.settings.election_timeout;
@@ -139,7 +134,7 @@ impl StallMonitor {
     /// Whether a stall, here or on a peer, is recent enough to explain the lack of contact with a leader.
     pub(crate) fn explains_missing_leader(&self) -> bool {
         let grace = 4 * self.core.settings.election_timeout;
-        self.lock().last_reported.is_some_and(|at| at.elapsed() < grace)
+        self.state.lock().last_reported.is_some_and(|at| at.elapsed() < grace)
     }
 }
 

@@ -3,12 +3,9 @@
 #[cfg(test)]
 mod tests;
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::HashMap;
 
-use crate::state::TenantId;
+use crate::{locked::Locked, state::TenantId};
 
 /// Memory limit for the reads of one tenant.
 const MAX_TENANT_BYTES: usize = 4 << 20;
@@ -47,7 +44,7 @@ pub(crate) struct ReadEvent {
 
 /// The recent reads known to one member.
 #[derive(Default)]
-pub(crate) struct ReadRecency(Mutex<Reads>);
+pub(crate) struct ReadRecency(Locked<Reads>);
 
 #[derive(Default)]
 struct Reads {
@@ -85,13 +82,9 @@ impl ReadSet {
 }
 
 impl ReadRecency {
-    fn reads(&self) -> MutexGuard<'_, Reads> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records a read at `revision`. With `report`, also queues it for the next request to the leader.
     pub(crate) fn record(&self, tenant: TenantId, key: &str, revision: u64, report: bool) {
-        let mut reads = self.reads();
+        let mut reads = self.0.lock();
         reads.order += 1;
         let used = AccessTime {
             revision,
@@ -105,19 +98,19 @@ impl ReadRecency {
 
     /// Returns `None` if no read of the key is remembered.
     pub(crate) fn last_read(&self, tenant: TenantId, key: &str) -> Option<AccessTime> {
-        let reads = self.reads();
+        let reads = self.0.lock();
         let generations = reads.tenants.get(&tenant)?;
         generations.newer.keys.get(key).or_else(|| generations.older.keys.get(key)).copied()
     }
 
     pub(crate) fn has_unreported(&self) -> bool {
-        self.reads().unreported_bytes > 0
+        self.0.lock().unreported_bytes > 0
     }
 
     /// Takes the reads to report to the leader, oldest first.
     pub(crate) fn take_unreported(&self) -> Vec<ReadEvent> {
         let unreported = {
-            let mut reads = self.reads();
+            let mut reads = self.0.lock();
             reads.unreported_bytes = 0;
             std::mem::take(&mut reads.unreported)
         };
@@ -134,7 +127,7 @@ impl ReadRecency {
 
     #[cfg(test)]
     fn bytes(&self) -> (usize, usize) {
-        let reads = self.reads();
+        let reads = self.0.lock();
         (reads.bytes, reads.unreported_bytes)
     }
 }

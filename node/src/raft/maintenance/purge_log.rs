@@ -19,7 +19,7 @@ mod plan;
 use std::{
     collections::BTreeSet,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -30,6 +30,7 @@ use tokio::time::Instant;
 
 use self::plan::{Follower, PurgePlan};
 use crate::{
+    locked::Locked,
     log::LogSize,
     raft::{core::Core, engine::state_machine::PersistedEnd, snapshot::transfers::SnapshotTransfers},
     storage::VolumeBudget,
@@ -124,7 +125,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The purge bounds, shared with the replication code.
 pub(crate) struct LogRetention {
-    policy: Mutex<PurgePolicy>,
+    policy: Locked<PurgePolicy>,
     persisted: PersistedEnd,
     /// No member for which the log is retained needs entries below this index. Never decreases, because committed entries stay committed.
     first_needed: AtomicU64,
@@ -135,7 +136,7 @@ pub(crate) struct LogRetention {
 impl LogRetention {
     pub(crate) fn new(persisted: PersistedEnd) -> Self {
         LogRetention {
-            policy: Mutex::new(PurgePolicy::DEFAULT),
+            policy: Locked::new(PurgePolicy::DEFAULT),
             persisted,
             first_needed: AtomicU64::new(0),
             send_floor: AtomicU64::new(0),
@@ -143,7 +144,7 @@ impl LogRetention {
     }
 
     fn policy(&self) -> PurgePolicy {
-        *self.policy.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.policy.lock()
     }
 
     pub(crate) fn first_needed(&self) -> u64 {
@@ -354,7 +355,7 @@ impl PurgePolicy {
 #[cfg(test)]
 impl LogRetention {
     pub(crate) fn set_policy(&self, policy: PurgePolicy) {
-        *self.policy.lock().unwrap_or_else(PoisonError::into_inner) = policy;
+        *self.policy.lock() = policy;
     }
 }
 

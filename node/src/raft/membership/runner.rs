@@ -3,7 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::{Duration, SystemTime},
 };
 
@@ -19,6 +19,7 @@ use super::{
     progress::{Backlog, group_progress, probe_progress},
 };
 use crate::{
+    locked::Locked,
     raft::{
         core::{
             Core,
@@ -91,7 +92,7 @@ impl RunningChange {
 /// Runs membership changes on the leader, one at a time.
 pub(crate) struct ChangeRunner {
     pub(super) core: Arc<Core>,
-    running: Mutex<Option<Arc<RunningChange>>>,
+    running: Locked<Option<Arc<RunningChange>>>,
     /// Held while deciding to raise the feature level, and while checking and adding a member. Each depends on the other not changing.
     pub(crate) level_lock: tokio::sync::Mutex<()>,
 }
@@ -100,7 +101,7 @@ impl ChangeRunner {
     pub(crate) fn new(core: Arc<Core>) -> Self {
         ChangeRunner {
             core,
-            running: Mutex::default(),
+            running: Locked::default(),
             level_lock: tokio::sync::Mutex::default(),
         }
     }
@@ -110,7 +111,7 @@ impl ChangeRunner {
     }
 
     pub(super) fn running(&self) -> MutexGuard<'_, Option<Arc<RunningChange>>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        self.running.lock()
     }
 
     /// Joins an identical running change, refuses the request if a different one is running, or starts the change.

@@ -13,7 +13,7 @@
 use std::{
     collections::VecDeque,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -23,7 +23,10 @@ use openraft::{Instant as _, RaftMetrics, ServerState, async_runtime::watch::Wat
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::time::Instant;
 
-use crate::raft::engine::{encoding::CommitInfo, types::Types};
+use crate::{
+    locked::Locked,
+    raft::engine::{encoding::CommitInfo, types::Types},
+};
 
 /// Limit on remembered commit indexes that are not applied yet. When full, a newer index replaces the last one.
 const MAX_PENDING: usize = 64;
@@ -37,7 +40,7 @@ pub(crate) struct Freshness {
     /// Random offset of the ticks, so that a tick from an earlier process run is not mistaken for one from this run.
     base: u64,
     metrics: OnceLock<WatchReceiverOf<Types, RaftMetrics<Types>>>,
-    coverage: Mutex<Coverage>,
+    coverage: Locked<Coverage>,
 }
 
 #[derive(Debug, Default)]
@@ -57,7 +60,7 @@ impl Freshness {
             origin: Instant::now(),
             base: u64::from_be_bytes(base),
             metrics: OnceLock::new(),
-            coverage: Mutex::default(),
+            coverage: Locked::default(),
         }
     }
 
@@ -95,7 +98,7 @@ impl Freshness {
         if since <= now.saturating_duration_since(self.origin)
             && let Some(as_of) = now.checked_sub(age)
         {
-            self.coverage().insert(commit.index, as_of);
+            self.coverage.lock().insert(commit.index, as_of);
         }
     }
 
@@ -103,7 +106,7 @@ impl Freshness {
     pub(crate) fn age(&self, applied: Option<u64>) -> Option<Duration> {
         let commit = self.leader_commit();
         let now = Instant::now();
-        let mut coverage = self.coverage();
+        let mut coverage = self.coverage.lock();
         if let Some((index, age)) = commit
             && let Some(as_of) = now.checked_sub(age)
         {
@@ -125,10 +128,6 @@ impl Freshness {
             return Some((committed.index, Duration::ZERO));
         }
         Some((committed.index, metrics.last_quorum_acked?.elapsed()))
-    }
-
-    fn coverage(&self) -> MutexGuard<'_, Coverage> {
-        self.coverage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

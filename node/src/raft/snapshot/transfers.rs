@@ -3,7 +3,7 @@
 use std::{
     collections::HashMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -12,6 +12,7 @@ use std::{
 use tokio::{sync::Semaphore, time::Instant};
 
 use crate::{
+    locked::Locked,
     raft::core::data_faults::DataFaults,
     state::{Machine, snapshot::Origin},
     storage::{BulkLoader, Store, StoreError},
@@ -88,9 +89,9 @@ pub(crate) struct SnapshotTransfers {
     /// Only one transfer runs at a time, because each keeps old rows from being freed.
     pub(super) permit: Semaphore,
     pub(super) next_id: AtomicU64,
-    sending: Mutex<Option<Sending>>,
+    sending: Locked<Option<Sending>>,
     /// End and length of the backoff per member, so that the whole state is not resent immediately after a failure.
-    backing_off: Mutex<HashMap<u64, (Instant, Duration)>>,
+    backing_off: Locked<HashMap<u64, (Instant, Duration)>>,
     pub(super) sent: AtomicU64,
     pub(super) received: AtomicU64,
     made: AtomicU64,
@@ -104,25 +105,21 @@ impl SnapshotTransfers {
             faults,
             permit: Semaphore::new(1),
             next_id: AtomicU64::new(1),
-            sending: Mutex::default(),
-            backing_off: Mutex::default(),
+            sending: Locked::default(),
+            backing_off: Locked::default(),
             sent: AtomicU64::new(0),
             received: AtomicU64::new(0),
             made: AtomicU64::new(0),
         }
     }
 
-    fn sending(&self) -> MutexGuard<'_, Option<Sending>> {
-        self.sending.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn set_sending(&self, sending: Option<Sending>) {
-        *self.sending() = sending;
+        *self.sending.lock() = sending;
     }
 
     /// The member for which the log is retained because of a snapshot.
     pub(crate) fn target(&self) -> Option<SnapshotTarget> {
-        let sending = self.sending();
+        let sending = self.sending.lock();
         let Sending { to, sent } = sending.as_ref()?;
         let present = sent.is_none_or(|sent| sent.elapsed() < CATCH_UP_TIMEOUT);
         present.then_some(*to)
@@ -130,21 +127,21 @@ impl SnapshotTransfers {
 
     /// Records that `member` has installed its snapshot.
     pub(crate) fn mark_caught_up(&self, member: u64) {
-        self.sending()
+        self.sending
+            .lock()
             .take_if(|sending| sending.to.member == member && sending.sent.is_some());
     }
 
-    fn backing_off(&self) -> MutexGuard<'_, HashMap<u64, (Instant, Duration)>> {
-        self.backing_off.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn is_backing_off(&self, member: u64) -> bool {
-        self.backing_off().get(&member).is_some_and(|(until, _)| Instant::now() < *until)
+        self.backing_off
+            .lock()
+            .get(&member)
+            .is_some_and(|(until, _)| Instant::now() < *until)
     }
 
     /// Starts or doubles the backoff for `member`.
     pub(super) fn back_off(&self, member: u64) {
-        let mut backing_off = self.backing_off();
+        let mut backing_off = self.backing_off.lock();
         let delay = backing_off
             .get(&member)
             .map_or(MIN_BACKOFF, |(_, delay)| MAX_BACKOFF.min(2 * *delay));
@@ -152,7 +149,7 @@ impl SnapshotTransfers {
     }
 
     pub(super) fn end_back_off(&self, member: u64) {
-        self.backing_off().remove(&member);
+        self.backing_off.lock().remove(&member);
     }
 
     /// Simulates a transfer in progress. The permit blocks real transfers, whose completion would clear the simulated one.

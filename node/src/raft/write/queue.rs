@@ -6,11 +6,7 @@
 //!
 //! A push waits until there is capacity or its deadline passes. Small writes, large writes and other commands have separate capacity.
 
-use std::{
-    collections::VecDeque,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::VecDeque, time::Duration};
 
 use kvfleet_api::error::Outcome;
 use tokio::{
@@ -21,6 +17,7 @@ use tokio::{
 use super::prepared::PreparedCommand;
 use crate::{
     limits::fair_queue::FairQueue,
+    locked::Locked,
     raft::{engine::encoding::ProposeAttempt, error::ProposeError},
     state::TenantId,
 };
@@ -107,7 +104,7 @@ impl Drop for Responder {
 }
 
 pub(crate) struct ProposalQueue {
-    state: Mutex<State>,
+    state: Locked<State>,
     capacity: [Semaphore; CLASSES],
     /// Wakes the proposer.
     wakeup: Notify,
@@ -129,7 +126,7 @@ struct State {
 impl ProposalQueue {
     pub(crate) fn new() -> Self {
         ProposalQueue {
-            state: Mutex::default(),
+            state: Locked::default(),
             capacity: CLASS_PERMITS.map(Semaphore::new),
             wakeup: Notify::new(),
         }
@@ -148,7 +145,7 @@ impl ProposalQueue {
         let (semaphore, mut count) = (self.semaphore(&prepared), permits_for(&prepared));
         match semaphore.try_acquire_many(count) {
             Ok(permits) => permits.forget(),
-            Err(TryAcquireError::NoPermits) if self.lock().is_guaranteed(&prepared) => count = 0,
+            Err(TryAcquireError::NoPermits) if self.state.lock().is_guaranteed(&prepared) => count = 0,
             Err(_) => match timeout_at(deadline, semaphore.acquire_many(count)).await {
                 Ok(Ok(permits)) => permits.forget(),
                 Ok(Err(_)) => return Err(ProposeAttempt::NotProposed),
@@ -162,7 +159,7 @@ impl ProposalQueue {
             responder: Responder::new(sender),
             permits: count,
         };
-        if self.lock().enqueue(queued, weight) {
+        if self.state.lock().enqueue(queued, weight) {
             self.wakeup.notify_one();
         }
         Ok(receiver)
@@ -170,7 +167,7 @@ impl ProposalQueue {
 
     /// Takes the commands of the next entry. Returns none if the queue is empty.
     pub(super) fn take(&self, now: Instant, limit: EntryLimit) -> Vec<QueuedCommand> {
-        let (batch, expired) = self.lock().take(now, limit);
+        let (batch, expired) = self.state.lock().take(now, limit);
         self.release(&batch);
         self.release(&expired);
         respond_all(expired, timed_out);
@@ -179,14 +176,14 @@ impl ProposalQueue {
 
     /// Fails all queued commands as not proposed, so that their callers can retry on the leader.
     pub(super) fn reject_all(&self) {
-        let drained = self.lock().drain();
+        let drained = self.state.lock().drain();
         self.release(&drained);
     }
 
     /// Fails the commands whose deadline has passed. The next check is at `next_deadline` or at the earliest remaining deadline, whichever
     /// is first. A later push may move it earlier.
     pub(super) fn expire(&self, now: Instant, next_deadline: Option<Instant>) {
-        let expired = self.lock().expire(now, next_deadline);
+        let expired = self.state.lock().expire(now, next_deadline);
         self.release(&expired);
         respond_all(expired, timed_out);
     }
@@ -197,18 +194,18 @@ impl ProposalQueue {
     }
 
     pub(super) fn next_check(&self) -> Option<Instant> {
-        self.lock().next_check
+        self.state.lock().next_check
     }
 
     /// Schedules a deadline check no later than `at`.
     pub(super) fn check_by(&self, at: Instant) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.next_check = Some(state.next_check.map_or(at, |current| current.min(at)));
     }
 
     /// Fails all queued and future commands as not proposed.
     pub(super) fn close(&self) {
-        self.lock().is_closed = true;
+        self.state.lock().is_closed = true;
         self.reject_all();
         for semaphore in &self.capacity {
             semaphore.close();
@@ -223,10 +220,6 @@ impl ProposalQueue {
         for QueuedCommand { prepared, permits, .. } in commands {
             self.semaphore(prepared).add_permits(*permits as usize);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -91,7 +91,6 @@ fn read_u32(rest: &mut Bytes, field: &'static str) -> Result<u32, DecodeError> {
     rest.try_get_u32().map_err(|_| DecodeError::Truncated { field })
 }
 
-#[allow(clippy::unwrap_used)]
 #[cfg(test)]
 mod tests {
     use super::*;

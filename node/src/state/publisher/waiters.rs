@@ -4,12 +4,11 @@
 //! A waiter takes about 200 bytes and is a request on its own connection, so the connection limit bounds their number. A notification costs
 //! one lock, plus one tree step per due waiter.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use tokio::sync::oneshot;
+
+use crate::locked::Locked;
 
 /// The state machine has stopped, because the member is shutting down or has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,7 +18,7 @@ pub struct Stopped;
 /// Waiters ordered by target.
 #[derive(Default)]
 pub(super) struct Waiters {
-    queue: Mutex<Queue>,
+    queue: Locked<Queue>,
 }
 
 #[derive(Default)]
@@ -46,7 +45,7 @@ impl Waiters {
         }
         let (sender, receiver) = oneshot::channel();
         let _guard = {
-            let mut queue = self.queue();
+            let mut queue = self.queue.lock();
             if queue.closed {
                 return if is_reached() { Ok(()) } else { Err(Stopped) };
             }
@@ -70,7 +69,7 @@ impl Waiters {
     /// Wakes the waiters up to `value`. Update the state first, so that a reader that has not enqueued yet sees it on its second check.
     pub(super) fn notify(&self, value: u64) {
         let due = {
-            let mut queue = self.queue();
+            let mut queue = self.queue.lock();
             let later = WaiterKey {
                 target: value.saturating_add(1),
                 ticket: 0,
@@ -86,18 +85,14 @@ impl Waiters {
 
     /// Wakes all waiters and rejects new ones.
     pub(super) fn close(&self) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         queue.closed = true;
         queue.waiting.clear();
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     #[cfg(test)]
     pub(super) fn count(&self) -> usize {
-        self.queue().waiting.len()
+        self.queue.lock().waiting.len()
     }
 }
 
@@ -109,11 +104,10 @@ struct WaiterGuard<'a> {
 
 impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
-        self.waiters.queue().waiting.remove(&self.key);
+        self.waiters.queue.lock().waiting.remove(&self.key);
     }
 }
 
-#[allow(clippy::unwrap_used)]
 #[cfg(test)]
 mod tests {
     use std::sync::{

@@ -261,7 +261,6 @@ fn read_end(mut body: Bytes) -> Result<Frame, FrameError> {
     Ok(Frame::End { counts, digest })
 }
 
-#[allow(clippy::unwrap_used)]
 #[cfg(test)]
 mod tests {
     use super::*;

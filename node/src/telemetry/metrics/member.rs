@@ -1,25 +1,26 @@
 //! A collector whose source of metrics changes with the member's lifecycle.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder};
 
 use super::sample::MetricSample;
+use crate::locked::Locked;
 
 type Source = Arc<dyn Fn() -> Vec<MetricSample> + Send + Sync>;
 
 /// The member's metrics, read at each scrape. Empty until the data directory is open. Clones share the source.
 #[derive(Clone, Default)]
-pub struct MemberMetrics(Arc<Mutex<Option<Source>>>);
+pub struct MemberMetrics(Arc<Locked<Option<Source>>>);
 
 impl MemberMetrics {
     /// Sets the function that later scrapes call.
     pub fn set_source(&self, read: impl Fn() -> Vec<MetricSample> + Send + Sync + 'static) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(read));
+        *self.0.lock() = Some(Arc::new(read));
     }
 
     pub(super) fn read(&self) -> Vec<MetricSample> {
-        let read = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let read = self.0.lock().clone();
         read.map(|read| read()).unwrap_or_default()
     }
 }

@@ -4,10 +4,7 @@
 
 mod ranking;
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Instant,
-};
+use std::{sync::Arc, time::Instant};
 
 use kvfleet_api::path;
 use prometheus_client::{
@@ -21,6 +18,7 @@ use super::{
     observation::{Observation, latency_histogram},
     sample::MetricSample,
 };
+use crate::locked::Locked;
 
 /// The label of all tenants without a series. No tenant has this name, because it is not a DNS label.
 const OTHER: &str = "_other";
@@ -38,7 +36,7 @@ pub struct TenantMetrics(Option<Arc<Enabled>>);
 #[derive(Debug)]
 struct Enabled {
     limit: u16,
-    ranking: Mutex<Ranking<Arc<Series>>>,
+    ranking: Locked<Ranking<Arc<Series>>>,
     other: Arc<Series>,
 }
 
@@ -57,7 +55,7 @@ impl TenantMetrics {
         TenantMetrics((limit > 0).then(|| {
             Arc::new(Enabled {
                 limit,
-                ranking: Mutex::new(Ranking::new(limit.into(), Instant::now())),
+                ranking: Locked::new(Ranking::new(limit.into(), Instant::now())),
                 other: Arc::default(),
             })
         }))
@@ -68,14 +66,8 @@ impl TenantMetrics {
         let Some(enabled) = &self.0 else { return };
         let Some(tenant) = tenant() else { return };
         let now = Instant::now();
-        let own = enabled.ranking().record(tenant, now);
+        let own = enabled.ranking.lock().record(tenant, now);
         own.as_ref().unwrap_or(&enabled.other).observe(observation);
-    }
-}
-
-impl Enabled {
-    fn ranking(&self) -> MutexGuard<'_, Ranking<Arc<Series>>> {
-        self.ranking.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -121,7 +113,7 @@ impl Collector for TenantMetrics {
         MetricSample::gauge("tenant_metrics_limit", LIMIT_HELP, limit).encode(&mut encoder)?;
         let Some(enabled) = &self.0 else { return Ok(()) };
         // The lock is released before encoding, so that a scrape delays no request.
-        let mut tenants = enabled.ranking().busiest(Instant::now());
+        let mut tenants = enabled.ranking.lock().busiest(Instant::now());
         tenants.push((OTHER.into(), Arc::clone(&enabled.other)));
         tenants.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
 

@@ -3,7 +3,6 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
@@ -14,7 +13,7 @@ use kvfleet_units::encoding;
 use opentelemetry_http::{HttpClient, HttpError};
 use reqwest::{Certificate, Client, redirect};
 
-use crate::config::OtlpConfig;
+use crate::{config::OtlpConfig, locked::Locked};
 
 /// Timeout of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -40,9 +39,9 @@ impl FileError {
 pub(super) struct Transport {
     config: OtlpConfig,
     /// The client, and the text of the CA file that it was built with.
-    client: Mutex<Option<(Option<String>, Client)>>,
+    client: Locked<Option<(Option<String>, Client)>>,
     /// The cause of the last attempt's failure. Only a change is logged.
-    failure: Mutex<Option<String>>,
+    failure: Locked<Option<String>>,
 }
 
 #[async_trait]
@@ -58,7 +57,7 @@ impl HttpClient for Transport {
                 Some(chain.map(ToString::to_string).collect::<Vec<_>>().join(": "))
             }
         };
-        let mut last = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.failure.lock();
         if *last != failure {
             match &failure {
                 Some(error) => tracing::warn!(error, collector = url, "cannot export telemetry"),
@@ -74,8 +73,8 @@ impl Transport {
     pub(super) fn new(config: OtlpConfig) -> Self {
         Transport {
             config,
-            client: Mutex::default(),
-            failure: Mutex::default(),
+            client: Locked::default(),
+            failure: Locked::default(),
         }
     }
 
@@ -94,7 +93,7 @@ impl Transport {
     }
 
     fn client(&self, ca_pem: Option<String>) -> Result<Client, HttpError> {
-        let mut cached = self.client.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.client.lock();
         if let Some((_, client)) = cached.as_ref().filter(|(built_with, _)| *built_with == ca_pem) {
             return Ok(client.clone());
         }

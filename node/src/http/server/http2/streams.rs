@@ -6,7 +6,7 @@
 use std::{
     collections::HashMap,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
@@ -16,11 +16,11 @@ use bytes::{Buf, Bytes};
 use hyper::body::{Frame, SizeHint};
 use tokio::time::Instant;
 
-use crate::net::connections::ConnectionActivity;
+use crate::{locked::Locked, net::connections::ConnectionActivity};
 
 pub(super) struct Streams {
     activity: Arc<ConnectionActivity>,
-    state: Mutex<State>,
+    state: Locked<State>,
 }
 
 struct State {
@@ -46,7 +46,7 @@ pub(super) struct Stream {
 
 impl Streams {
     pub(super) fn new(activity: Arc<ConnectionActivity>) -> Arc<Self> {
-        let state = Mutex::new(State {
+        let state = Locked::new(State {
             last_id: 0,
             open: HashMap::new(),
             last_end: Instant::now(),
@@ -56,7 +56,7 @@ impl Streams {
 
     /// Starts a request. Returns `None` if the connection was shed, in which case the request must not run.
     pub(super) fn open(self: &Arc<Self>) -> Option<Stream> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if !self.activity.begin_request() {
             return None;
         }
@@ -76,13 +76,13 @@ impl Streams {
 
     /// Returns the time since the last stream ended, or `None` while one is open.
     pub(super) fn idle_for(&self) -> Option<Duration> {
-        let state = self.state();
+        let state = self.state.lock();
         state.open.is_empty().then(|| state.last_end.elapsed())
     }
 
     /// Returns the longest time for which a stream has had unsent data without progress.
     pub(super) fn stalled_for(&self) -> Option<Duration> {
-        let state = self.state();
+        let state = self.state.lock();
         let waiting = state.open.values().filter(|progress| progress.unsent_chunks > 0);
         waiting.map(|progress| progress.since.elapsed()).max()
     }
@@ -92,10 +92,6 @@ impl Streams {
         if state.open.values().all(|progress| progress.is_refused) {
             self.activity.refusal_waits();
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -109,11 +105,11 @@ impl Stream {
     /// Records that the response is a delayed refusal.
     pub(super) fn set_refused(&self) {
         self.update(|progress| progress.is_refused = true);
-        self.streams.report_refusals(&self.streams.state());
+        self.streams.report_refusals(&self.streams.state.lock());
     }
 
     fn update(&self, change: impl FnOnce(&mut Progress)) {
-        if let Some(progress) = self.streams.state().open.get_mut(&self.id) {
+        if let Some(progress) = self.streams.state.lock().open.get_mut(&self.id) {
             change(progress);
         }
     }
@@ -121,7 +117,7 @@ impl Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        let mut state = self.streams.state();
+        let mut state = self.streams.state.lock();
         state.open.remove(&self.id);
         if state.open.is_empty() {
             state.last_end = Instant::now();

@@ -184,5 +184,4 @@ fn reopen<S: Store>(machine: &mut Machine<S>, progress: &ApplyProgress, backoff:
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests;

@@ -5,7 +5,7 @@
 
 use std::{
     sync::{
-        Arc, Condvar, Mutex, MutexGuard, PoisonError,
+        Arc, Condvar, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -13,7 +13,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::storage::IoTracker;
+use crate::{locked::Locked, storage::IoTracker};
 
 /// Shared between the apply thread and its group.
 #[derive(Debug)]
@@ -21,9 +21,9 @@ pub(crate) struct ApplyProgress {
     calls: Arc<IoTracker>,
     /// The number of the last store call observed in progress, and when it was first observed. Polled at least ten times a second, so a
     /// stall is underestimated by at most that interval.
-    observed: Mutex<Option<(u64, Instant)>>,
+    observed: Locked<Option<(u64, Instant)>>,
     waiting: AtomicBool,
-    closing: Mutex<bool>,
+    closing: Locked<bool>,
     closed: Condvar,
 }
 
@@ -38,9 +38,9 @@ impl ApplyProgress {
     pub(crate) fn new(calls: Arc<IoTracker>) -> Self {
         ApplyProgress {
             calls,
-            observed: Mutex::new(None),
+            observed: Locked::new(None),
             waiting: AtomicBool::new(false),
-            closing: Mutex::new(false),
+            closing: Locked::new(false),
             closed: Condvar::new(),
         }
     }
@@ -51,7 +51,7 @@ impl ApplyProgress {
 
     /// The time that the current store call has waited for the disk. `None` between calls and while waiting for space.
     pub(crate) fn stalled_for(&self) -> Option<Duration> {
-        let mut observed = self.observed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut observed = self.observed.lock();
         let Some(call) = self.calls.pending() else {
             *observed = None;
             return None;
@@ -67,18 +67,14 @@ impl ApplyProgress {
 
     /// Interrupts the current wait for space and all future ones.
     pub(crate) fn close(&self) {
-        *self.lock() = true;
+        *self.closing.lock() = true;
         self.closed.notify_all();
     }
 
     /// Sleeps for `duration`. Returns false if the group is shutting down.
     pub(crate) fn sleep(&self, duration: Duration) -> bool {
-        let waited = self.closed.wait_timeout_while(self.lock(), duration, |closing| !*closing);
+        let waited = self.closed.wait_timeout_while(self.closing.lock(), duration, |closing| !*closing);
         let (closing, _) = waited.unwrap_or_else(PoisonError::into_inner);
         !*closing
-    }
-
-    fn lock(&self) -> MutexGuard<'_, bool> {
-        self.closing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

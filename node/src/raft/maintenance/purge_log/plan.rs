@@ -98,5 +98,4 @@ fn needs_from(input: &PurgeInput, member: &Follower, abandoned: &BTreeSet<u64>) 
 }
 
 #[cfg(test)]
-#[allow(clippy::indexing_slicing)]
 mod tests;

@@ -10,6 +10,7 @@ pub mod backup;
 pub mod batch;
 pub mod call;
 pub mod error;
+pub mod export;
 pub mod openapi;
 pub mod path;
 pub mod range;

@@ -7,7 +7,6 @@ mod index;
 mod listing;
 mod select;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 pub(crate) mod tests;
 
 pub use self::{

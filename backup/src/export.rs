@@ -2,6 +2,8 @@
 
 use std::io::{self, Write};
 
+use kvfleet_api::export::end_line;
+
 use crate::{
     clock,
     error::{Error, Reason, Result},
@@ -25,7 +27,7 @@ pub async fn write(backup: &Backup, tenant: &str, time_ms: Option<u64>, temp: &T
     }
     let merged = entries.finish().await?;
     let (records, expired, revision) = (merged.records, merged.expired, chain.point.id.to.revision);
-    writeln!(output, r#"{{"end":true,"count":{records},"revision":{revision}}}"#).map_err(failed)?;
+    output.write_all(end_line(records, revision).as_bytes()).map_err(failed)?;
     output.flush().map_err(failed)?;
     tracing::info!(tenant, point = clock::format(chain.point_ms()), records, expired, "exported");
     Ok(())

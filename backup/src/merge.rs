@@ -13,7 +13,6 @@ mod runs;
 mod state;
 mod stream;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
 
 use std::sync::Arc;

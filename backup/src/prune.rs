@@ -6,7 +6,6 @@
 
 mod plan;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
 
 use std::{sync::Arc, time::Duration};

@@ -19,7 +19,6 @@ mod retry;
 mod s3;
 mod store;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 pub(crate) mod tests;
 mod writer;
 

@@ -14,12 +14,14 @@ mod tenant;
 mod transport;
 mod tunnel;
 
+pub use kvfleet_client::data::raw::send;
+
 pub use self::{
     admin::{Admin, AdminMember, AdminOptions, AdminReports},
     kubernetes::{ApiCall, Kind, Kubernetes, Scope},
     location::cluster_of,
     options::{ConnectOptions, read_text},
-    retry::{Backoff, parse_response},
-    tenant::{TenantConnection, send},
+    retry::{Effect, parse_response, wait_to_retry},
+    tenant::TenantConnection,
     tunnel::Tunnel,
 };

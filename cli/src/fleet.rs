@@ -1,7 +1,6 @@
 //! Shows the health and the load of clusters, and collects support bundles. Nothing here changes a cluster.
 
 mod bundle;
-mod interrupt;
 mod members;
 mod page;
 pub mod related;

@@ -13,6 +13,7 @@ mod context;
 mod error;
 mod fleet;
 mod import;
+mod interrupt;
 mod metrics;
 mod operations;
 mod output;

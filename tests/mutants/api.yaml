@@ -15,3 +15,10 @@ find: |2-
 replace: |2-
   Some(_) => self.previous
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "tenant::apply::rotation::tests::members_accept_the_previous_token"]
+---
+name: a-shortened-export-is-imported
+proves: an import fails when records of the export are missing
+file: api/src/export.rs
+find: "if count != records =>"
+replace: "if count < records =>"
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "http::tests::imports::end_line"]

@@ -80,13 +80,6 @@ find: Some("") => Err(
 replace: Some("") if scopes.is_empty() => Err(
 check: [cargo, test, --locked, -p, kvfleet-cli, --lib, --, "accounts::permissions"]
 ---
-name: an-export-with-a-lost-line-succeeds
-proves: kubectl kv export fails if fewer records arrive than the member sent
-file: cli/src/records/export/lines.rs
-find: if line.count == Some(received) =>
-replace: if line.count >= Some(received) =>
-check: [cargo, test, --locked, -p, kvfleet-cli, --lib, --, "records::export::lines"]
----
 name: an-import-joins-csv-rows-at-a-stray-quote
 proves: a stray quotation mark in a CSV file stops an import, instead of joining the following rows into one value
 file: cli/src/import/source/csv/rows.rs

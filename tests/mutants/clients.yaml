@@ -14,9 +14,9 @@ check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::tests::sess
 ---
 name: client-takes-a-short-export-for-complete
 proves: the client fails an export that has fewer records than its last line counts
-file: clients/rust/src/data/transfer.rs
-find: Some(count).filter(|count| *count != self.received);
-replace: Some(count).filter(|count| *count < self.received);
+file: clients/rust/src/data/export_lines.rs
+find: Some(parse_end(&line)?);
+replace: Some(parse_end(&line)?.min(self.received));
 check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::tests::transfer"]
 ---
 name: client-trusts-a-removed-ca
@@ -34,3 +34,10 @@ find: |2-
 replace: |2-
   fence.time_to_write().unwrap_or(TIMEOUT)
 check: [cargo, test, --locked, -p, kvfleet-operator, --lib, --, "runtime::admin_clients::tests::"]
+---
+name: an-export-with-a-lost-line-succeeds
+proves: kubectl kv export fails if fewer records arrive than the member sent
+file: clients/rust/src/data/export_lines.rs
+find: self.sent == Some(self.received)
+replace: self.sent >= Some(self.received)
+check: [cargo, test, --locked, -p, kvfleet-client, --lib, --, "data::export_lines"]

@@ -1,7 +1,6 @@
 //! Tracks which changes of a shard and its tenants are stored, without I/O. It mirrors the rules by which the catalog builds a chain.
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
 
 use std::{

@@ -1,8 +1,6 @@
 //! Parses the fields of an entry that decide whether it is restored. The value is skipped.
 
-use std::borrow::Cow;
-
-use kvfleet_api::backup::Tombstone;
+use kvfleet_api::{backup::Tombstone, export::Text};
 use serde::Deserialize;
 
 use crate::clock;
@@ -32,22 +30,19 @@ struct Fields<'a> {
     key: String,
     revision: Option<u64>,
     #[serde(borrow)]
-    timestamp: Option<Time<'a>>,
+    timestamp: Option<Text<'a>>,
     #[serde(borrow)]
-    expires_at: Option<Time<'a>>,
+    expires_at: Option<Text<'a>>,
     tombstone: Option<Tombstone>,
     #[serde(default)]
     deleted: bool,
 }
 
-#[derive(Deserialize)]
-struct Time<'a>(#[serde(borrow)] Cow<'a, str>);
-
 impl Entry {
     /// Returns `None` if the line is not a valid entry.
     pub(super) fn parse(line: &[u8]) -> Option<Self> {
         let fields: Fields<'_> = serde_json::from_slice(line).ok()?;
-        let time = |field: Option<Time<'_>>| field.map_or(Some(None), |Time(text)| clock::parse(&text).map(Some));
+        let time = |field: Option<Text<'_>>| field.map_or(Some(None), |Text(text)| clock::parse(&text).map(Some));
         let state = match (fields.revision, fields.tombstone, fields.deleted) {
             (Some(revision), None, false) => KeyState::Record(RecordHeader {
                 revision,

@@ -3,58 +3,45 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvfleet_client::data;
+use kvfleet_client::data::{
+    self,
+    raw::{Backoff, send},
+};
 use reqwest::{Method, RequestBuilder, Response};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::Instant;
 
-use super::{
-    options::NO_TIMEOUT,
-    tenant::{TenantConnection, send},
-};
+use super::tenant::TenantConnection;
 use crate::error::{Error, ErrorKind, Result};
 
-const MIN_BACKOFF: Duration = Duration::from_millis(50);
 /// The last attempt may outlast the deadline, so that its outcome is known.
 const MIN_ATTEMPT: Duration = Duration::from_secs(1);
-const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// A retry after the cluster has dropped the idempotency key would be applied again. The default retention is 10 minutes.
+const MAX_IDEMPOTENT_RETRY_TIME: Duration = Duration::from_secs(60);
 
-/// Exponential backoff until a deadline.
-pub struct Backoff {
-    deadline: Instant,
-    delay: Duration,
+/// The effect of a request, which decides when it is repeated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Effect {
+    Read,
+    /// Repeated only if it certainly had no effect.
+    Write,
+    /// A write with an idempotency key. Once an attempt may have taken effect, the result is either a response or an unknown outcome.
+    Idempotent,
 }
 
-impl Backoff {
-    pub fn new(timeout: Duration) -> Self {
-        Backoff {
-            deadline: Instant::now() + timeout,
-            delay: MIN_BACKOFF,
-        }
-    }
-
-    fn remaining(&self) -> Duration {
-        self.deadline.saturating_duration_since(Instant::now())
-    }
-
-    /// Waits before the next attempt. Returns `error` if it is not transient, or if too little time remains for an attempt.
-    pub async fn wait(&mut self, error: Error) -> Result<()> {
-        // A full disk or a missing feature level outlasts any timeout.
-        let is_lasting = error.problem.as_ref().is_some_and(|problem| matches!(problem.status, 501 | 507));
-        if error.kind != ErrorKind::Unavailable || is_lasting || self.delay * 2 >= self.remaining() {
-            return Err(error);
-        }
-        tokio::time::sleep(self.delay).await;
-        self.delay = (self.delay * 2).min(MAX_BACKOFF);
-        Ok(())
-    }
+/// Waits before the next attempt. Returns `error` if it is not transient, or if too little time remains for an attempt.
+pub async fn wait_to_retry(backoff: &mut Backoff, error: Error) -> Result<()> {
+    // A full disk or a missing feature level outlasts any timeout.
+    let is_lasting = error.problem.as_ref().is_some_and(|problem| matches!(problem.status, 501 | 507));
+    let may_retry = error.kind == ErrorKind::Unavailable && !is_lasting && backoff.delay() * 2 < backoff.remaining();
+    if may_retry && backoff.wait().await { Ok(()) } else { Err(error) }
 }
 
 impl TenantConnection {
     /// Returns the body of a GET, within `--request-timeout`.
     pub async fn read(&self, resource: &str, query: &(impl Serialize + ?Sized)) -> Result<Bytes> {
         let attempt = async |request: RequestBuilder| Ok::<_, data::Error>(send(request.query(query)).await?.bytes().await?);
-        self.retry(Method::GET, resource, attempt, Error::from).await
+        self.retry(Effect::Read, Method::GET, resource, attempt).await
     }
 
     /// Like [`TenantConnection::read`], for a JSON document.
@@ -65,35 +52,39 @@ impl TenantConnection {
     /// Sends a write within `--request-timeout`. It is repeated only if it certainly had no effect.
     pub async fn write(&self, method: Method, resource: &str, build: impl Fn(RequestBuilder) -> RequestBuilder) -> Result<Response> {
         let attempt = |request| send(build(request));
-        self.retry(method, resource, attempt, Error::of_write).await
+        self.retry(Effect::Write, method, resource, attempt).await
     }
 
-    async fn retry<T, F>(
-        &self,
-        method: Method,
-        resource: &str,
-        attempt: impl Fn(RequestBuilder) -> F,
-        convert: fn(data::Error) -> Error,
-    ) -> Result<T>
+    /// Repeats `attempt` within `--request-timeout`, each time with a current token.
+    pub async fn retry<T, F>(&self, effect: Effect, method: Method, resource: &str, attempt: impl Fn(RequestBuilder) -> F) -> Result<T>
     where
         F: Future<Output = std::result::Result<T, data::Error>>,
     {
-        let mut backoff = Backoff::new(self.timeout());
+        let mut backoff = Backoff::new(match effect {
+            Effect::Idempotent => self.timeout().min(MAX_IDEMPOTENT_RETRY_TIME),
+            Effect::Read | Effect::Write => self.timeout(),
+        });
+        let convert = if effect == Effect::Read { Error::from } else { Error::of_write };
+        let first = Instant::now();
+        let limit = || self.request_timeout().saturating_sub(first.elapsed()).max(MIN_ATTEMPT);
+        let mut uncertain = None;
         loop {
             let start = Instant::now();
-            let limit = || match self.request_timeout() {
-                NO_TIMEOUT => NO_TIMEOUT,
-                _ => backoff.remaining().max(MIN_ATTEMPT),
-            };
             let result = match self.request(method.clone(), resource).await {
                 Ok(request) => attempt(request.timeout(limit())).await.map_err(convert),
                 Err(error) => Err(error),
             };
-            match result {
-                // A write that the deadline cuts short has an unknown outcome, so a slow rejection is not repeated near it.
-                Err(error) if method != Method::GET && start.elapsed() * 2 > backoff.remaining() => return Err(error),
-                Err(error) => backoff.wait(error).await?,
-                done => return done,
+            let Err(mut error) = result else { return result };
+            // A write that the deadline cuts short has an unknown outcome, so a slow rejection is not repeated near it.
+            if effect == Effect::Write && start.elapsed() * 2 > backoff.remaining() {
+                return Err(error);
+            }
+            if effect == Effect::Idempotent && error.kind == ErrorKind::OutcomeUnknown {
+                uncertain = Some(error.clone());
+                error.kind = ErrorKind::Unavailable;
+            }
+            if let Err(last) = wait_to_retry(&mut backoff, error).await {
+                return Err(uncertain.unwrap_or(last));
             }
         }
     }

@@ -8,13 +8,12 @@ use std::{
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use kvfleet_api::{
-    Problem,
     account::{self, SessionTokens},
     path,
 };
-use kvfleet_client::data::{self, Client};
+use kvfleet_client::data::{self, Client, raw::send};
 use kvfleet_crds::Tenant;
-use reqwest::{Method, RequestBuilder, Response, Url};
+use reqwest::{Method, RequestBuilder, Url};
 use tokio::sync::{Mutex, OnceCell};
 
 use super::{
@@ -343,22 +342,6 @@ impl SecretToken {
         }
         Ok(cached.1.clone())
     }
-}
-
-/// Sends a request once, and converts an error status as [`Client`] does.
-pub async fn send(request: RequestBuilder) -> std::result::Result<Response, data::Error> {
-    let response = request.send().await?;
-    if response.status().is_success() {
-        return Ok(response);
-    }
-    let (status, body) = (response.status().as_u16(), response.bytes().await?);
-    Err(match serde_json::from_slice::<Problem>(&body) {
-        Ok(problem) => data::Error::Refused(Box::new(problem)),
-        Err(_) => data::Error::Unexpected {
-            status,
-            body: String::from_utf8_lossy(&body).chars().take(200).collect(),
-        },
-    })
 }
 
 /// Exchanges a refresh token. If the response is lost, the server accepts the same token again for a short time.

@@ -16,11 +16,11 @@ use self::{
     archive::{Archive, Entry},
     collector::Collector,
 };
-use super::{interrupt, status::StatusReport, target::Target};
+use super::{status::StatusReport, target::Target};
 use crate::{
     context::Context,
     error::{Error, Result},
-    output,
+    interrupt, output,
 };
 
 /// Each pod has up to three requests per container.

@@ -12,13 +12,13 @@ use self::{
     frame::{Frame, Frames},
 };
 use super::{
-    interrupt,
     page::{Tone, age},
     target::TargetOptions,
 };
 use crate::{
     context::Context,
     error::{Error, ErrorKind, Result},
+    interrupt,
     output::Output,
 };
 

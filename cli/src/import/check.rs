@@ -3,13 +3,13 @@
 use std::{collections::HashMap, time::Duration};
 
 use kvfleet_api::usage::Usage;
-use kvfleet_client::data::{GetManyResponse, Record, ScanOptions};
+use kvfleet_client::data::{GetManyResponse, Record, ScanOptions, raw::Backoff};
 use serde_json::json;
 
 use super::{
     record::{Invalid, Omission, OnConflict, OnInvalid, Skip},
     report::Report,
-    request::{Backoff, Request},
+    request::Request,
     sink::Batch,
     write::CONFLICT,
 };

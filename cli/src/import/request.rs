@@ -1,48 +1,24 @@
 //! Sends a request of an import, and repeats it while the tenant is unavailable.
 
-use std::time::Duration;
-
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use kvfleet_api::{Code, error::Outcome, header};
-use kvfleet_client::data;
+use kvfleet_client::data::{self, raw::Backoff};
 use reqwest::{Method, RequestBuilder, header::CONTENT_TYPE};
 use ring::rand::SystemRandom;
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
 
 use crate::{
     connect::{TenantConnection, send},
     error::{Error, ErrorKind},
 };
 
-const MIN_BACKOFF: Duration = Duration::from_millis(50);
-const MAX_BACKOFF: Duration = Duration::from_secs(1);
-
-/// The delays between attempts, up to a deadline.
-pub struct Backoff {
-    delay: Duration,
-    deadline: Instant,
-}
-
-impl Backoff {
-    pub fn new(timeout: Duration) -> Self {
-        Backoff {
-            delay: MIN_BACKOFF,
-            deadline: Instant::now() + timeout,
-        }
-    }
-
-    /// Sleeps before the next attempt. Returns false if no time is left for one, or on Ctrl-C.
-    pub async fn wait(&mut self) -> bool {
-        if Instant::now() + self.delay > self.deadline {
-            return false;
-        }
-        if tokio::time::timeout(self.delay, tokio::signal::ctrl_c()).await.is_ok() {
-            return false;
-        }
-        self.delay = (self.delay * 2).min(MAX_BACKOFF);
-        true
+/// Sleeps before the next attempt. Returns false if no time is left for one, or on Ctrl-C.
+pub async fn wait(backoff: &mut Backoff) -> bool {
+    tokio::select! {
+        biased;
+        may_retry = backoff.wait() => may_retry,
+        _ = tokio::signal::ctrl_c() => false,
     }
 }
 
@@ -88,7 +64,7 @@ impl Request {
                     }
                 },
             };
-            if !is_retryable || !backoff.wait().await {
+            if !is_retryable || !wait(backoff).await {
                 if may_be_applied {
                     error.kind = ErrorKind::OutcomeUnknown;
                 }

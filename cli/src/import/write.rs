@@ -9,13 +9,13 @@ use kvfleet_api::{
     Code,
     batch::{BatchResponse, OperationResult},
 };
-use kvfleet_client::data::Imported;
+use kvfleet_client::data::{Imported, raw::Backoff};
 use serde::de::IgnoredAny;
 
 use super::{
     record::{Invalid, Omission, OnConflict, OnInvalid, Position, Skip},
     report::Report,
-    request::{Backoff, Request},
+    request::{Request, wait},
     rules::Encoded,
     sink::Batch,
 };
@@ -78,7 +78,8 @@ impl<'a> Writer<'a> {
                     Outcome::Written => report.add_written(1),
                     Outcome::NotApplied => batch.records.push(pending),
                     Outcome::Rejected(code, detail) if code.retryable() => {
-                        transient.get_or_insert_with(|| stopped(&pending, code, &detail));
+                        let (position, record) = &pending;
+                        transient.get_or_insert_with(|| stopped(*position, &record.key, code, &detail));
                         batch.records.push(pending);
                     }
                     Outcome::Rejected(code, detail) => {
@@ -89,7 +90,7 @@ impl<'a> Writer<'a> {
             }
             match (stop, transient) {
                 (Some(error), _) => return Err(error),
-                (None, Some(error)) if !backoff.wait().await => return Err(error),
+                (None, Some(error)) if !wait(&mut backoff).await => return Err(error),
                 _ => {}
             }
         }
@@ -116,7 +117,7 @@ impl<'a> Writer<'a> {
         if is_invalid && self.on_invalid == OnInvalid::Skip {
             return Ok(());
         }
-        Err(stopped(pending, code, detail))
+        Err(stopped(*position, key, code, detail))
     }
 
     /// Returns one outcome for each record.
@@ -182,7 +183,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-fn stopped((position, record): &Pending, code: Code, detail: &str) -> Error {
-    let omission = Omission::refused(*position, Invalid::new(&record.key, format_args!("{detail} ({})", code.as_str())));
+fn stopped(position: Position, key: &str, code: Code, detail: &str) -> Error {
+    let omission = Omission::refused(position, Invalid::new(key, format_args!("{detail} ({})", code.as_str())));
     Error::new(ErrorKind::of_status(code.status()), format!("stopped at {omission}"))
 }

@@ -1,7 +1,6 @@
 //! `export`: copies the member's lines to a file or to stdout, and resumes after the last complete one.
 
 mod destination;
-mod lines;
 mod snapshot;
 
 use std::{
@@ -11,12 +10,16 @@ use std::{
 };
 
 use indicatif::ProgressBar;
-use kvfleet_client::data;
+use kvfleet_api::export::end_line;
+use kvfleet_client::data::{
+    self,
+    raw::{ExportError, ExportLines},
+};
 use reqwest::Method;
 use serde::Serialize;
 use tokio::time::timeout;
 
-use self::{destination::Destination, lines::ExportLines};
+use self::destination::Destination;
 use super::{
     put::revision_of,
     resume::{Outage, ResumeOptions},
@@ -24,6 +27,7 @@ use super::{
 use crate::{
     connect::{TenantConnection, send},
     error::{Error, Result},
+    interrupt,
     output::{self, Output},
 };
 
@@ -62,6 +66,7 @@ struct Export<'a> {
     bar: ProgressBar,
     outage: Outage,
     lines: ExportLines,
+    count: u64,
     revision: Option<u64>,
     resumed: u64,
 }
@@ -69,7 +74,7 @@ struct Export<'a> {
 pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
     let file = args.file.as_deref().filter(|path| path.as_os_str() != "-");
     // The handlers precede the temporary file, which is removed when the export is dropped.
-    let interrupt = file.map(|_| interrupt()).transpose().map_err(Error::other)?;
+    let interrupt = file.map(|_| interrupt::listen()).transpose()?;
     let bar = match file {
         None if output.is_terminal() => ProgressBar::hidden(),
         _ => output.progress(expected_count(args, tenant).await, Some("records")),
@@ -81,6 +86,7 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
         bar: bar.clone(),
         outage: Outage::new(args.resume, tenant),
         lines: ExportLines::default(),
+        count: 0,
         revision: None,
         resumed: 0,
     };
@@ -112,31 +118,12 @@ async fn expected_count(args: &Args, tenant: &TenantConnection) -> Option<u64> {
     Some(response.json::<data::Usage>().await.ok()?.keys.used)
 }
 
-/// Installs handlers for SIGINT and SIGTERM, and returns a future that completes at the first signal.
-#[cfg(unix)]
-fn interrupt() -> io::Result<impl Future<Output = ()>> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-    Ok(async move {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
-    })
-}
-
-#[cfg(windows)]
-fn interrupt() -> io::Result<impl Future<Output = ()>> {
-    let mut interrupt = tokio::signal::windows::ctrl_c()?;
-    Ok(async move { interrupt.recv().await.unwrap_or_default() })
-}
-
 impl Export<'_> {
     async fn run(mut self, output: Output) -> Result<Summary> {
         while let Err(error) = self.copy_response().await {
             self.wait(error, output).await?;
         }
-        let (count, revision) = (self.lines.count(), self.revision.unwrap_or_default());
+        let (count, revision) = (self.count, self.revision.unwrap_or_default());
         let snapshot = loop {
             let error = match snapshot::verify(self.tenant, self.prefix, revision, count).await {
                 Ok(is_snapshot) => break Some(is_snapshot),
@@ -149,8 +136,7 @@ impl Export<'_> {
             let waited = self.wait(error, output).await;
             waited.map_err(|error| error.context("cannot verify that no restore happened while it was interrupted; export again"))?;
         };
-        let end = format!("{{\"end\":true,\"count\":{count},\"revision\":{revision}}}\n");
-        self.destination.write(end.as_bytes())?;
+        self.destination.write(end_line(count, revision).as_bytes())?;
         self.destination.finish()?;
         Ok(Summary {
             count,
@@ -167,9 +153,10 @@ impl Export<'_> {
 
     /// Requests the remaining records, and copies them until the end line.
     async fn copy_response(&mut self) -> Result<()> {
-        let start_after = self.lines.restart();
+        self.lines.restart();
+        let start_after = self.lines.last_key();
         let request = self.tenant.stream_request("export").await?;
-        let request = request.query(&[("prefix", self.prefix), ("start_after", start_after.as_deref())]);
+        let request = request.query(&[("prefix", self.prefix), ("start_after", start_after)]);
         let response = async {
             let response = timeout(self.tenant.request_timeout(), send(request.timeout(RESPONSE_TIMEOUT))).await;
             Ok(response.map_err(|_| Error::unavailable("no response within --request-timeout"))??)
@@ -191,14 +178,27 @@ impl Export<'_> {
             };
             let chunk = self.tenant.while_member_serves(chunk).await?;
             // The records before an error are counted, so they must be written.
-            let parsed = self.lines.push(&chunk, &mut records);
+            let parsed = self.take_records(&chunk, &mut records);
             if !records.is_empty() {
                 self.destination.write(&records)?;
-                self.bar.set_position(self.lines.count());
+                self.bar.set_position(self.count);
                 self.outage.end();
                 records.clear();
             }
-            parsed?;
+            parsed.map_err(|error| match error {
+                ExportError::Refused(problem) => data::Error::Refused(problem).into(),
+                error => Error::other(error),
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Appends the lines that `chunk` completes to `records`.
+    fn take_records(&mut self, chunk: &[u8], records: &mut Vec<u8>) -> std::result::Result<(), ExportError> {
+        self.lines.push(chunk);
+        while let Some(line) = self.lines.next_line()? {
+            records.extend_from_slice(&line);
+            self.count += 1;
         }
         Ok(())
     }

@@ -2,13 +2,13 @@
 
 use clap::builder::NonEmptyStringValueParser;
 use kvfleet_client::data::{self, Record};
-use reqwest::Method;
+use reqwest::{Method, RequestBuilder};
 use serde::Deserialize;
 use serde_json::{json, value::RawValue};
 
 use super::{flags::ReadFlags, get::printable};
 use crate::{
-    connect::{Backoff, TenantConnection, parse_response, send},
+    connect::{Effect, TenantConnection, parse_response, send},
     error::{Error, Result},
     output::{self, Output},
 };
@@ -40,18 +40,9 @@ struct Snapshot<'a> {
 
 pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
     let query = args.read.query([("max_bytes", Some(MAX_BYTES.to_string()))]);
-    let attempt = async || {
-        let request = tenant.request(Method::POST, "batch/get").await?;
-        let response = send(request.query(&query).json(&json!({"keys": args.key}))).await?;
-        Ok::<_, Error>(response.bytes().await.map_err(data::Error::from)?)
-    };
-    let mut backoff = Backoff::new(tenant.timeout());
-    let body = loop {
-        match attempt().await {
-            Ok(body) => break body,
-            Err(error) => backoff.wait(error).await?,
-        }
-    };
+    let keys = json!({"keys": args.key});
+    let attempt = async |request: RequestBuilder| Ok::<_, data::Error>(send(request.query(&query).json(&keys)).await?.bytes().await?);
+    let body = tenant.retry(Effect::Read, Method::POST, "batch/get", attempt).await?;
     let Snapshot { items, left } = parse_response(&body)?;
     if !left.is_empty() {
         let limit = output::bytes(MAX_BYTES);

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use kvfleet_client::data::raw::Backoff;
+
 use crate::{
-    connect::{Backoff, TenantConnection},
+    connect::{TenantConnection, wait_to_retry},
     error::{Error, Result},
 };
 
@@ -59,7 +61,7 @@ impl Outage {
         self.tenant.leave_member_after(&error);
         let is_first = self.backoff.is_none();
         let backoff = self.backoff.get_or_insert_with(|| Backoff::new(self.timeout));
-        backoff.wait(error.clone()).await?;
+        wait_to_retry(backoff, error.clone()).await?;
         if is_first {
             on_start(&error);
         }

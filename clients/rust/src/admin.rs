@@ -6,7 +6,6 @@
 
 mod connections;
 #[cfg(test)]
-#[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod tests;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};

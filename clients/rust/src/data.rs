@@ -8,6 +8,7 @@
 //! help, and [`Error::outcome`] whether a write took effect.
 
 mod accounts;
+mod backoff;
 mod batch;
 mod builder;
 mod changes;
@@ -15,6 +16,7 @@ mod client;
 mod counters;
 mod deprecated;
 mod error;
+mod export_lines;
 mod headers;
 mod lists;
 mod operation;
@@ -26,7 +28,6 @@ mod scan;
 mod session;
 mod tenant_info;
 #[cfg(test)]
-#[allow(clippy::unwrap_used)]
 mod tests;
 mod token;
 mod transfer;
@@ -58,3 +59,12 @@ pub use ranges::RangeDeletion;
 pub use records::{Item, Patch, Patched, Written};
 pub use scan::{GetManyResponse, Page, Record, ScanOptions};
 pub use transfer::{Export, ExportOptions, ExportedRecord, Import, Imported, NewRecord, OnConflict};
+
+/// Parts of the client for programs that build their own requests, or need responses as the member sent them.
+pub mod raw {
+    pub use super::{
+        backoff::Backoff,
+        error::send,
+        export_lines::{ExportError, ExportLines},
+    };
+}

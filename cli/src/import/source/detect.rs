@@ -5,10 +5,11 @@ mod unsupported;
 
 use std::path::Path;
 
+use kvfleet_api::export::END_FIELDS;
 use struson::reader::{JsonReader, JsonStreamReader, ValueType};
 
 use self::unsupported::{CONSUL, DYNAMODB, ETCD, REDIS};
-use super::{csv, dynamodb, envelope, format::Format, sample, text::HEAD_BYTES};
+use super::{csv, dynamodb, format::Format, sample, text::HEAD_BYTES};
 use crate::error::{Error, Result};
 
 /// Returns the given format, or else the only one that fits. The given format cannot override the certain format of a store.
@@ -76,7 +77,7 @@ fn of_object(text: &[u8], extension: &str) -> Result<Format> {
     // The key may follow a value that is longer than the head.
     let may_have_key = has("key") || (names.len() == 1 && text.len() > HEAD_BYTES / 2);
     let is_record = may_have_key && (has("value") || has("value_base64"));
-    let is_end = has("end") && names.iter().all(|name| envelope::END_FIELDS.contains(&name.as_str()));
+    let is_end = has("end") && names.iter().all(|name| END_FIELDS.contains(&name.as_str()));
     let mut lines = text
         .split(|byte| b"\r\n".contains(byte))
         .map(<[u8]>::trim_ascii)

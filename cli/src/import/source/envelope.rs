@@ -1,78 +1,47 @@
 //! Parses one JSON object of an export: a record or the end line. The fields mean the same as for `POST /import`.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use k8s_openapi::jiff::Timestamp;
-use kvfleet_api::record::Kind;
-use serde::{Deserialize, Deserializer, de::IgnoredAny};
+use kvfleet_api::{
+    export::{CountCheck, Line, Text, not_null},
+    record::Kind,
+};
+use serde::{
+    Deserialize, Deserializer,
+    de::{DeserializeSeed, IgnoredAny, IntoDeserializer, MapAccess, Visitor, value::MapAccessDeserializer},
+};
 use serde_json::value::RawValue;
 
 use super::text::NOT_UTF8;
-use crate::import::record::{Expiry, Invalid, Record};
-use crate::import::rules::parse_ttl;
-use crate::import::sink::now_ms;
+use crate::{
+    error::Error,
+    import::{
+        record::{Expiry, Invalid, Position, Record},
+        rules::parse_ttl,
+        sink::{Sink, now_ms},
+    },
+};
 
-pub const END_FIELDS: [&str; 5] = ["end", "count", "revision", "start_after", "problem"];
 /// A number below this is a time in seconds, or a logical clock.
 const MIN_UNIX_MS: u64 = 100_000_000_000;
 
-/// The aliases are the names that PowerShell's objects have.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "an object with the fields key and value")]
 pub struct Envelope<'a> {
-    #[serde(alias = "Key", alias = "KEY")]
-    key: Option<String>,
-    #[serde(borrow, default, deserialize_with = "present", alias = "Value", alias = "VALUE")]
-    value: Option<&'a RawValue>,
-    value_base64: Option<String>,
-    kind: Option<String>,
-    content_type: Option<String>,
-    meta: Option<BTreeMap<String, String>>,
-    #[serde(borrow, default, deserialize_with = "present", alias = "Ttl", alias = "TTL")]
-    ttl: Option<&'a RawValue>,
-    #[serde(borrow, default, deserialize_with = "present")]
-    ttl_seconds: Option<&'a RawValue>,
-    #[serde(borrow, default, deserialize_with = "present")]
-    expires_at: Option<&'a RawValue>,
-    #[serde(borrow)]
-    timestamp: Option<&'a RawValue>,
-    #[serde(rename = "revision")]
-    _revision: Option<IgnoredAny>,
-    create_revision: Option<IgnoredAny>,
-    #[serde(rename = "created_at")]
-    _created_at: Option<IgnoredAny>,
-    #[serde(rename = "updated_at")]
-    _updated_at: Option<IgnoredAny>,
-    end: Option<bool>,
-    count: Option<u64>,
-    start_after: Option<IgnoredAny>,
-    problem: Option<IgnoredAny>,
-}
-
-/// The last line of an export.
-pub enum End {
-    Interrupted,
-    Whole(Option<u64>),
-    /// The count covers only the part after `start_after`.
-    Continued(Option<u64>),
-}
-
-/// Keeps `null`, which differs from an absent field.
-fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de RawValue>, D::Error> {
-    Deserialize::deserialize(deserializer).map(Some)
+    fields: Line<'a, BTreeMap<String, String>, bool, IgnoredAny>,
 }
 
 impl<'a> Envelope<'a> {
     pub fn parse(json: &'a [u8]) -> Result<Self, Invalid> {
         let json = str::from_utf8(json).map_err(|_| Invalid::without_key(NOT_UTF8))?;
-        // serde would also read an array as a struct.
         if !json.starts_with('{') {
             return Err(Invalid::without_key(
                 r#"a record is a JSON object, such as {"key":"a","value":"1"}"#,
             ));
         }
-        serde_json::from_str(json).map_err(|error| {
+        let mut parser = serde_json::Deserializer::from_str(json);
+        let parsed = parser.deserialize_map(EnvelopeVisitor);
+        parsed.and_then(|envelope| parser.end().map(|()| envelope)).map_err(|error| {
             let text = error.to_string();
             let cause = text.split(", expected one of").next().unwrap_or_default();
             let cause = cause.rsplit_once(" at line ").map_or(cause, |(cause, _)| cause);
@@ -86,45 +55,58 @@ impl<'a> Envelope<'a> {
 
     /// Whether a member wrote this record, so that an end line must follow.
     pub fn is_exported(&self) -> bool {
-        self.create_revision.is_some()
+        self.fields.create_revision.is_some()
     }
 
-    pub fn end(&self) -> Option<End> {
-        let end = self
-            .end
-            .filter(|_| self.key.is_none() && self.value.is_none() && self.value_base64.is_none())?;
-        Some(match (end && self.problem.is_none(), self.start_after) {
-            (false, _) => End::Interrupted,
-            (true, None) => End::Whole(self.count),
-            (true, Some(_)) => End::Continued(self.count),
-        })
+    pub fn is_end(&self) -> bool {
+        self.fields.end.is_some() && self.fields.key.is_none() && self.fields.value.is_none() && self.fields.value_base64.is_none()
+    }
+
+    /// Compares an end line with the number of records since the previous one.
+    pub fn check_end(&self, position: Position, records: u64, sink: &mut Sink) -> Result<(), Error> {
+        match self.fields.check_count(records) {
+            _ if self.fields.is_interrupted() => sink.partial(&format!("{position}: the export was interrupted here; export it again"))?,
+            CountCheck::Differs(count) => sink.partial(&format!(
+                "{position}: the end line counts {count} records, but {records} precede it; export it again"
+            ))?,
+            CountCheck::Continued => sink.warn(format!(
+                "{position} ends a continued export, so it cannot show that the first part is complete"
+            )),
+            CountCheck::Matches => {}
+        }
+        Ok(())
     }
 
     pub fn into_record(mut self) -> Result<Record, Invalid> {
-        let key = self.key.take().ok_or_else(|| Invalid::without_key("the field `key` is missing"))?;
+        let key = self
+            .fields
+            .key
+            .take()
+            .ok_or_else(|| Invalid::without_key("the field `key` is missing"))?;
         let invalid = |detail: String| Invalid::new(&key, detail);
-        if self.end.is_some() || self.count.is_some() || self.start_after.is_some() || self.problem.is_some() {
+        if self.fields.end_field().is_some() {
             return Err(invalid(
                 "end, count, start_after and problem belong to the end line; remove them".to_owned(),
             ));
         }
         let ((kind, value), expiry) = (self.value().map_err(invalid)?, self.expiry().map_err(invalid)?);
-        let timestamp = self.timestamp.map(|raw| timestamp(&unquote(raw))).transpose().map_err(invalid)?;
+        let timestamp = not_null(self.fields.timestamp).map(|raw| timestamp(&unquote(raw)));
         Ok(Record {
-            content_type: self.content_type,
-            meta: self.meta.unwrap_or_default(),
-            timestamp,
+            content_type: self.fields.content_type,
+            meta: self.fields.meta.unwrap_or_default(),
+            timestamp: timestamp.transpose().map_err(invalid)?,
             ..Record::new(key, kind, value, expiry)
         })
     }
 
     fn value(&self) -> Result<(Kind, Vec<u8>), String> {
         let kind = self
+            .fields
             .kind
             .as_deref()
             .map(|name| Kind::parse(name).ok_or("kind must be string, json, bytes, counter or list"));
         let kind = kind.transpose()?;
-        match (self.value.map(RawValue::get), &self.value_base64) {
+        match (self.fields.value.map(RawValue::get), &self.fields.value_base64) {
             (None, Some(text)) => {
                 let value = STANDARD.decode(text).map_err(|_| "value_base64 must be base64, with padding")?;
                 Ok((kind.unwrap_or(Kind::Bytes), value))
@@ -142,8 +124,8 @@ impl<'a> Envelope<'a> {
     }
 
     fn expiry(&self) -> Result<Expiry, String> {
-        let fields = [self.ttl, self.ttl_seconds, self.expires_at];
-        match fields.map(|field| field.filter(|raw| raw.get() != "null").map(unquote)) {
+        let fields = [self.fields.ttl, self.fields.ttl_seconds, self.fields.expires_at];
+        match fields.map(|field| not_null(field).map(unquote)) {
             [None, None, None] if fields.iter().any(Option::is_some) => Ok(Expiry::Never),
             [None, None, None] => Ok(Expiry::Unset),
             [None, _, Some(time)] => match unix_ms(&time) {
@@ -157,6 +139,42 @@ impl<'a> Envelope<'a> {
             }
             [Some(_), ..] => Err("give `ttl` without `ttl_seconds` and `expires_at`".to_owned()),
         }
+    }
+}
+
+struct EnvelopeVisitor;
+
+impl<'de> Visitor<'de> for EnvelopeVisitor {
+    type Value = Envelope<'de>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an object with the fields key and value")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, object: A) -> Result<Self::Value, A::Error> {
+        Line::deserialize(MapAccessDeserializer::new(WithAliases(object))).map(|fields| Envelope { fields })
+    }
+}
+
+/// Translates the field names that PowerShell's objects have.
+struct WithAliases<A>(A);
+
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for WithAliases<A> {
+    type Error = A::Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
+        let Some(Text(name)) = self.0.next_key()? else { return Ok(None) };
+        let name = match &*name {
+            "Key" | "KEY" => "key",
+            "Value" | "VALUE" => "value",
+            "Ttl" | "TTL" => "ttl",
+            name => name,
+        };
+        seed.deserialize(name.into_deserializer()).map(Some)
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
+        self.0.next_value_seed(seed)
     }
 }
 

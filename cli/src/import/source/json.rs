@@ -5,7 +5,6 @@ use struson::reader::{JsonReader, ValueType};
 
 use super::{
     envelope::Envelope,
-    ndjson::check_end,
     text::Text,
     tokens::{self, Tokens},
 };
@@ -23,8 +22,8 @@ pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
         let mut records = 0;
         tokens::each_element(&mut tokens, sink, |sink, position, json| {
             let envelope = Envelope::parse(json);
-            if let Some(end) = envelope.as_ref().ok().and_then(Envelope::end) {
-                return check_end(&end, position, std::mem::take(&mut records), sink);
+            if let Some(end) = envelope.as_ref().ok().filter(|line| line.is_end()) {
+                return end.check_end(position, std::mem::take(&mut records), sink);
             }
             records += 1;
             sink.entry(position, envelope.and_then(Envelope::into_record))

@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, BufReader};
 
 use super::{
-    envelope::{End, Envelope},
+    envelope::Envelope,
     text::{BOM, Text, read_error},
 };
 use crate::{
@@ -37,8 +37,8 @@ pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
             b"" | b"\x1A" => continue,
             json => Envelope::parse(json),
         };
-        if let Some(end) = envelope.as_ref().ok().and_then(Envelope::end) {
-            check_end(&end, position, std::mem::take(&mut records), sink)?;
+        if let Some(end) = envelope.as_ref().ok().filter(|line| line.is_end()) {
+            end.check_end(position, std::mem::take(&mut records), sink)?;
             needs_end = false;
             continue;
         }
@@ -52,23 +52,6 @@ pub fn read(text: Text<'_>, sink: &mut Sink) -> Result<()> {
         ))?;
     }
     Ok(())
-}
-
-/// Compares an end line with the number of records since the previous one.
-pub fn check_end(end: &End, position: Position, records: u64, sink: &mut Sink) -> Result<()> {
-    match *end {
-        End::Interrupted => sink.partial(&format!("{position}: the export was interrupted here; export it again")),
-        End::Continued(Some(count)) if count < records => {
-            sink.warn(format!(
-                "{position} ends a continued export, so it cannot show that the first part is complete"
-            ));
-            Ok(())
-        }
-        End::Whole(Some(count)) | End::Continued(Some(count)) if count != records => sink.partial(&format!(
-            "{position}: the end line counts {count} records, but {records} precede it; export it again"
-        )),
-        _ => Ok(()),
-    }
 }
 
 /// Splits text at LF, CRLF and CR.

@@ -1,7 +1,5 @@
 //! Sends a write with an `Idempotency-Key`, and retries it with the same key.
 
-use std::time::{Duration, Instant};
-
 use bytes::Bytes;
 use clap::builder::NonEmptyStringValueParser;
 use kvfleet_api::header;
@@ -11,7 +9,7 @@ use ring::rand::{SystemRandom, generate};
 use serde_json::{Map, Value};
 
 use crate::{
-    connect::{Backoff, TenantConnection, send},
+    connect::{Effect, TenantConnection, send},
     error::{Error, ErrorKind, Result},
     records::{
         flags::{ExpiryFlags, WriteFlags},
@@ -19,11 +17,6 @@ use crate::{
         put::revision_of,
     },
 };
-
-/// A retry after the cluster has dropped the key would be applied again. The default retention is 10 minutes.
-const MAX_RETRY_TIME: Duration = Duration::from_secs(60);
-/// The last attempt may outlast the deadline, so that its outcome is known.
-const MIN_ATTEMPT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, clap::Args)]
 pub struct Idempotency {
@@ -71,31 +64,15 @@ impl Idempotency {
         resource: &str,
         build: impl Fn(RequestBuilder) -> RequestBuilder,
     ) -> Result<UpdateResponse> {
-        let (id, start) = (self.idempotency_key.clone().map_or_else(random_id, Ok)?, Instant::now());
-        let attempt = async || {
-            let request = build(tenant.request(method.clone(), resource).await?);
-            let request = request.header(header::IDEMPOTENCY_KEY, format!("\"{id}\""));
-            let timeout = tenant.request_timeout().saturating_sub(start.elapsed()).max(MIN_ATTEMPT);
-            exchange(request.timeout(timeout)).await.map_err(Error::of_write)
-        };
-        let (mut backoff, mut uncertain) = (Backoff::new(tenant.timeout().min(MAX_RETRY_TIME)), None);
-        let last = loop {
-            let mut error = match attempt().await {
-                Ok(response) => return Ok(response),
-                Err(error) => error,
-            };
+        let id = self.idempotency_key.clone().map_or_else(random_id, Ok)?;
+        let attempt = |request| exchange(build(request).header(header::IDEMPOTENCY_KEY, format!("\"{id}\"")));
+        let result = tenant.retry(Effect::Idempotent, method, resource, attempt).await;
+        result.map_err(|mut error| {
             if error.kind == ErrorKind::OutcomeUnknown {
-                uncertain = Some(error.clone());
-                error.kind = ErrorKind::Unavailable;
+                error.message = format!("{error}, or repeat the command now with --idempotency-key {id}");
             }
-            if let Err(error) = backoff.wait(error).await {
-                break error;
-            }
-        };
-        Err(uncertain.map_or(last, |error| Error {
-            message: format!("{error}, or repeat the command now with --idempotency-key {id}"),
-            ..error
-        }))
+            error
+        })
     }
 }
 

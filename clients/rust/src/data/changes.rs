@@ -10,6 +10,7 @@ use reqwest::Method;
 use serde::Deserialize;
 
 use super::{
+    backoff::Backoff,
     client::Client,
     error::{Error, check_status},
     options::GetOptions,
@@ -18,9 +19,6 @@ use super::{
 
 /// The server's long-poll timeout plus a margin for the round trip.
 const POLL_TIMEOUT: Duration = Duration::from_secs(35);
-/// Delay before the first retry. Doubles with each attempt, up to `MAX_BACKOFF`.
-const MIN_BACKOFF: Duration = Duration::from_millis(50);
-const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Options of a change feed. The default follows all future changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -110,7 +108,7 @@ impl Changes {
     /// # Errors
     /// [`Error::Refused`] if a retry cannot help, such as `revision-compacted` if the history no longer has the changes.
     pub async fn next(&mut self) -> Result<Change, Error> {
-        let mut backoff = MIN_BACKOFF;
+        let mut backoff = Backoff::new(Duration::MAX);
         loop {
             if let Some((change, resume)) = self.pending.pop_front() {
                 self.revision = resume;
@@ -118,11 +116,10 @@ impl Changes {
             }
             let token = self.client.token.current();
             match self.fetch().await {
-                Ok(()) => backoff = MIN_BACKOFF,
+                Ok(()) => backoff = Backoff::new(Duration::MAX),
                 // A renewed token may expire during its long poll too. Give up only if there was no renewal.
                 Err(error) if error.is_transient() || (error.is_token_rejected() && self.client.token.current() != token) => {
-                    tokio::time::sleep(backoff).await;
-                    backoff = (backoff * 2).min(MAX_BACKOFF);
+                    backoff.wait().await;
                 }
                 Err(error) => return Err(error),
             }

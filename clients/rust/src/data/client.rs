@@ -10,6 +10,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
+    backoff::Backoff,
     error::{Error, check_status},
     origin::SecretOrigin,
     session::Session,
@@ -20,9 +21,6 @@ use super::{
 /// Percent-encodes everything except RFC 3986's unreserved characters and `/`, which the server treats as part of the key.
 const KEY_ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
 
-/// Delay before the first retry. Doubles with each attempt, up to `MAX_BACKOFF`.
-pub(super) const MIN_BACKOFF: Duration = Duration::from_millis(50);
-pub(super) const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// The server's default request timeout. `KV-Timeout` is sent only if less time remains.
 const DEFAULT_SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Added to the server's timeout to allow for the round trip.
@@ -223,13 +221,12 @@ impl Client {
         let Some(retry_timeout) = self.retry_timeout else {
             return check_status(self.execute(request).await?).await;
         };
-        let deadline = Instant::now() + retry_timeout;
-        let mut backoff = MIN_BACKOFF;
+        let mut backoff = Backoff::new(retry_timeout);
         let mut send_timeout = true;
         // The error of an earlier attempt whose outcome is unknown.
         let mut uncertain = None;
         loop {
-            let remaining = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
+            let remaining = backoff.remaining().max(Duration::from_millis(1));
             // All request bodies are in memory, so cloning always succeeds.
             let Some(mut attempt) = request.try_clone() else {
                 return check_status(self.execute(request).await?).await;
@@ -238,11 +235,10 @@ impl Client {
                 // Lets the server respond with the outcome of a slow write before the client times out.
                 attempt = attempt.header(header::TIMEOUT, format!("{}ms", remaining.as_millis()));
             }
-            let mut retry_after = Duration::ZERO;
             let error = match self.execute(attempt.timeout(remaining + NETWORK_MARGIN)).await {
                 Ok(response) => {
                     let seconds = header_str(&response, "retry-after").and_then(|text| text.parse().ok());
-                    retry_after = Duration::from_secs(seconds.unwrap_or(0));
+                    backoff.delay_at_least(Duration::from_secs(seconds.unwrap_or(0)));
                     match check_status(response).await {
                         Ok(response) => return Ok(response),
                         Err(error) => error,
@@ -260,17 +256,13 @@ impl Client {
                 Effect::Write => error.is_retryable() && error.outcome() == Outcome::NotApplied,
                 Effect::Idempotent => error.is_retryable(),
             };
-            backoff = backoff.max(retry_after);
-            // Not `Instant::now() + backoff`, which a huge `Retry-After` would overflow.
-            if !is_safe || backoff >= deadline.saturating_duration_since(Instant::now()) {
+            if !is_safe || !backoff.wait().await {
                 // An earlier attempt may have taken effect even if this one did not.
                 return Err(uncertain.filter(|_| !error.is_definitive()).unwrap_or(error));
             }
             if effect == Effect::Idempotent && error.outcome() == Outcome::Unknown {
                 uncertain = Some(error);
             }
-            tokio::time::sleep(backoff).await;
-            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 }
@@ -308,85 +300,4 @@ fn is_timeout_rejected(error: &Error) -> bool {
 
 pub(super) fn header_str<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
     response.headers().get(name)?.to_str().ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::{
-        io::{AsyncReadExt, AsyncWriteExt},
-        net::TcpListener,
-    };
-
-    use super::*;
-
-    /// Starts a server that sends one of `responses` per connection, and returns its endpoint.
-    async fn mock_server(responses: Vec<&'static str>) -> String {
-        recording_server(responses, tokio::sync::mpsc::unbounded_channel().0).await
-    }
-
-    /// Like `mock_server`, but also sends the head of each request to `sender`.
-    async fn recording_server(responses: Vec<&'static str>, sender: tokio::sync::mpsc::UnboundedSender<String>) -> String {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        tokio::spawn(async move {
-            for response in responses {
-                let (mut connection, _) = listener.accept().await.unwrap();
-                let mut head = Vec::new();
-                while !head.ends_with(b"\r\n\r\n") {
-                    head.push(connection.read_u8().await.unwrap());
-                }
-                let head = String::from_utf8(head).unwrap().to_lowercase();
-                let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
-                connection.read_exact(&mut vec![0; length.unwrap_or(0)]).await.unwrap();
-                let _ = sender.send(head);
-                connection.write_all(response.as_bytes()).await.unwrap();
-            }
-        });
-        format!("http://{address}/api/v1/tenants/acme")
-    }
-
-    const FOUND: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\netag: \"7\"\r\ncontent-length: 3\r\n\r\none";
-
-    #[tokio::test]
-    async fn read_retry_honors_retry_after() {
-        let busy = "HTTP/1.1 503 Busy\r\nconnection: close\r\nretry-after: 1\r\ncontent-length: 0\r\n\r\n";
-        let client = Client::new(&mock_server(vec![busy, FOUND]).await, "t").unwrap();
-        let start = Instant::now();
-        let item = client.with_retries(Duration::from_secs(20)).get("a").await.unwrap();
-        assert_eq!(item.unwrap().value, "one");
-        assert!(start.elapsed() >= Duration::from_secs(1), "{:?}", start.elapsed());
-    }
-
-    #[tokio::test]
-    async fn add_with_unknown_outcome_is_retried_with_same_idempotency_key() {
-        let (sender, mut heads) = tokio::sync::mpsc::unbounded_channel();
-        let created = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 49\r\n\r\n{\"key\":\"a\",\"status\":201,\"revision\":7,\"value\":\"1\"}";
-        let client = Client::new(&recording_server(vec!["", created, created], sender).await, "t").unwrap();
-        let client = client.with_retries(Duration::from_secs(20));
-        assert_eq!(client.add("a", 1).await.unwrap().revision, 7);
-        client.add("a", 1).await.unwrap();
-        let mut key = async || {
-            let head = heads.recv().await.unwrap();
-            let line = head.lines().find(|line| line.starts_with("idempotency-key: ")).unwrap();
-            line.to_owned()
-        };
-        let (first, again, next) = (key().await, key().await, key().await);
-        assert!(first == again && first != next, "{first} {again} {next}");
-    }
-
-    #[tokio::test]
-    async fn rejected_retry_keeps_earlier_outcome_unknown() {
-        let busy = "HTTP/1.1 429 Busy\r\nconnection: close\r\nretry-after: 60\r\ncontent-length: 0\r\n\r\n";
-        let client = Client::new(&mock_server(vec!["", busy]).await, "t").unwrap();
-        let error = client.with_retries(Duration::from_secs(20)).add("a", 1).await.unwrap_err();
-        assert_eq!(error.outcome(), Outcome::Unknown, "{error:?}");
-    }
-
-    #[tokio::test]
-    async fn read_fails_if_retry_after_exceeds_deadline() {
-        let busy = "HTTP/1.1 503 Busy\r\nconnection: close\r\nretry-after: 18446744073709551615\r\ncontent-length: 0\r\n\r\n";
-        let client = Client::new(&mock_server(vec![busy, FOUND]).await, "t").unwrap();
-        let response = client.with_retries(Duration::from_secs(20)).get("a").await;
-        assert!(matches!(response, Err(Error::Unexpected { status: 503, .. })), "{response:?}");
-    }
 }

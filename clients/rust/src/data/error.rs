@@ -4,12 +4,13 @@ use kvfleet_api::{
     Problem,
     error::{ExtendedCode, Outcome},
 };
-use reqwest::Response;
+use reqwest::{RequestBuilder, Response};
 
 use crate::tls::TlsError;
 
 /// Appended to an error message if the outcome of a write is unknown.
 const OUTCOME_HINT: &str = "; a write may have taken effect: read before you repeat it";
+const PROXY_LIMIT_HINT: &str = "a proxy refused the size of the body; raise its limit (nginx: client_max_body_size), or send less at once";
 
 /// Error of a request to the data port.
 #[derive(Debug, thiserror::Error)]
@@ -91,8 +92,20 @@ impl Error {
     }
 }
 
+/// Sends a request once, and converts an error status into an error.
+pub async fn send(request: RequestBuilder) -> Result<Response, Error> {
+    require_success(request.send().await?).await
+}
+
 /// Returns a successful response unchanged, and converts any other into an error.
 pub(super) async fn check_status(response: Response) -> Result<Response, Error> {
+    require_success(response).await.map_err(|error| match error {
+        Error::Unexpected { status: 413, .. } => unexpected(413, PROXY_LIMIT_HINT.as_bytes()),
+        error => error,
+    })
+}
+
+async fn require_success(response: Response) -> Result<Response, Error> {
     if response.status().is_success() {
         return Ok(response);
     }
@@ -100,15 +113,14 @@ pub(super) async fn check_status(response: Response) -> Result<Response, Error> 
     let body = response.bytes().await?;
     Err(match serde_json::from_slice::<Problem>(&body) {
         Ok(problem) => Error::Refused(Box::new(problem)),
-        Err(_) if status == 413 => Error::Unexpected {
-            status,
-            body: "a proxy refused the size of the body; raise its limit (nginx: client_max_body_size), or send less at once".to_owned(),
-        },
-        Err(_) => Error::Unexpected {
-            status,
-            body: String::from_utf8_lossy(&body).chars().take(200).collect(),
-        },
+        Err(_) => unexpected(status, &body),
     })
+}
+
+/// Quotes the beginning of a body that does not conform to the API.
+pub(super) fn unexpected(status: u16, body: &[u8]) -> Error {
+    let body = String::from_utf8_lossy(body).chars().take(200).collect();
+    Error::Unexpected { status, body }
 }
 
 fn never_sent(error: &reqwest::Error) -> bool {

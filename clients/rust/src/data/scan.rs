@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
+use kvfleet_api::export::present;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -130,11 +131,6 @@ fn common_prefixes<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<
     }
     let prefixes: Vec<CommonPrefix> = Deserialize::deserialize(deserializer)?;
     Ok(prefixes.into_iter().map(|common| common.prefix).collect())
-}
-
-/// Deserializes a present field as `Some`, even if it is `null`.
-fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
-    Box::deserialize(deserializer).map(Some)
 }
 
 impl TryFrom<Envelope> for Record {

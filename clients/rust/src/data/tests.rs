@@ -1,4 +1,4 @@
-//! Tests of retries after a 429 with `Retry-After`.
+//! Tests of retries.
 
 mod records;
 mod scripted;
@@ -7,59 +7,76 @@ mod tls;
 mod token;
 mod transfer;
 
-use std::{
-    io::{Read, Write},
-    net::{SocketAddr, TcpListener},
-    thread::JoinHandle,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
-use kvfleet_api::{Code, Problem};
+use kvfleet_api::{Code, Problem, error::Outcome};
 
+use self::scripted::{Server, response};
 use super::{Client, Error};
 
-const RATE_LIMITED: &str = "HTTP/1.1 429 Too Many Requests\r\nRetry-After: 1\r\nConnection: close\r\n";
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Starts a server that responds with 429 `rejections` times, and then with 204.
-fn server(rejections: usize) -> (SocketAddr, JoinHandle<()>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    let serve = move || {
-        let body = serde_json::to_string(&Problem::new(Code::RateLimited, "slowly", "t")).unwrap();
-        let rejection = format!("{RATE_LIMITED}Content-Length: {}\r\n\r\n{body}", body.len());
-        let success = "HTTP/1.1 204 No Content\r\nKV-Existed: false\r\nConnection: close\r\n\r\n".to_owned();
-        for response in std::iter::repeat_n(rejection, rejections).chain([success]) {
-            let (mut stream, _) = listener.accept().unwrap();
-            let mut head = Vec::new();
-            let mut buffer = [0; 1024];
-            while !head.ends_with(b"\r\n\r\n") {
-                let read = stream.read(&mut buffer).unwrap();
-                head.extend(buffer.iter().take(read));
-            }
-            stream.write_all(response.as_bytes()).unwrap();
-        }
-    };
-    (address, std::thread::spawn(serve))
+async fn retrying_client(responses: impl IntoIterator<Item = String>) -> Client {
+    Server::start(responses).await.client().with_retries(RETRY_TIMEOUT)
 }
 
-fn client(address: SocketAddr, retry_secs: u64) -> Client {
-    let client = Client::new(&format!("http://{address}/api/v1/tenants/acme"), "token").unwrap();
-    client.with_retries(Duration::from_secs(retry_secs))
+fn rate_limited() -> String {
+    let problem = Problem::new(Code::RateLimited, "slowly", "t");
+    response(429, &["retry-after: 1"], &serde_json::to_string(&problem).unwrap())
+}
+
+fn deleted() -> String {
+    response(204, &["kv-existed: false"], "")
+}
+
+fn found() -> String {
+    response(200, &[r#"etag: "7""#], "one")
 }
 
 #[tokio::test]
 async fn rate_limited_request_is_retried_after_retry_after() {
-    let (address, server) = server(2);
+    let client = retrying_client([rate_limited(), rate_limited(), deleted()]).await;
     let start = Instant::now();
-    client(address, 30).delete("k").await.unwrap();
+    client.delete("k").await.unwrap();
     assert!(start.elapsed() >= Duration::from_secs(2), "{:?}", start.elapsed());
-    server.join().unwrap();
 }
 
 #[tokio::test]
 async fn no_retry_if_retry_after_exceeds_deadline() {
-    let (address, _server) = server(1);
-    // A retry would succeed.
-    let result = client(address, 1).delete("k").await;
+    let client = Server::start([rate_limited(), deleted()]).await.client();
+    let result = client.with_retries(Duration::from_secs(1)).delete("k").await;
     assert!(matches!(result, Err(Error::Refused(problem)) if problem.code == Code::RateLimited));
+}
+
+#[tokio::test]
+async fn read_retry_honors_retry_after() {
+    let client = retrying_client([response(503, &["retry-after: 1"], ""), found()]).await;
+    let start = Instant::now();
+    assert_eq!(client.get("a").await.unwrap().unwrap().value, "one");
+    assert!(start.elapsed() >= Duration::from_secs(1), "{:?}", start.elapsed());
+}
+
+#[tokio::test]
+async fn read_fails_if_retry_after_exceeds_deadline() {
+    let client = retrying_client([response(503, &["retry-after: 18446744073709551615"], ""), found()]).await;
+    let result = client.get("a").await;
+    assert!(matches!(result, Err(Error::Unexpected { status: 503, .. })), "{result:?}");
+}
+
+#[tokio::test]
+async fn add_with_unknown_outcome_is_retried_with_same_idempotency_key() {
+    let created = response(200, &[], r#"{"key":"a","status":201,"revision":7,"value":"1"}"#);
+    let server = Server::start([String::new(), created.clone(), created]).await;
+    let client = server.client().with_retries(RETRY_TIMEOUT);
+    assert_eq!(client.add("a", 1).await.unwrap().revision, 7);
+    client.add("a", 1).await.unwrap();
+    let keys = server.head_lines("idempotency-key: ");
+    assert!(keys[0] == keys[1] && keys[0] != keys[2], "{keys:?}");
+}
+
+#[tokio::test]
+async fn rejected_retry_keeps_earlier_outcome_unknown() {
+    let client = retrying_client([String::new(), response(429, &["retry-after: 60"], "")]).await;
+    let error = client.add("a", 1).await.unwrap_err();
+    assert_eq!(error.outcome(), Outcome::Unknown, "{error:?}");
 }

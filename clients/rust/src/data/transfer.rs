@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use bytes::{Bytes, BytesMut};
-use kvfleet_api::Problem;
+use bytes::Bytes;
 use reqwest::{Method, Response, header::CONTENT_TYPE};
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::{
-    client::{Client, Effect, MAX_BACKOFF, MIN_BACKOFF},
-    error::{Error, check_status},
+    backoff::Backoff,
+    client::{Client, Effect},
+    error::{Error, check_status, unexpected},
+    export_lines::{ExportError, ExportLines},
     headers::response_revision,
     operation::Operation,
     options::GetOptions,
@@ -46,15 +47,7 @@ pub struct Export {
     revision: Option<u64>,
     /// `None` before the first record and after a failure.
     response: Option<Response>,
-    /// Received bytes that are not parsed yet. The first `searched` bytes contain no newline.
-    buffer: BytesMut,
-    searched: usize,
-    is_finished: bool,
-    /// Records of the current response, to compare with the count in its last line.
-    received: u64,
-    /// The count of an end line that differed from `received`. The error is permanent, because resuming after the last key would leave a
-    /// gap.
-    mismatch: Option<u64>,
+    lines: ExportLines,
 }
 
 /// A record with all the data needed to copy it.
@@ -67,14 +60,6 @@ pub struct ExportedRecord {
     pub timestamp: Option<String>,
 }
 
-/// The last line of an export.
-#[derive(Deserialize)]
-struct EndLine {
-    end: bool,
-    count: Option<u64>,
-    problem: Option<Box<Problem>>,
-}
-
 impl Client {
     /// Exports all records, or those with a prefix. Concurrent writes may or may not be included; see [`Export::revision`].
     pub fn export_records(&self, options: ExportOptions) -> Export {
@@ -83,11 +68,7 @@ impl Client {
             options,
             revision: None,
             response: None,
-            buffer: BytesMut::new(),
-            searched: 0,
-            is_finished: false,
-            received: 0,
-            mismatch: None,
+            lines: ExportLines::default(),
         }
     }
 
@@ -120,31 +101,27 @@ impl Export {
     /// Returns the next record with its timestamp, for [`Import::add`]. Fails like [`Export::next`].
     pub async fn next_with_timestamp(&mut self) -> Result<Option<ExportedRecord>, Error> {
         let mut may_reconnect = true;
-        let deadline = Instant::now() + self.client.retry_timeout();
-        let mut backoff = MIN_BACKOFF;
+        let mut backoff = Backoff::new(self.client.retry_timeout());
         loop {
             let error = match self.read().await {
                 Ok(next) => return Ok(next),
                 Err(error) => error,
             };
             self.response = None;
-            self.buffer.clear();
-            self.searched = 0;
+            self.lines.restart();
             // The token may have expired during the response. A new request renews it.
             if error.is_token_rejected() && std::mem::take(&mut may_reconnect) {
                 continue;
             }
-            if !error.is_transient() || backoff >= deadline.saturating_duration_since(Instant::now()) {
+            if !error.is_transient() || !backoff.wait().await {
                 return Err(error);
             }
-            tokio::time::sleep(backoff).await;
-            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 
     /// Returns the key of the last returned record, after which another export can resume.
     pub fn last_key(&self) -> Option<&str> {
-        self.options.start_after.as_deref()
+        self.lines.last_key().or(self.options.start_after.as_deref())
     }
 
     /// Returns the revision after which the [changes](Client::changes) include every write made during the export. `None` before the first
@@ -154,90 +131,54 @@ impl Export {
     }
 
     async fn read(&mut self) -> Result<Option<ExportedRecord>, Error> {
-        self.check_count()?;
-        while !self.is_finished {
-            if let Some(line) = self.next_line() {
-                return self.parse_line(&line);
+        loop {
+            if let Some(record) = self.lines.next_record(parse_record).map_err(convert)? {
+                return Ok(Some(record));
             }
-            let response = match &mut self.response {
-                Some(response) => response,
-                none => {
-                    let response = open_export(&self.client, &self.options).await?;
-                    if self.revision.is_none() {
-                        self.revision = Some(response_revision(&response)?);
-                    }
-                    self.received = 0;
-                    none.insert(response)
-                }
-            };
-            match timeout(CHUNK_TIMEOUT, response.chunk()).await {
-                Ok(chunk) => self.buffer.extend_from_slice(&chunk?.ok_or(Error::BrokenOff)?),
-                Err(_) => return Err(Error::BrokenOff),
-            }
-        }
-        Ok(None)
-    }
-
-    fn next_line(&mut self) -> Option<Bytes> {
-        let rest = self.buffer.get(self.searched..).unwrap_or_default();
-        let Some(index) = rest.iter().position(|byte| *byte == b'\n') else {
-            self.searched = self.buffer.len();
-            return None;
-        };
-        let line = self.buffer.split_to(self.searched + index + 1);
-        self.searched = 0;
-        Some(line.freeze())
-    }
-
-    fn check_count(&self) -> Result<(), Error> {
-        let Some(count) = self.mismatch else { return Ok(()) };
-        let received = self.received;
-        Err(Error::Unexpected {
-            status: 200,
-            body: format!("the export counted {count} records, but {received} arrived; start a new export"),
-        })
-    }
-
-    fn parse_line(&mut self, line: &[u8]) -> Result<Option<ExportedRecord>, Error> {
-        if let Ok(mut envelope) = serde_json::from_slice::<Envelope>(line)
-            && let (timestamp, Ok(record)) = (envelope.timestamp.take(), Record::try_from(envelope))
-        {
-            self.options.start_after = Some(record.key.clone());
-            self.received += 1;
-            return Ok(Some(ExportedRecord { record, timestamp }));
-        }
-        match serde_json::from_slice(line) {
-            Ok(EndLine {
-                end: true,
-                count: Some(count),
-                ..
-            }) => {
-                self.mismatch = Some(count).filter(|count| *count != self.received);
-                self.check_count()?;
-                self.is_finished = true;
+            if self.lines.is_complete() {
                 self.response = None;
-                Ok(None)
+                return Ok(None);
             }
-            Ok(EndLine {
-                problem: Some(problem), ..
-            }) => Err(Error::Refused(problem)),
-            Ok(_) | Err(_) => Err(Error::Unexpected {
-                status: 200,
-                body: String::from_utf8_lossy(line).chars().take(200).collect(),
-            }),
+            match &mut self.response {
+                Some(response) => {
+                    let chunk = timeout(CHUNK_TIMEOUT, response.chunk()).await.map_err(|_| Error::BrokenOff)?;
+                    self.lines.push(&chunk?.ok_or(Error::BrokenOff)?);
+                }
+                None => self.response = Some(self.open().await?),
+            }
         }
+    }
+
+    /// Requests the records after the last key.
+    async fn open(&mut self) -> Result<Response, Error> {
+        let range = [("prefix", self.options.prefix.as_deref()), ("start_after", self.last_key())];
+        let request = self.client.request(Method::GET, "export").query(&range);
+        let request = request.query(&self.options.read.query()).timeout(EXPORT_TIMEOUT);
+        let response = timeout(CHUNK_TIMEOUT, self.client.execute(request)).await;
+        let response = check_status(response.map_err(|_| Error::BrokenOff)??).await?;
+        if self.revision.is_none() {
+            self.revision = Some(response_revision(&response)?);
+        }
+        Ok(response)
     }
 }
 
-async fn open_export(client: &Client, options: &ExportOptions) -> Result<Response, Error> {
-    let strings = [("prefix", &options.prefix), ("start_after", &options.start_after)];
-    let strings = strings.into_iter().filter_map(|(name, text)| Some((name, text.clone()?)));
-    let query: Vec<_> = strings.chain(options.read.query()).collect();
-    let request = client.request(Method::GET, "export").query(&query).timeout(EXPORT_TIMEOUT);
-    let response = timeout(CHUNK_TIMEOUT, client.execute(request))
-        .await
-        .map_err(|_| Error::BrokenOff)?;
-    check_status(response?).await
+fn parse_record(line: &Bytes) -> Option<(String, ExportedRecord)> {
+    let mut envelope: Envelope = serde_json::from_slice(line).ok()?;
+    let (timestamp, record) = (envelope.timestamp.take(), Record::try_from(envelope).ok()?);
+    Some((record.key.clone(), ExportedRecord { record, timestamp }))
+}
+
+fn convert(error: ExportError) -> Error {
+    let body = match error {
+        ExportError::Refused(problem) => return Error::Refused(problem),
+        ExportError::Malformed(line, _) => return unexpected(200, &line),
+        ExportError::CountMismatch(sent, received) => {
+            format!("the export counted {sent} records, but {received} arrived; start a new export")
+        }
+        ExportError::LineTooLong => error.to_string(),
+    };
+    Error::Unexpected { status: 200, body }
 }
 
 /// The action that an import takes for a key that already exists.
@@ -423,76 +364,12 @@ impl Import {
 
 #[cfg(test)]
 mod tests {
-    use tokio::{
-        io::{AsyncReadExt, AsyncWriteExt},
-        net::TcpListener,
-    };
-
     use super::*;
-
-    fn line(key: &str) -> String {
-        format!(r#"{{"key":"{key}","kind":"string","value":"x","revision":2,"create_revision":1,"created_at":"","updated_at":""}}"#) + "\n"
-    }
-
-    /// Starts a server that sends one of `bodies` per connection, each shorter than its `Content-Length`. The task returns the received
-    /// queries.
-    async fn truncating_server(bodies: Vec<String>) -> (Client, tokio::task::JoinHandle<Vec<String>>) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let serve = async move {
-            let mut queries = Vec::new();
-            for body in bodies {
-                let (mut connection, _) = listener.accept().await.unwrap();
-                let mut head = Vec::new();
-                while !head.ends_with(b"\r\n\r\n") {
-                    head.push(connection.read_u8().await.unwrap());
-                }
-                let head = String::from_utf8(head).unwrap();
-                queries.push(head.split(' ').nth(1).unwrap().rsplit('/').next().unwrap().to_owned());
-                let response = format!(
-                    "HTTP/1.1 200 OK\r\nkv-revision: {}\r\ncontent-length: 9999\r\n\r\n{body}",
-                    queries.len()
-                );
-                connection.write_all(response.as_bytes()).await.unwrap();
-            }
-            queries
-        };
-        let client = Client::new(&format!("http://{address}/api/v1/tenants/acme"), "t").unwrap();
-        (client, tokio::spawn(serve))
-    }
-
-    #[tokio::test]
-    async fn export_resumes_after_interruption() {
-        let last = "{\"end\":true,\"count\":1,\"revision\":3}\n";
-        let half = &line("c")[..20];
-        let (client, queries) = truncating_server(vec![line("a") + &line("b") + half, String::new(), line("c") + last]).await;
-        let mut export = client
-            .with_retries(Duration::from_secs(20))
-            .export_records(ExportOptions::default());
-        for key in ["a", "b", "c"] {
-            let record = export.next().await.unwrap().unwrap();
-            assert_eq!(
-                (record.key.as_str(), export.last_key(), export.revision()),
-                (key, Some(key), Some(1))
-            );
-        }
-        assert_eq!(export.next().await.unwrap(), None);
-        assert_eq!(export.next().await.unwrap(), None);
-        assert_eq!(queries.await.unwrap(), ["export", "export?start_after=b", "export?start_after=b"]);
-    }
-
-    #[tokio::test]
-    async fn export_without_retries_resumes_on_next_call() {
-        let (client, _queries) = truncating_server(vec![line("a"), line("b")]).await;
-        let mut export = client.export_records(ExportOptions::default());
-        assert_eq!(export.next().await.unwrap().unwrap().key, "a");
-        assert!(export.next().await.unwrap_err().is_retryable());
-        assert_eq!(export.next().await.unwrap().unwrap().key, "b");
-    }
 
     #[test]
     fn import_line_preserves_record() {
-        let record: Record = serde_json::from_str(&line("a")).unwrap();
+        let line = r#"{"key":"a","kind":"string","value":"x","revision":2,"create_revision":1,"created_at":"","updated_at":""}"#;
+        let record: Record = serde_json::from_str(line).unwrap();
         let NewRecord(json) = record.into();
         assert_eq!(
             (&json["key"], &json["value_base64"], &json["kind"]),

@@ -10,9 +10,10 @@ use bytes::Bytes;
 use kvfleet_api::{
     Code,
     backup::{LOAD_BYTES, Tombstone},
+    export::{Text, present},
     tenant::bounds,
 };
-use serde::{Deserialize, Deserializer, de::IgnoredAny};
+use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 
 use crate::{
@@ -37,7 +38,7 @@ struct Line<'l> {
     tombstone: Option<Tombstone>,
     #[serde(borrow)]
     kind: Option<Text<'l>>,
-    #[serde(default, borrow, deserialize_with = "raw_value")]
+    #[serde(default, borrow, deserialize_with = "present")]
     value: Option<&'l RawValue>,
     #[serde(borrow)]
     value_base64: Option<Text<'l>>,
@@ -56,15 +57,6 @@ struct Line<'l> {
     #[serde(rename = "ttl_seconds")]
     _ttl_seconds: Option<IgnoredAny>,
     meta: Option<BTreeMap<String, String>>,
-}
-
-/// A string that is borrowed unless it has escapes.
-#[derive(Deserialize)]
-struct Text<'l>(#[serde(borrow)] Cow<'l, str>);
-
-/// Keeps `null`, which is a JSON value, apart from an absent field.
-fn raw_value<'l, D: Deserializer<'l>>(deserializer: D) -> Result<Option<&'l RawValue>, D::Error> {
-    Deserialize::deserialize(deserializer).map(Some)
 }
 
 /// Parses all lines, skipping blank ones. An error names its line. Takes CPU time in proportion to the body.

@@ -51,6 +51,12 @@ impl Server {
         Client::new(&self.endpoint, "t").unwrap()
     }
 
+    /// Returns the rest of the head's line that starts with `prefix`, for each request that has it.
+    pub fn head_lines(&self, prefix: &str) -> Vec<String> {
+        let value = |request: &Request| Some(request.head.lines().find_map(|line| line.strip_prefix(prefix))?.to_owned());
+        self.requests().iter().filter_map(value).collect()
+    }
+
     pub fn requests(&self) -> Vec<Request> {
         self.requests.lock().unwrap().clone()
     }

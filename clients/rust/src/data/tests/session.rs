@@ -127,9 +127,7 @@ async fn idle_feed_outlives_several_tokens_and_ends_with_its_session() {
 #[tokio::test]
 async fn export_resumes_after_its_token_expires() {
     let expired = json!({"end": false, "problem": Problem::new(Code::TokenExpired, "expired", "t")});
-    let record =
-        json!({"key": "a", "kind": "string", "value": "x", "revision": 2, "create_revision": 1, "created_at": "", "updated_at": ""});
-    let first = response(200, &["kv-revision: 2"], &format!("{record}\n{expired}\n"));
+    let first = export_response(&["a"], &expired);
     let rest = export_response(&[], &json!({"end": true, "count": 0}));
     let server = Server::start([pair(1, 900), first, unauthorized(), pair(2, 900), rest]).await;
     let mut export = login(&server).await.export_records(ExportOptions::default());

@@ -33,8 +33,7 @@ fn unpolled_client(directory: &Path) -> Client {
 }
 
 pub fn tokens(server: &Server) -> Vec<String> {
-    let token = |head: &str| Some(head.split_once("authorization: bearer ")?.1.lines().next()?.to_owned());
-    server.requests().iter().filter_map(|request| token(&request.head)).collect()
+    server.head_lines("authorization: bearer ")
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! Tests of exports and imports that lose lines in transit.
 
+use std::time::Duration;
+
 use kvfleet_api::{Code, Problem};
 use serde_json::{Value, json};
 
@@ -8,14 +10,49 @@ use crate::data::{Error, ExportOptions, OnConflict, Operation};
 
 /// An export response with these keys and this last line.
 pub fn export_response(keys: &[&str], last: &Value) -> String {
-    let record =
-        |key| json!({"key": key, "kind": "string", "value": "x", "revision": 2, "create_revision": 1, "created_at": "", "updated_at": ""});
-    let lines = keys.iter().map(record).chain([last.clone()]);
-    response(
-        200,
-        &["kv-revision: 3"],
-        &lines.map(|line| line.to_string() + "\n").collect::<String>(),
-    )
+    let records: String = keys.iter().copied().map(line).collect();
+    response(200, &["kv-revision: 3"], &format!("{records}{last}\n"))
+}
+
+fn line(key: &str) -> String {
+    format!(r#"{{"key":"{key}","kind":"string","value":"x","revision":2,"create_revision":1,"created_at":"","updated_at":""}}"#) + "\n"
+}
+
+/// Starts a server that sends one of `bodies` per connection, each shorter than its `Content-Length`, and at the next revision.
+async fn truncating_server(bodies: Vec<String>) -> Server {
+    let truncated = |(revision, body)| format!("HTTP/1.1 200 OK\r\nkv-revision: {revision}\r\ncontent-length: 9999\r\n\r\n{body}");
+    Server::start((1..).zip(bodies).map(truncated)).await
+}
+
+#[tokio::test]
+async fn export_resumes_after_interruption() {
+    let last = "{\"end\":true,\"count\":1,\"revision\":3}\n";
+    let half = &line("c")[..20];
+    let server = truncating_server(vec![line("a") + &line("b") + half, String::new(), line("c") + last]).await;
+    let mut export = server
+        .client()
+        .with_retries(Duration::from_secs(20))
+        .export_records(ExportOptions::default());
+    for key in ["a", "b", "c"] {
+        let record = export.next().await.unwrap().unwrap();
+        assert_eq!(
+            (record.key.as_str(), export.last_key(), export.revision()),
+            (key, Some(key), Some(1))
+        );
+    }
+    assert_eq!(export.next().await.unwrap(), None);
+    assert_eq!(export.next().await.unwrap(), None);
+    let queries = server.head_lines("get /api/v1/tenants/acme/export");
+    assert_eq!(queries, [" http/1.1", "?start_after=b http/1.1", "?start_after=b http/1.1"]);
+}
+
+#[tokio::test]
+async fn export_without_retries_resumes_on_next_call() {
+    let server = truncating_server(vec![line("a"), line("b")]).await;
+    let mut export = server.client().export_records(ExportOptions::default());
+    assert_eq!(export.next().await.unwrap().unwrap().key, "a");
+    assert!(export.next().await.unwrap_err().is_retryable());
+    assert_eq!(export.next().await.unwrap().unwrap().key, "b");
 }
 
 #[tokio::test]

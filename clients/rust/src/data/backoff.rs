@@ -1,0 +1,52 @@
+//! The delays between the attempts of a request.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+const MIN_DELAY: Duration = Duration::from_millis(50);
+const MAX_DELAY: Duration = Duration::from_secs(1);
+
+/// Exponential backoff from 50 ms to 1 s, within a timeout.
+#[derive(Debug)]
+pub struct Backoff {
+    start: Instant,
+    timeout: Duration,
+    delay: Duration,
+}
+
+impl Backoff {
+    /// Starts the timeout, which may be [`Duration::MAX`].
+    pub fn new(timeout: Duration) -> Self {
+        Backoff {
+            start: Instant::now(),
+            timeout,
+            delay: MIN_DELAY,
+        }
+    }
+
+    /// Returns the rest of the timeout.
+    pub fn remaining(&self) -> Duration {
+        self.timeout.saturating_sub(self.start.elapsed())
+    }
+
+    /// Returns the next delay.
+    pub fn delay(&self) -> Duration {
+        self.delay
+    }
+
+    /// Raises the next delay to a server's `Retry-After`.
+    pub(super) fn delay_at_least(&mut self, delay: Duration) {
+        self.delay = self.delay.max(delay);
+    }
+
+    /// Sleeps before the next attempt. Returns false at once if the timeout would end first.
+    pub async fn wait(&mut self) -> bool {
+        if self.delay >= self.remaining() {
+            return false;
+        }
+        sleep(self.delay).await;
+        self.delay = (self.delay * 2).min(MAX_DELAY);
+        true
+    }
+}

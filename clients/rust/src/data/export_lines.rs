@@ -1,0 +1,154 @@
+//! Splits the responses of an export into complete lines, and checks them against each end line.
+
+use bytes::{Bytes, BytesMut};
+use kvfleet_api::Problem;
+use serde::Deserialize;
+
+/// The largest value has 8 MiB, and JSON takes six bytes for a control character.
+const MAX_LINE_BYTES: usize = 50 << 20;
+
+/// Error in the body of an export.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ExportError {
+    /// The member ended the response with a problem.
+    #[error("{}", .0.detail)]
+    Refused(Box<Problem>),
+    /// The end line has the first count, and the second number of records arrived.
+    #[error("the member sent {0} records, but {1} arrived; export again")]
+    CountMismatch(u64, u64),
+    /// This line is neither a record nor an end line.
+    #[error("the response is not from kvfleet ({1}); check the endpoint")]
+    Malformed(Bytes, String),
+    /// A line exceeds 50 MiB.
+    #[error("a line of the response is longer than any record; check the endpoint")]
+    LineTooLong,
+}
+
+#[derive(Deserialize)]
+struct RecordKey {
+    key: String,
+}
+
+#[derive(Deserialize)]
+struct EndLine {
+    end: bool,
+    count: Option<u64>,
+    problem: Option<Box<Problem>>,
+}
+
+/// The progress of an export over one or more responses. It performs no I/O.
+#[derive(Debug, Default)]
+pub struct ExportLines {
+    /// Received bytes that are not parsed yet. The first `searched` bytes contain no newline.
+    buffer: BytesMut,
+    searched: usize,
+    last_key: Option<String>,
+    /// Records of the current response.
+    received: u64,
+    /// The count of the end line. A mismatch is permanent, because resuming after the last key would leave a gap.
+    sent: Option<u64>,
+}
+
+impl ExportLines {
+    /// Returns the key of the last returned record, after which the next response must start.
+    pub fn last_key(&self) -> Option<&str> {
+        self.last_key.as_deref()
+    }
+
+    /// Whether the end line and all records have arrived.
+    pub fn is_complete(&self) -> bool {
+        self.sent == Some(self.received)
+    }
+
+    /// Discards the rest of an interrupted response.
+    pub fn restart(&mut self) {
+        if self.sent.is_none() {
+            self.buffer.clear();
+            (self.searched, self.received) = (0, 0);
+        }
+    }
+
+    /// Appends a chunk of the current response.
+    pub fn push(&mut self, chunk: &[u8]) {
+        self.buffer.extend_from_slice(chunk);
+    }
+
+    /// Returns the next record as the member sent it, with its line feed. `None` if the export is complete or needs another chunk.
+    pub fn next_line(&mut self) -> Result<Option<Bytes>, ExportError> {
+        self.next_record(|line| Some((serde_json::from_slice::<RecordKey>(line).ok()?.key, line.clone())))
+    }
+
+    /// Like [`ExportLines::next_line`]. `parse` returns the key and the result if a line is a record.
+    pub(super) fn next_record<T>(&mut self, parse: impl FnOnce(&Bytes) -> Option<(String, T)>) -> Result<Option<T>, ExportError> {
+        if self.sent.is_none()
+            && let Some(line) = self.split_line()?
+        {
+            if let Some((key, record)) = parse(&line) {
+                self.last_key = Some(key);
+                self.received += 1;
+                return Ok(Some(record));
+            }
+            self.sent = Some(parse_end(&line)?);
+        }
+        match self.sent {
+            Some(sent) if !self.is_complete() => Err(ExportError::CountMismatch(sent, self.received)),
+            _ => Ok(None),
+        }
+    }
+
+    fn split_line(&mut self) -> Result<Option<Bytes>, ExportError> {
+        let rest = self.buffer.get(self.searched..).unwrap_or_default();
+        let newline = rest.iter().position(|byte| *byte == b'\n');
+        self.searched += newline.unwrap_or(rest.len());
+        if self.searched >= MAX_LINE_BYTES {
+            return Err(ExportError::LineTooLong);
+        }
+        Ok(newline.map(|_| self.buffer.split_to(std::mem::take(&mut self.searched) + 1).freeze()))
+    }
+}
+
+/// Returns the count of a complete response.
+fn parse_end(line: &Bytes) -> Result<u64, ExportError> {
+    let malformed = |cause| ExportError::Malformed(line.clone(), cause);
+    let EndLine { end, count, problem } = serde_json::from_slice(line).map_err(|error| malformed(error.to_string()))?;
+    match (end, count, problem) {
+        (true, Some(count), _) => Ok(count),
+        (.., Some(problem)) => Err(ExportError::Refused(problem)),
+        _ => Err(malformed("invalid end line".to_owned())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(lines: &mut ExportLines, chunk: &[u8]) -> Result<Vec<Bytes>, ExportError> {
+        lines.push(chunk);
+        std::iter::from_fn(|| lines.next_line().transpose()).collect()
+    }
+
+    #[test]
+    fn response_that_breaks_at_any_byte_resumes_after_the_last_whole_line() {
+        let all = ["{\"key\":\"a\"}\n", "{\"key\":\"é\",\"value\":{\"end\":true}}\n"];
+        let response = |rest: &[&str]| format!("{}{{\"end\":true,\"count\":{}}}\n", rest.concat(), rest.len()).into_bytes();
+        for cut in 0..response(&all).len() {
+            let mut lines = ExportLines::default();
+            let mut records = read(&mut lines, &response(&all)[..cut]).unwrap();
+            assert!(!lines.is_complete());
+            lines.restart();
+            assert_eq!(lines.last_key(), [None, Some("a"), Some("é")][records.len()]);
+            records.extend(read(&mut lines, &response(&all[records.len()..])).unwrap());
+            assert!(lines.is_complete());
+            assert_eq!(records, all);
+        }
+    }
+
+    #[test]
+    fn lost_line_fails_the_export() {
+        let mut lines = ExportLines::default();
+        let result = read(&mut lines, b"{\"key\":\"a\"}\n{\"end\":true,\"count\":2}\n");
+        assert!(result.is_err_and(|error| error.to_string().contains("sent 2 records, but 1 arrived")));
+        assert!(!lines.is_complete());
+    }
+}

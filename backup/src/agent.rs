@@ -10,7 +10,6 @@
 //! The tasks share the shard's `progress`, which changes only after an object is stored. The status is computed from it.
 
 mod audit;
-mod clock_offset;
 mod context;
 mod fingerprints;
 mod full;

@@ -10,7 +10,6 @@ mod prune;
 mod report;
 mod restore;
 mod run;
-mod signal;
 mod source;
 mod terminal;
 mod values;

@@ -5,7 +5,7 @@
 //! - [`prune`] applies the retention.
 //! - [`members`] sends requests to the cluster.
 //! - [`merge`] computes a tenant's state from a chain, and [`recovery`] finds the tenants of a time.
-//! - [`restore`] and [`drill`] load that state with a [`transfer`], and report their [`progress`]. [`export`] and [`manifests`] print it.
+//! - [`restore`] and [`drill`] load that state with a [`transfer`], and report their [`progress`]. [`manifests`] prints its settings.
 //! - [`agent`] copies the cluster continuously.
 //! - [`cli`] is the command line.
 #![allow(missing_docs)]
@@ -16,7 +16,6 @@ pub mod cli;
 pub mod clock;
 pub mod drill;
 pub mod error;
-pub mod export;
 pub mod findings;
 pub mod manifests;
 pub mod members;

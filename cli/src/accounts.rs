@@ -1,13 +1,11 @@
 //! Commands for the tokens, users, sessions and audit trail of a tenant.
 
-mod audit;
 mod listing;
 mod login;
 mod password;
 mod permissions;
 mod tokens;
 mod users;
-mod whoami;
 
 use kvfleet_api::Code;
 
@@ -18,7 +16,7 @@ pub enum Command {
     /// Show the identity and the permissions of the credential in use
     Whoami,
     /// List changes of tokens, users, grants and limits, and logins, newest first
-    Audit(audit::Args),
+    Audit(listing::AuditArgs),
     /// Create, list and revoke tokens
     #[command(subcommand, alias = "tokens")]
     Token(tokens::Command),
@@ -34,8 +32,8 @@ pub enum Command {
 pub async fn run(command: Command, context: &Context) -> Result<()> {
     let (tenant, output) = (context.tenant().await?, context.output);
     let result = match command {
-        Command::Whoami => whoami::run(&tenant, output).await,
-        Command::Audit(args) => audit::run(&args, &tenant, output).await,
+        Command::Whoami => login::whoami(&tenant, output).await,
+        Command::Audit(args) => listing::audit(&args, &tenant, output).await,
         Command::Token(command) => tokens::run(command, &tenant, output).await,
         Command::User(command) => users::run(command, &tenant, output).await,
         Command::Login(args) => login::login(args, &tenant, output).await,

@@ -4,13 +4,13 @@
 //! console calls the same functions as the commands.
 
 mod accounts;
-mod ack;
 mod atomic_file;
 mod completion;
 mod connect;
 mod console;
 mod context;
 mod error;
+mod flags;
 mod fleet;
 mod import;
 mod interrupt;

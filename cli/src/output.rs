@@ -1,8 +1,6 @@
 //! Writes results to stdout, and errors, notes, questions and progress to stderr.
 
 mod key;
-mod names;
-mod prompt;
 mod text;
 
 use std::{
@@ -17,9 +15,7 @@ use serde::Serialize;
 
 pub use self::{
     key::{is_invisible, key, key_for_stdout, quoted},
-    names::{alternatives, names},
-    prompt::Confirmation,
-    text::{COLUMN_GAP, age, bytes, count, escape, escape_json, escape_lines, table, table_with_gap, whole_seconds},
+    text::{COLUMN_GAP, age, alternatives, bytes, count, escape, escape_json, escape_lines, names, table, table_with_gap, whole_seconds},
 };
 use crate::error::{Error, ErrorKind, Result};
 
@@ -124,5 +120,33 @@ impl Output {
             _ => self.note(crate::redact::tokens(&format!("error: {error}"))),
         }
         ExitCode::from(error.kind as u8)
+    }
+}
+
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct Confirmation {
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    yes: bool,
+}
+
+impl Confirmation {
+    /// Succeeds if the user agrees to `action`, such as `delete 3 keys of tenant acme`.
+    pub fn ask(self, action: &str) -> Result<()> {
+        if self.yes {
+            return Ok(());
+        }
+        if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+            return Err(Error::usage(format!(
+                "this would {action}; without a terminal, confirm it with --yes"
+            )));
+        }
+        eprint!("This will {}. Continue? [y/N] ", escape_lines(action));
+        let mut answer = String::new();
+        io::stdin().read_line(&mut answer).map_err(Error::other)?;
+        match answer.trim().to_lowercase().as_str() {
+            "y" | "yes" => Ok(()),
+            _ => Err(Error::other("cancelled; nothing was changed")),
+        }
     }
 }

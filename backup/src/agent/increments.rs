@@ -4,8 +4,13 @@ use std::{sync::Arc, time::Duration};
 
 use kvfleet_api::backup::{Begin, IncrementRequest, OmissionReason, Position};
 
-use super::{clock_offset, increment_size::IncrementSize, limits::Slots, session::Session, tenants, ticks::Tick};
-use crate::{error::Result, members::CopyStream};
+use super::{increment_size::IncrementSize, limits::Slots, session::Session, tenants, ticks::Tick};
+use crate::{
+    clock,
+    error::Result,
+    members::CopyStream,
+    repository::{Note, names::Object},
+};
 
 /// An idle shard gets a recovery point at about this interval.
 const IDLE_POINT_INTERVAL: Duration = Duration::from_secs(60);
@@ -65,7 +70,7 @@ async fn try_copy(
     let requested = Tick::now();
     let mut stream = request(session, size.max_bytes()).await?;
     let begin = stream.begin().clone();
-    clock_offset::record(session, begin.read_at_ms, requested).await?;
+    record_clock_offset(session, begin.read_at_ms, requested).await?;
     tenants::reconcile(session, &begin).await?;
     let is_recent = |last: StoredPoint| last.requested.elapsed() + session.context.interval() / 2 < IDLE_POINT_INTERVAL;
     if last.is_some_and(|last| (last.view, last.index) == (begin.view, begin.index) && is_recent(last)) {
@@ -130,4 +135,31 @@ fn count_without_history(session: &Session, begin: &Begin) -> usize {
     let omitted = begin.omitted.iter().filter(|omitted| omitted.reason == OmissionReason::History);
     let tenants = omitted.filter_map(|omitted| progress.tenants.get(&omitted.id));
     tenants.filter(|tenant| tenant.chain.is_some()).count()
+}
+
+/// Records the difference between the shard's time and the agent's clock. The shard follows a step of its clocks only slowly, and its
+/// recovery points are misdated until it has caught up.
+///
+/// `at_ms` is the shard's time in the response to a request that started at `requested`.
+async fn record_clock_offset(session: &Session, at_ms: u64, requested: Tick) -> Result<()> {
+    let (now_ms, tolerance_ms) = (clock::now_ms(), session.context.options.interval.as_millis());
+    let sent_ms = now_ms.saturating_sub(u64::try_from(requested.elapsed().as_millis()).unwrap_or(u64::MAX));
+    let recorded_ms = session.progress().clock_offset_ms;
+    // Of the offsets that the duration of the request allows, take the one closest to the recorded one.
+    let [lowest, highest] = [sent_ms, now_ms].map(|clock_ms| clock_ms.cast_signed() - at_ms.cast_signed());
+    let offset_ms = match recorded_ms.clamp(lowest, highest) {
+        measured if u128::from(measured.unsigned_abs()) <= tolerance_ms / 2 => 0,
+        measured if u128::from(measured.abs_diff(recorded_ms)) > tolerance_ms => measured,
+        _ => recorded_ms,
+    };
+    if offset_ms != recorded_ms {
+        let note = Object::Note(Note::Clock { at_ms, offset_ms });
+        session.repository.mark(&session.timeline.name(&note)).await?;
+        session.progress().clock_offset_ms = offset_ms;
+        if offset_ms != 0 {
+            let (shard, offset) = (session.timeline.shard, clock::describe_offset(offset_ms));
+            tracing::warn!("the time of shard {shard}, which dates its recovery points, is {offset}; check the clocks");
+        }
+    }
+    Ok(())
 }

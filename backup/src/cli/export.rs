@@ -1,7 +1,18 @@
-//! `kvbackup export`.
+//! `kvbackup export`: writes a tenant's records at a recovery point in the format of `GET /export`.
+
+use std::io::{self, Write};
+
+use kvfleet_api::export::end_line;
 
 use super::source::SourceArguments;
-use crate::{catalog::Scope, error::Result, export, findings::Findings, recovery};
+use crate::{
+    catalog::Scope,
+    clock,
+    error::{Error, Reason, Result},
+    findings::Findings,
+    merge::{MergeOptions, Merger, TempSpace, Tombstones},
+    recovery::{self, Backup},
+};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -21,6 +32,28 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         .source
         .open(Scope::new(std::slice::from_ref(&arguments.tenant), time_ms), Findings::default())
         .await?;
-    let result = export::write(&backup, arguments.tenant.trim(), time_ms, &temp, &mut std::io::stdout()).await;
+    let result = write(&backup, arguments.tenant.trim(), time_ms, &temp, &mut io::stdout()).await;
     backup.mark_damage(result).await
+}
+
+/// Writes the end line only once the whole chain is verified. Blocks while `output` does.
+async fn write(backup: &Backup, tenant: &str, time_ms: Option<u64>, temp: &TempSpace, output: &mut impl Write) -> Result<()> {
+    backup.check_history()?;
+    let chain = backup.named_chain(tenant, time_ms)?;
+    backup.check_point(&chain, time_ms)?;
+    let options = MergeOptions {
+        expiry_ms: clock::now_ms().max(chain.point_ms()),
+        tombstones: Tombstones::Omit,
+    };
+    let failed = |error: io::Error| Error::new(Reason::Internal, format!("cannot write the export, which is incomplete: {error}"));
+    let mut entries = Merger::stream_chain(&backup.source, &chain, temp, options).await?;
+    while let Some(batch) = entries.next_batch().await {
+        output.write_all(&batch.lines).map_err(failed)?;
+    }
+    let merged = entries.finish().await?;
+    let (records, expired, revision) = (merged.records, merged.expired, chain.point.id.to.revision);
+    output.write_all(end_line(records, revision).as_bytes()).map_err(failed)?;
+    output.flush().map_err(failed)?;
+    tracing::info!(tenant, point = clock::format(chain.point_ms()), records, expired, "exported");
+    Ok(())
 }

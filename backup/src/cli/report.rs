@@ -6,7 +6,7 @@ use futures::{FutureExt, future::Shared};
 use indicatif::HumanCount;
 use kvfleet_api::backup::RestoreReport;
 
-use super::{signal, terminal};
+use super::terminal;
 use crate::{
     clock,
     error::{Error, Result},
@@ -37,7 +37,7 @@ impl ReportArguments {
         let file = self.report_file.as_ref().map(File::create).transpose().map_err(unwritable)?;
         let progress = Progress::default();
         let work = async {
-            let (stop, served) = (signal::termination()?.boxed().shared(), progress.clone());
+            let (stop, served) = (terminal::termination()?.boxed().shared(), progress.clone());
             status_server::start(&self.status, move || served.report()).await?;
             command(&progress, stop).await
         };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use indicatif::BinaryBytes;
 use kvfleet_identity::Role;
 
-use super::{signal, terminal, values};
+use super::{terminal, values};
 use crate::{
     agent::{Agent, AgentOptions},
     error::Result,
@@ -54,7 +54,7 @@ pub(super) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
-    let termination = signal::termination()?;
+    let termination = terminal::termination()?;
     let options = AgentOptions {
         repository: arguments.repository,
         recipients: Recipients::parse(&arguments.recipient)?,

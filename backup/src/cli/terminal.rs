@@ -1,4 +1,4 @@
-//! Logs, progress bars and results.
+//! Logs, progress bars, results and signals.
 
 use std::{
     io::{self, IsTerminal, Write},
@@ -7,6 +7,7 @@ use std::{
 };
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
 use crate::error::{Error, Reason, Result};
@@ -71,4 +72,16 @@ pub(super) fn progress_bar(unit: &str) -> ProgressBar {
         bar.enable_steady_tick(Duration::from_millis(250));
     }
     bar
+}
+
+/// Installs the handlers of SIGTERM and SIGINT at once, and returns a future that completes at the first signal.
+pub(super) fn termination() -> Result<impl Future<Output = ()> + Send + 'static> {
+    let install = |kind| signal(kind).map_err(|error| Error::new(Reason::Internal, format!("cannot handle signals: {error}")));
+    let (mut terminate, mut interrupt) = (install(SignalKind::terminate())?, install(SignalKind::interrupt())?);
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    })
 }

@@ -1,10 +1,16 @@
 //! Reads and prints the paged lists of tokens, users and audit entries.
 
-use kvfleet_api::account::Listing;
+use std::num::NonZeroUsize;
+
+use kvfleet_api::account::{AuditEntry, Listing};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 
-use crate::{connect::TenantConnection, error::Result, output::Output};
+use crate::{
+    connect::TenantConnection,
+    error::Result,
+    output::{Output, whole_seconds},
+};
 
 /// More than a tenant can have of any of these lists.
 pub const ALL: usize = 10_000;
@@ -30,4 +36,23 @@ pub fn print<T: Serialize, const N: usize>(output: Output, items: &[T], header: 
         return output.json(&json!({"items": items}));
     }
     output.table(&header, &items.iter().map(|item| row(item).into()).collect::<Vec<_>>())
+}
+
+#[derive(Debug, clap::Args)]
+pub struct AuditArgs {
+    /// Print only the newest N entries
+    #[arg(long, value_name = "N")]
+    limit: Option<NonZeroUsize>,
+}
+
+pub async fn audit(args: &AuditArgs, tenant: &TenantConnection, output: Output) -> Result<()> {
+    let entries: Vec<AuditEntry> = read(tenant, "audit", args.limit.map_or(ALL, NonZeroUsize::get)).await?;
+    print(output, &entries, ["TIME", "ACTOR", "ACTION", "TARGET"], |entry| {
+        [
+            whole_seconds(&entry.time),
+            entry.actor.clone(),
+            entry.action.clone(),
+            entry.target.clone(),
+        ]
+    })
 }

@@ -1,4 +1,4 @@
-//! `login` and `logout`: start and end the stored session.
+//! `login`, `logout` and `whoami`: change and show the caller's identity.
 
 use std::io::{self, BufRead, Read};
 
@@ -12,12 +12,12 @@ use serde_json::json;
 
 use super::{
     password::{PasswordFlags, PasswordSource, Purpose},
-    permissions::parse_name,
+    permissions::{describe, parse_name},
 };
 use crate::{
     connect::{TenantConnection, send},
     error::{Error, Result},
-    output::Output,
+    output::{Output, whole_seconds},
 };
 
 #[derive(Debug, clap::Args)]
@@ -70,4 +70,29 @@ pub async fn logout(tenant: &TenantConnection, output: Output) -> Result<()> {
     let existed = tenant.end_session().await?;
     let state = if existed { "logged out of" } else { "not logged in to" };
     output.result(&json!({"logged_out": existed}), format_args!("{state} {}", tenant.label()))
+}
+
+/// Prints how the server sees the credential.
+pub async fn whoami(tenant: &TenantConnection, output: Output) -> Result<()> {
+    let caller = tenant.client().await?.caller().await?;
+    if output.is_json() {
+        return output.json(&caller);
+    }
+    // Members of earlier releases know only the tenant's own token, and report only its scopes.
+    let (subject, permissions) = match caller.subject.as_str() {
+        "" => ("tenant", caller.whoami.scope.join(", ") + " on all keys"),
+        subject => (subject, describe(&caller.permissions)),
+    };
+    let rows = [
+        ("Tenant:", caller.whoami.tenant),
+        ("Subject:", subject.to_owned()),
+        ("Permissions:", permissions),
+        (
+            "Expires:",
+            caller.whoami.expires_at.as_deref().map_or("never".to_owned(), whole_seconds),
+        ),
+        ("Credential:", tenant.credential_source()),
+        ("Cluster ID:", caller.whoami.cluster),
+    ];
+    output.table(&[], &rows.map(|(name, value)| vec![name.to_owned(), value]))
 }

@@ -14,9 +14,9 @@ use super::{
     permissions::{PermissionFlags, describe, parse_name},
 };
 use crate::{
-    ack::AckFlag,
     connect::TenantConnection,
     error::{Error, Result},
+    flags::AckFlag,
     output::{self, Confirmation, Output, escape, whole_seconds},
 };
 

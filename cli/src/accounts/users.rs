@@ -14,9 +14,9 @@ use super::{
     permissions::{PermissionFlags, describe, parse_name},
 };
 use crate::{
-    ack::AckFlag,
     connect::TenantConnection,
     error::{Error, ErrorKind, Result},
+    flags::AckFlag,
     output::{Confirmation, Output, alternatives, escape, whole_seconds},
 };
 

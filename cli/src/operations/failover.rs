@@ -1,12 +1,11 @@
 //! `failover`: a planned transfer of a shard's leadership.
 
-mod args;
 mod bare;
 mod checks;
 mod handover;
 mod request;
 
-pub use self::args::Args;
+pub use self::handover::Args;
 use self::handover::Handover;
 use crate::{context::Context, error::Result};
 

@@ -1,4 +1,4 @@
-//! Formats text for a terminal: escapes, tables and units.
+//! Formats text for a terminal: escapes, tables, units and lists of names.
 
 use std::{borrow::Cow, fmt::Write, time::Duration};
 
@@ -6,6 +6,7 @@ use indicatif::{BinaryBytes, HumanCount};
 
 /// The spaces between the columns of a table.
 pub const COLUMN_GAP: usize = 3;
+const LISTED_NAMES: usize = 10;
 
 /// Whether a terminal would act on the character, or reorder the text around it.
 fn is_unsafe(character: char) -> bool {
@@ -108,6 +109,28 @@ pub fn age(duration: Duration) -> String {
 pub fn whole_seconds(time: &str) -> String {
     time.split_once('.')
         .map_or_else(|| time.to_owned(), |(seconds, _)| format!("{seconds}Z"))
+}
+
+/// Joins the first ten names, and counts the rest.
+pub fn names(names: &[String]) -> String {
+    let listed: Vec<_> = names.iter().take(LISTED_NAMES).map(|name| escape(name)).collect();
+    match names.len() - listed.len() {
+        0 => listed.join(", "),
+        rest => format!("{} and {rest} more", listed.join(", ")),
+    }
+}
+
+/// Returns the remedy for a name that does not exist. The most similar names come first.
+pub fn alternatives(typed: &str, existing: impl IntoIterator<Item = String>) -> String {
+    let mut existing = Vec::from_iter(existing);
+    existing.sort();
+    existing.dedup();
+    existing.sort_by_cached_key(|name| strsim::osa_distance(typed, name));
+    match existing.as_slice() {
+        [] => "there are none".to_owned(),
+        [only] => format!("the only one is {}", escape(only)),
+        _ => format!("choose one of {}", names(&existing)),
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! `export`: copies the member's lines to a file or to stdout, and resumes after the last complete one.
 
 mod destination;
-mod snapshot;
 
 use std::{
     io::{self, IsTerminal},
@@ -12,12 +11,12 @@ use std::{
 use indicatif::ProgressBar;
 use kvfleet_api::export::end_line;
 use kvfleet_client::data::{
-    self,
+    self, ScanOptions,
     raw::{ExportError, ExportLines},
 };
 use reqwest::Method;
 use serde::Serialize;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use self::destination::Destination;
 use super::{
@@ -29,6 +28,7 @@ use crate::{
     error::{Error, Result},
     interrupt,
     output::{self, Output},
+    records::pages::{ChangesPage, ScanPage},
 };
 
 /// Replaces the time limit of a whole response, which an export does not need.
@@ -125,7 +125,7 @@ impl Export<'_> {
         }
         let (count, revision) = (self.count, self.revision.unwrap_or_default());
         let snapshot = loop {
-            let error = match snapshot::verify(self.tenant, self.prefix, revision, count).await {
+            let error = match is_snapshot(self.tenant, self.prefix, revision, count).await {
                 Ok(is_snapshot) => break Some(is_snapshot),
                 Err(error) => error,
             };
@@ -215,4 +215,45 @@ impl Summary {
             None => format!("exported {records}: possibly not a snapshot, because the changes after revision {revision} are unavailable"),
         }
     }
+}
+
+/// Whether the `count` records that were read from revision `start` on are the state at one point in time.
+/// A member reads each chunk separately, so concurrent writes may be in some and not others.
+async fn is_snapshot(tenant: &TenantConnection, prefix: Option<&str>, start: u64, count: u64) -> Result<bool> {
+    if current_revision(tenant, prefix).await? == start {
+        return Ok(true);
+    }
+    // A range delete hides records long before the feed reports them. If the feed has no change, the current records are a subset of the
+    // exported ones, so an equal count means an equal set.
+    let options = ScanOptions {
+        prefix: prefix.map(str::to_owned),
+        ..ScanOptions::default()
+    };
+    let is_same_count = tenant.client().await?.count(&options).await? == count;
+    Ok(!has_changed(tenant, prefix, start).await? && is_same_count)
+}
+
+async fn current_revision(tenant: &TenantConnection, prefix: Option<&str>) -> Result<u64> {
+    let query = [("prefix", prefix), ("limit", Some("1")), ("keys_only", Some("true"))];
+    Ok(tenant.read_json::<ScanPage>("keys", &query).await?.revision)
+}
+
+async fn has_changed(tenant: &TenantConnection, prefix: Option<&str>, mut since: u64) -> Result<bool> {
+    // The feed of a lagging member ends early, so a linearizable read sets the revision that it must reach.
+    let (now, deadline) = (current_revision(tenant, prefix).await?, Instant::now() + tenant.timeout());
+    while Instant::now() < deadline {
+        let start = since.to_string();
+        let query = [
+            ("prefix", prefix),
+            ("since", Some(&start)),
+            ("limit", Some("1")),
+            ("timeout", Some("50ms")),
+        ];
+        let page: ChangesPage = tenant.read_json("changes", &query).await?;
+        if !page.changes.is_empty() || page.revision >= now {
+            return Ok(!page.changes.is_empty());
+        }
+        since = page.revision;
+    }
+    Err(Error::unavailable("the change feed did not reach the current revision"))
 }

@@ -8,8 +8,8 @@ use reqwest::RequestBuilder;
 use serde_json::json;
 
 use crate::{
-    ack::AckFlag,
     error::{Error, Result},
+    flags::AckFlag,
     output,
 };
 

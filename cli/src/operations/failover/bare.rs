@@ -3,7 +3,7 @@
 use kvfleet_api::admin::{MemberInfo, MemberReport};
 use kvfleet_client::admin;
 
-use super::{args::Args, handover::Handover};
+use super::handover::{Args, Handover};
 use crate::{
     connect::{Admin, AdminMember, AdminReports},
     error::{Error, ErrorKind, Result},

@@ -1,8 +1,14 @@
-//! The result of a failover.
+//! The flags and the result of a failover.
+
+use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::{error::Result, operations::cluster::refusal};
+use crate::{
+    connect::AdminOptions,
+    error::Result,
+    operations::{cluster::refusal, wait::parse_timeout},
+};
 
 /// The leadership of a shard before and after the command.
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -26,6 +32,31 @@ impl Handover {
         Err(refusal(format!(
             "the primary of shard {shard} in the new term {term} is {primary}, {instead}; run the command again"
         )))
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The KvCluster. Default: the only one in the namespace
+    #[arg(conflicts_with = "admin")]
+    pub(super) cluster: Option<String>,
+    /// The shard. Default: that of --to, or the only one
+    #[arg(long, value_name = "N")]
+    pub(super) shard: Option<u32>,
+    /// The new primary. Default: any voter that is up to date
+    #[arg(long, value_name = "POD")]
+    pub(super) to: Option<String>,
+    /// The time to wait for the new primary. The request is then withdrawn
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_timeout)]
+    pub(super) timeout: Duration,
+    #[command(flatten)]
+    pub(super) admin: AdminOptions,
+}
+
+impl Args {
+    /// Returns the name in `--to`. `kubectl get -o name` prints `pod/NAME`.
+    pub(super) fn target(&self) -> Option<&str> {
+        self.to.as_deref().map(|name| name.trim().trim_start_matches("pod/"))
     }
 }
 

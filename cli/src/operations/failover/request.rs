@@ -6,7 +6,10 @@ use kvfleet_crds::KvCluster;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{args::Args, checks::check, handover::Handover};
+use super::{
+    checks::check,
+    handover::{Args, Handover},
+};
 use crate::{
     context::Context,
     error::{Error, ErrorKind, Result},

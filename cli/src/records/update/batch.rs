@@ -9,9 +9,9 @@ use serde_json::json;
 
 use super::request::Idempotency;
 use crate::{
-    ack::AckFlag,
     connect::{TenantConnection, parse_response},
     error::{Error, ErrorKind, Result},
+    flags::AckFlag,
     output::{self, Output},
     records::input::Input,
 };

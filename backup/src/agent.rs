@@ -36,7 +36,7 @@ use kvfleet_api::backup::AgentStatus;
 pub use self::context::AgentOptions;
 use self::context::Context;
 use crate::{
-    error::{Error, Reason, Result},
+    error::{Error, Result},
     members::Members,
 };
 
@@ -72,7 +72,7 @@ impl Agent {
             tracing::warn!("the last increment was not stored within {SHUTDOWN_TIMEOUT:?}");
         }
         match self.0.options.once {
-            true => Err(Error::new(Reason::Internal, "the backup was interrupted; run the command again")),
+            true => Err(Error::internal("the backup was interrupted; run the command again")),
             false => Ok(()),
         }
     }

@@ -90,7 +90,7 @@ fn block_on(command: Command) -> Result<()> {
         .worker_threads(threads)
         .enable_all()
         .build();
-    let runtime = runtime.map_err(|error| Error::new(Reason::Internal, format!("cannot start the runtime: {error}")))?;
+    let runtime = runtime.map_err(|error| Error::internal(format!("cannot start the runtime: {error}")))?;
     let result = runtime.block_on(Box::pin(dispatch(command)));
     // A blocking task may hang on an unresponsive file system.
     runtime.shutdown_timeout(std::time::Duration::from_secs(1));

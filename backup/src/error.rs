@@ -31,6 +31,10 @@ impl Error {
         Error::new(Reason::InvalidArgument, message)
     }
 
+    pub fn internal(message: impl Into<String>) -> Self {
+        Error::new(Reason::Internal, message)
+    }
+
     /// Reports a corrupt or missing object. `problem` continues a sentence that begins with the object's name.
     pub fn damaged(object: &str, problem: impl std::fmt::Display) -> Self {
         let message = format!("the object {object} {problem}; recover it from a copy of the repository, or choose another time");

@@ -194,7 +194,7 @@ fn changed_settings(split: &Split, id: ChainId) -> Result<Option<TenantSettings>
     }
     match serde_json::from_slice(cursor.line()) {
         Ok(ControlLine::Tenant(section)) => Ok(section.settings.map(|settings| *settings)),
-        _ => Err(Error::new(Reason::Internal, runs::CORRUPT)),
+        _ => Err(Error::internal(runs::CORRUPT)),
     }
 }
 

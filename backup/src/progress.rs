@@ -114,7 +114,7 @@ impl Progress {
 
 /// The error of a command that received a signal.
 pub fn interrupted(remedy: &str) -> Error {
-    Error::new(Reason::Internal, format!("interrupted by a signal; {remedy}"))
+    Error::internal(format!("interrupted by a signal; {remedy}"))
 }
 
 /// Encodes a report in at most [`MAX_REPORT_BYTES`]. Drops the last warnings and failures, and then shortens the first one.

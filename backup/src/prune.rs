@@ -51,7 +51,7 @@ pub struct Pruned {
 /// Runs on a blocking thread, because planning takes seconds for many tenants, and the agent's increments must not wait for it.
 async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
     let result = tokio::task::spawn_blocking(work).await;
-    result.map_err(|error| Error::new(Reason::Internal, format!("cannot plan the pruning: {error}")))
+    result.map_err(|error| Error::internal(format!("cannot plan the pruning: {error}")))
 }
 
 /// Holds only one timeline in memory at a time.

@@ -36,7 +36,7 @@ pub fn parse_id(text: &str) -> Result<String> {
 pub fn random_id() -> Result<String> {
     let mut bytes = [0; 8];
     let filled = SystemRandom::new().fill(&mut bytes);
-    filled.map_err(|_| Error::new(Reason::Internal, "cannot generate a transfer id"))?;
+    filled.map_err(|_| Error::internal("cannot generate a transfer id"))?;
     Ok(format!("{:016x}", u64::from_be_bytes(bytes)))
 }
 
@@ -106,8 +106,7 @@ impl TenantTransfer<'_> {
         };
         let Transfer { storage_id, committed, .. } = self.shard.stage(&request).await?;
         if committed.is_some() {
-            return Err(Error::new(
-                Reason::Internal,
+            return Err(Error::internal(
                 "another process has committed this transfer; run the command again",
             ));
         }
@@ -123,7 +122,7 @@ impl TenantTransfer<'_> {
         let (loaded, sent) = (loaded.map_err(|failed| self.explain(failed))?.entries, batch.entries);
         if loaded != sent {
             let message = format!("a member loaded {loaded} of {sent} entries; check its log");
-            return Err(Error::new(Reason::Internal, message));
+            return Err(Error::internal(message));
         }
         progress.add_records(self.tenant, batch.records);
         Ok(())
@@ -143,10 +142,7 @@ impl TenantTransfer<'_> {
                 Err(failed) => return Err(self.explain(failed)),
             }
         }
-        Err(Error::new(
-            Reason::Internal,
-            "the shard's clock is years ahead; check the members' clocks",
-        ))
+        Err(Error::internal("the shard's clock is years ahead; check the members' clocks"))
     }
 
     pub async fn commit(&self, staged: &Staged, target: CommitTarget, catalog: &Catalog) -> Result<TransferSummary> {
@@ -160,7 +156,7 @@ impl TenantTransfer<'_> {
         };
         let transfer = self.shard.commit(&request).await.map_err(|failed| self.explain(failed))?;
         let committed = transfer.committed;
-        committed.ok_or_else(|| Error::new(Reason::Internal, "the member did not commit the transfer; check its log"))
+        committed.ok_or_else(|| Error::internal("the member did not commit the transfer; check its log"))
     }
 
     fn explain(&self, failed: RequestError) -> Error {
@@ -173,14 +169,12 @@ impl TenantTransfer<'_> {
                      (acknowledgeDataLoss in a KvRestore)"
                 ),
             ),
-            Some(conflict::TARGET_CHANGED) => Error::new(
-                Reason::Internal,
-                format!("the tenant {tenant:?} was created, deleted or adopted during the restore; run it again"),
-            ),
-            _ if failed.conflict() == Some(conflict::NOT_STAGED) || failed.is_not_found() => Error::new(
-                Reason::Internal,
-                format!("the transfer to {tenant:?} was aborted, or staged again by another process; run the restore again"),
-            ),
+            Some(conflict::TARGET_CHANGED) => Error::internal(format!(
+                "the tenant {tenant:?} was created, deleted or adopted during the restore; run it again"
+            )),
+            _ if failed.conflict() == Some(conflict::NOT_STAGED) || failed.is_not_found() => Error::internal(format!(
+                "the transfer to {tenant:?} was aborted, or staged again by another process; run the restore again"
+            )),
             _ => failed.error,
         }
     }

@@ -40,7 +40,7 @@ pub async fn run(command: Command, context: &Context) -> Result<()> {
         Command::Logout => login::logout(&tenant, output).await,
     };
     result.map_err(|mut error| {
-        if error.problem.as_ref().is_some_and(|problem| problem.code == Code::ScopeMissing) {
+        if error.has_code(Code::ScopeMissing) {
             error
                 .message
                 .push_str("; choose one with --grant, --token-file or `kubectl kv login`");

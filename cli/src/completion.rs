@@ -15,7 +15,7 @@ use serde_json::json;
 
 use crate::{
     context::Context,
-    error::{Error, ErrorKind, Result},
+    error::{Error, Result},
     output::{Format, Output},
 };
 
@@ -141,7 +141,7 @@ fn install(directory: Option<&Path>, names: &[&str], output: Output) -> Result<(
     let is_own = |link: &Path| fs::read_link(link).is_ok_and(|target| target.ends_with("kubectl-kv"));
     if let Some(taken) = missing.iter().find(|link| link.symlink_metadata().is_ok() && !is_own(link)) {
         let message = format!("{} is another program; remove it, or choose another --dir", taken.display());
-        return Err(Error::new(ErrorKind::ConditionFailed, message));
+        return Err(Error::conflict(message));
     }
     for link in missing {
         // The link is usually absent. If it cannot be removed, creating it fails below.

@@ -23,5 +23,5 @@ pub use self::{
     options::{ConnectOptions, read_text},
     retry::{Effect, parse_response, wait_to_retry},
     tenant::TenantConnection,
-    tunnel::Tunnel,
+    tunnel::{Tunnel, is_ready},
 };

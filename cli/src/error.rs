@@ -85,6 +85,11 @@ impl Error {
         Error::new(ErrorKind::NotFound, message)
     }
 
+    /// An error for a state that does not allow the operation.
+    pub fn conflict(message: impl Display) -> Self {
+        Error::new(ErrorKind::ConditionFailed, message)
+    }
+
     pub fn unavailable(message: impl Display) -> Self {
         Error::new(ErrorKind::Unavailable, message)
     }
@@ -130,9 +135,14 @@ impl Error {
         }
     }
 
+    /// Whether a member rejected the request with this code.
+    pub fn has_code(&self, code: Code) -> bool {
+        self.problem.as_ref().is_some_and(|problem| problem.code == code)
+    }
+
     /// Whether a member reported that the key does not exist. A missing Tenant, grant or Secret has the same kind.
     pub fn is_missing_key(&self) -> bool {
-        self.problem.as_ref().is_some_and(|problem| problem.code == Code::KeyNotFound)
+        self.has_code(Code::KeyNotFound)
     }
 
     /// Converts an error of writing to stdout.

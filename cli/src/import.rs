@@ -30,6 +30,7 @@ use crate::{
     connect::TenantConnection,
     context::Context,
     error::{Error, Result},
+    flags::duration_between,
     output::{Confirmation, count},
 };
 
@@ -58,17 +59,11 @@ pub struct Args {
     #[arg(long)]
     allow_partial: bool,
     /// How long to retry a request while the tenant is unavailable
-    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = retry_timeout)]
+    // The limit is below the default retention of idempotency keys, after which a retry would be applied again.
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration_between("0s", "5m"))]
     retry_timeout: Duration,
     #[command(flatten)]
     confirmation: Confirmation,
-}
-
-/// The limit is below the default retention of idempotency keys, after which a retry would be applied again.
-fn retry_timeout(text: &str) -> std::result::Result<Duration, String> {
-    let timeout = kvfleet_units::duration::parse(text).map_err(|error| error.to_string())?;
-    let is_valid = timeout <= Duration::from_secs(300);
-    is_valid.then_some(timeout).ok_or_else(|| "use at most 5m".to_owned())
 }
 
 /// An import whose source is open and whose tenant is reached.

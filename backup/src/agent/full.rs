@@ -63,7 +63,7 @@ async fn store(session: &Session, id: u32, page: Page) -> Result<bool> {
     let Some((key, generation)) = started else { return Ok(false) };
     let recipients = &session.context.options.recipients;
     let mut writer = FullWriter::new(&session.repository, &session.timeline, recipients, &key, &first)?;
-    let result = Box::pin(write_pages(session, &mut writer, (&key, generation), page)).await;
+    let result = Box::pin(write_pages(session, &mut writer, &key, generation, page)).await;
     // The parts of a first copy stay, because they show that the tenant exists, and since when. Pruning deletes any that remain.
     if result != Ok(true)
         && session.with_tenant(id, |tenant| tenant.point.is_some()) == Some(true)
@@ -74,7 +74,7 @@ async fn store(session: &Session, id: u32, page: Page) -> Result<bool> {
     result
 }
 
-async fn write_pages(session: &Session, writer: &mut FullWriter, (key, generation): (&TenantKey, u64), mut page: Page) -> Result<bool> {
+async fn write_pages(session: &Session, writer: &mut FullWriter, key: &TenantKey, generation: u64, mut page: Page) -> Result<bool> {
     let id = key.id;
     let (shard, mut total_bytes) = (session.shard.with_retry_timeout(LATER_PAGE_RETRY_TIMEOUT), 0);
     let last = loop {

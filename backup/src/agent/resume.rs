@@ -44,7 +44,8 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
     let requested_ms = full_request_ms(
         context,
         repository,
-        (&timeline, &summary.notes),
+        &timeline,
+        &summary.notes,
         last_copy_ms.unwrap_or(timeline.started_ms),
     )
     .await?;
@@ -92,7 +93,8 @@ pub(super) async fn resume(context: &Arc<Context>, repository: &Repository, shar
 async fn full_request_ms(
     context: &Context,
     repository: &Repository,
-    (timeline, notes): (&Timeline, &[Note]),
+    timeline: &Timeline,
+    notes: &[Note],
     at_ms: u64,
 ) -> Result<Option<u64>> {
     let Some(value) = &context.options.full_request else {
@@ -187,7 +189,7 @@ pub(super) async fn start(
     for other in diverged {
         summary::note_divergence(repository, &timeline, other).await?;
     }
-    full_request_ms(context, repository, (&timeline, &[]), listing.read_at_ms.saturating_sub(1)).await?;
+    full_request_ms(context, repository, &timeline, &[], listing.read_at_ms.saturating_sub(1)).await?;
     let mut progress = ShardProgress {
         position: listing.view,
         last_view: listing.view,

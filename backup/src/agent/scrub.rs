@@ -3,7 +3,7 @@
 
 use super::session::Session;
 use crate::{
-    error::{Error, Reason, Result},
+    error::{Error, Result},
     repository::{PartRef, manifest, names::Object},
 };
 
@@ -58,7 +58,5 @@ async fn verify(session: &Session, part: PartRef, sample: &mut Vec<PartRef>) -> 
     let content = session.repository.get(&part.name).await?;
     let size = content.len();
     let verified = tokio::task::spawn_blocking(move || part.verify(content)).await;
-    verified
-        .map_err(|error| Error::new(Reason::Internal, error.to_string()))?
-        .map(|()| size)
+    verified.map_err(|error| Error::internal(error.to_string()))?.map(|()| size)
 }

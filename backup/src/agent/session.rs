@@ -14,7 +14,7 @@ use super::{
     progress::{ShardProgress, SharedProgress, TenantProgress},
 };
 use crate::{
-    error::{Error, Reason, Result},
+    error::{Error, Result},
     members::{CopyStream, Shard},
     repository::{
         IncrementWriter, Repository,
@@ -73,7 +73,7 @@ impl Session {
             Ok(stream) if stream.begin().from == request.from => Ok(stream),
             Ok(stream) => {
                 let message = format!("the member at {} sent another increment than requested", stream.member());
-                Err(Error::new(Reason::Internal, message))
+                Err(Error::internal(message))
             }
             Err(failed) if failed.conflict() == Some(FROM_POINTER) => self.diverge().await,
             Err(failed) => Err(failed.into()),

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     catalog::{Coverage, Increment, Scope, TenantIndex, TimelineIndex},
     clock,
-    error::{Error, Reason, Result},
+    error::{Error, Result},
     repository::{
         Note, PartRef, Repository,
         names::{FullFile, Object, TenantKey, Timeline},
@@ -66,7 +66,7 @@ pub(super) async fn read(context: &Context, repository: &Repository, timeline: &
         }
     }
     let result = tokio::task::spawn_blocking(move || summarize(&index)).await;
-    result.map_err(|error| Error::new(Reason::Internal, format!("cannot read the timeline {timeline}: {error}")))
+    result.map_err(|error| Error::internal(format!("cannot read the timeline {timeline}: {error}")))
 }
 
 pub(super) async fn load(repository: &Repository, timeline: &Timeline) -> Result<TimelineIndex> {

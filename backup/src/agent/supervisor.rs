@@ -59,7 +59,7 @@ async fn open(context: &Context) -> Result<Repository> {
     loop {
         let options = context.options.repository.clone();
         let opened = tokio::task::spawn_blocking(move || Repository::open(&options, Access::Create)).await;
-        match opened.unwrap_or_else(|error| Err(Error::new(Reason::Internal, error.to_string()))) {
+        match opened.unwrap_or_else(|error| Err(Error::internal(error.to_string()))) {
             Err(error) if context.options.once || error.reason == Reason::InvalidArgument => return Err(error),
             result => {
                 let mut board = context.board();

@@ -2,7 +2,7 @@
 
 use std::{ffi::OsString, os::unix::process::CommandExt, process::Command};
 
-use crate::error::{Error, Reason, Result};
+use crate::error::{Error, Result};
 
 #[derive(clap::Args)]
 pub(super) struct Arguments {
@@ -15,7 +15,7 @@ pub(super) struct Arguments {
 
 /// Replaces this process with the program.
 pub(super) fn run(arguments: &Arguments) -> Result<()> {
-    let failed = |error: &dyn std::fmt::Display| Error::new(Reason::Internal, format!("cannot start the scratch member: {error}"));
+    let failed = |error: &dyn std::fmt::Display| Error::internal(format!("cannot start the scratch member: {error}"));
     #[cfg(target_os = "linux")]
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL)).map_err(|error| failed(&error))?;
     if std::os::unix::process::parent_id() != arguments.parent {

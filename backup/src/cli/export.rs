@@ -8,7 +8,7 @@ use super::source::SourceArguments;
 use crate::{
     catalog::Scope,
     clock,
-    error::{Error, Reason, Result},
+    error::{Error, Result},
     findings::Findings,
     merge::{MergeOptions, Merger, TempSpace, Tombstones},
     recovery::{self, Backup},
@@ -45,7 +45,7 @@ async fn write(backup: &Backup, tenant: &str, time_ms: Option<u64>, temp: &TempS
         expiry_ms: clock::now_ms().max(chain.point_ms()),
         tombstones: Tombstones::Omit,
     };
-    let failed = |error: io::Error| Error::new(Reason::Internal, format!("cannot write the export, which is incomplete: {error}"));
+    let failed = |error: io::Error| Error::internal(format!("cannot write the export, which is incomplete: {error}"));
     let mut entries = Merger::stream_chain(&backup.source, &chain, temp, options).await?;
     while let Some(batch) = entries.next_batch().await {
         output.write_all(&batch.lines).map_err(failed)?;

@@ -9,7 +9,7 @@ use super::terminal;
 use crate::{
     catalog::{self, Catalog, MAX_POINT_AGE_MS, TimelineIndex},
     clock,
-    error::{Error, Reason, Result},
+    error::{Error, Result},
     repository::{Access, Repository, RepositoryOptions},
 };
 
@@ -95,7 +95,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
     match arguments.output {
         Output::Json => {
             let json = serde_json::to_string_pretty(&Listing { clusters });
-            terminal::print(json.map_err(|error| Error::new(Reason::Internal, error.to_string()))?)
+            terminal::print(json.map_err(|error| Error::internal(error.to_string()))?)
         }
         Output::Table if clusters.is_empty() => terminal::print(format_args!(
             "The repository {} has no backup. A backup is in a folder directly below it, named by its cluster id.",

@@ -10,7 +10,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
-use crate::error::{Error, Reason, Result};
+use crate::error::{Error, Result};
 
 /// Draws on stderr, and only if that is a terminal.
 static BARS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
@@ -57,9 +57,7 @@ pub(super) fn print_error(format: LogFormat, error: &Error) {
 /// Prints a result and a line break. A closed pipe is not an error.
 pub(super) fn print(text: impl std::fmt::Display) -> Result<()> {
     match BARS.suspend(|| writeln!(io::stdout(), "{text}")) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(Error::new(Reason::Internal, format!("cannot write to stdout: {error}")))
-        }
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Error::internal(format!("cannot write to stdout: {error}"))),
         _ => Ok(()),
     }
 }
@@ -76,7 +74,7 @@ pub(super) fn progress_bar(unit: &str) -> ProgressBar {
 
 /// Installs the handlers of SIGTERM and SIGINT at once, and returns a future that completes at the first signal.
 pub(super) fn termination() -> Result<impl Future<Output = ()> + Send + 'static> {
-    let install = |kind| signal(kind).map_err(|error| Error::new(Reason::Internal, format!("cannot handle signals: {error}")));
+    let install = |kind| signal(kind).map_err(|error| Error::internal(format!("cannot handle signals: {error}")));
     let (mut terminate, mut interrupt) = (install(SignalKind::terminate())?, install(SignalKind::interrupt())?);
     Ok(async move {
         tokio::select! {

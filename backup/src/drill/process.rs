@@ -181,8 +181,5 @@ fn unusable(program: &Path, cause: impl std::fmt::Display) -> Error {
 }
 
 fn local_error(error: io::Error) -> Error {
-    Error::new(
-        Reason::Internal,
-        format!("cannot prepare the scratch member: {error}; check --temp-dir"),
-    )
+    Error::internal(format!("cannot prepare the scratch member: {error}; check --temp-dir"))
 }

@@ -97,7 +97,7 @@ impl Backoff {
 
 fn encode(body: &impl Serialize) -> Result<Bytes> {
     let encoded = serde_json::to_vec(body).map(Bytes::from);
-    encoded.map_err(|error| Error::new(Reason::Internal, format!("cannot encode a request: {error}")))
+    encoded.map_err(|error| Error::internal(format!("cannot encode a request: {error}")))
 }
 
 impl Shard {

@@ -33,7 +33,7 @@ pub(super) struct Split {
 impl Split {
     pub(super) fn chain(&self, id: ChainId) -> Result<(&PlannedChain, &PointState)> {
         let chain = self.chains.get(id.0);
-        let chain = chain.ok_or_else(|| Error::new(Reason::Internal, "the chain belongs to another plan"))?;
+        let chain = chain.ok_or_else(|| Error::internal("the chain belongs to another plan"))?;
         Ok((&chain.planned, chain.point.as_ref().map_err(Error::clone)?))
     }
 }

@@ -12,7 +12,7 @@ use super::{
     runs::{self, Cursor},
     stream::cancelled,
 };
-use crate::error::{Error, Reason, Result};
+use crate::error::{Error, Result};
 
 /// The lead over the shard's clock at which a member stops raising a client timestamp.
 const MAX_CLOCK_SKEW_MS: u64 = 5_000;
@@ -113,7 +113,7 @@ impl<'a> Output<'a> {
                 }
                 Some(entry) if entry.key.as_bytes() == changes.key() => copied = full.next_entry()?,
                 _ if has_change => {
-                    let entry = Entry::parse(changes.line()).ok_or_else(|| Error::new(Reason::Internal, runs::CORRUPT))?;
+                    let entry = Entry::parse(changes.line()).ok_or_else(|| Error::internal(runs::CORRUPT))?;
                     self.add(&entry, changes.line())?;
                     has_change = changes.advance()?;
                 }

@@ -11,7 +11,7 @@ use tokio::task::JoinError;
 use super::entry::Entry;
 use crate::{
     catalog::Increment,
-    error::{Error, Reason, Result},
+    error::{Error, Result},
     findings::Findings,
     repository::{LineReader, PartRef, Repository, keys::Identities},
 };
@@ -177,7 +177,7 @@ impl Cancellation {
 }
 
 pub(super) fn cancelled() -> Error {
-    Error::new(Reason::Internal, "the merge was cancelled")
+    Error::internal("the merge was cancelled")
 }
 
 /// Runs `work` on a blocking thread. Dropping the future cancels it.
@@ -188,5 +188,5 @@ pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce(&Cancellation)
 }
 
 pub(super) fn joined<T>(result: Result<Result<T>, JoinError>) -> Result<T> {
-    result.unwrap_or_else(|error| Err(Error::new(Reason::Internal, format!("the merge failed: {error}"))))
+    result.unwrap_or_else(|error| Err(Error::internal(format!("the merge failed: {error}"))))
 }

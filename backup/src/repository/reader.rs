@@ -9,7 +9,7 @@ use super::{
     part::{PartDecoder, PartRef},
     store::Repository,
 };
-use crate::error::{Error, Reason, Result};
+use crate::error::{Error, Result};
 
 /// A day's chain has thousands of small objects, so the latency of each request must overlap with others.
 const CONCURRENT_DOWNLOADS: usize = 8;
@@ -82,7 +82,7 @@ impl LineReader {
                 return Ok(false);
             };
             self.decoder = None;
-            let interrupted = || Error::new(Reason::Internal, "the download was interrupted");
+            let interrupted = || Error::internal("the download was interrupted");
             let (part, content) = self.downloads.blocking_recv().ok_or_else(interrupted)??;
             self.decoder = Some(PartDecoder::new(part, content, &self.identities)?);
             (self.remaining, self.is_verified) = (remaining, false);

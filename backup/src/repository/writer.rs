@@ -12,7 +12,7 @@ use super::{
     part::{PartEncoder, sha256},
     store::{MAX_OBJECT_BYTES, Repository},
 };
-use crate::error::{Error, Reason, Result};
+use crate::error::{Error, Result};
 
 /// A part ends with the first line that reaches this compressed size. The largest record adds about 9 MiB.
 const PART_BYTES: usize = 4 << 20;
@@ -21,7 +21,7 @@ const SLICE_BYTES: usize = 128 << 10;
 const CONCURRENT_MARKERS: usize = 8;
 
 fn internal(error: impl std::fmt::Display) -> Error {
-    Error::new(Reason::Internal, format!("cannot encode an object: {error}"))
+    Error::internal(format!("cannot encode an object: {error}"))
 }
 
 fn nonce() -> Result<u32> {
@@ -193,10 +193,7 @@ impl FullWriter {
         // `prune --now` deletes the parts of a copy that seems abandoned.
         let count = self.parts.stored.len();
         if count > 1 && self.parts.repository.list(&self.directory()).try_collect::<Vec<_>>().await?.len() < count {
-            return Err(Error::new(
-                Reason::Internal,
-                "parts of the full copy were deleted before it was complete",
-            ));
+            return Err(Error::internal("parts of the full copy were deleted before it was complete"));
         }
         let (position, time_ms) = (last.view, last.read_at_ms);
         let manifest = Object::Full(self.tenant.clone(), self.id, FullFile::Manifest(Moment { position, time_ms }));

@@ -279,7 +279,7 @@ impl Forwarder {
     async fn ready_members(&self, cluster: &str, shard: u32) -> Result<Vec<Member>> {
         let params = ListParams::default().labels(&ClusterNames::new(cluster).selector_text());
         let mut pods = self.kubernetes.list::<Pod>(Scope::Namespace(&self.namespace), params).await?;
-        pods.retain(is_ready);
+        pods.retain(|pod| pod.metadata.deletion_timestamp.is_none() && is_ready(pod));
         let (failed, shard) = (self.choice().failed.clone(), shard.to_string());
         pods.sort_by_key(|pod| {
             let lacks = |label, value: &str| pod.labels().get(label).is_none_or(|actual| actual != value);
@@ -298,7 +298,7 @@ impl Forwarder {
     }
 }
 
-fn is_ready(pod: &Pod) -> bool {
+pub fn is_ready(pod: &Pod) -> bool {
     let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    pod.metadata.deletion_timestamp.is_none() && conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
+    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     connect::{TenantConnection, send},
-    error::{Error, ErrorKind, Result},
+    error::{Error, Result},
     output::count,
 };
 
@@ -188,8 +188,7 @@ impl Editor<'_> {
         let request = connection.request(Method::PUT, "keys").await?.query(&[("key", &new.key)]);
         let request = request.query(ttl.as_slice()).header("if-none-match", "*");
         match send(request.header("content-type", media_type).body(value)).await {
-            Err(error) if is_conflict(&error) => Err(Error::new(
-                ErrorKind::ConditionFailed,
+            Err(error) if is_conflict(&error) => Err(Error::conflict(
                 "this key already exists; choose another name, or edit the existing key",
             )),
             Err(error) => Err(Error::of_write(error)),
@@ -243,8 +242,7 @@ impl Editor<'_> {
             .query(&[("key", key), ("ttl", ttl.unwrap_or("0"))])
             .header("prefer", "return=minimal");
         match send(request.header("if-match", entity_tag(revision)?)).await {
-            Err(error) if is_conflict(&error) => Err(Error::new(
-                ErrorKind::ConditionFailed,
+            Err(error) if is_conflict(&error) => Err(Error::conflict(
                 "the key has changed or expired since this dialog opened, and nothing was written; cancel, and check the key",
             )),
             Err(error) => Err(Error::of_write(error)),
@@ -259,8 +257,7 @@ impl Editor<'_> {
         let (key, (connection, _)) = (self.key()?, self.connect().await?);
         let request = connection.request(Method::DELETE, "keys").await?.query(&[("key", key)]);
         match send(request.header("if-match", entity_tag(revision)?)).await {
-            Err(error) if is_conflict(&error) => Err(Error::new(
-                ErrorKind::ConditionFailed,
+            Err(error) if is_conflict(&error) => Err(Error::conflict(
                 "the key has changed since this dialog opened, and was not deleted; cancel, and check its new value",
             )),
             Err(error) => Err(Error::of_write(error)),

@@ -18,8 +18,10 @@ use self::{
 };
 use super::{status::StatusReport, target::Target};
 use crate::{
+    connect::is_ready,
     context::Context,
     error::{Error, Result},
+    flags::duration_between,
     interrupt, output,
 };
 
@@ -37,14 +39,8 @@ pub struct Args {
     #[arg(long, value_name = "NAME")]
     operator_namespace: Option<String>,
     /// The time after which whatever has not arrived is listed as missing
-    #[arg(long, value_name = "DURATION", default_value = "25s", value_parser = timeout)]
+    #[arg(long, value_name = "DURATION", default_value = "25s", value_parser = duration_between("1s", "1h"))]
     timeout: Duration,
-}
-
-fn timeout(text: &str) -> std::result::Result<Duration, String> {
-    let timeout = kvfleet_units::duration::parse(text).map_err(|error| error.to_string())?;
-    let is_valid = (Duration::from_secs(1)..=Duration::from_secs(3_600)).contains(&timeout);
-    is_valid.then_some(timeout).ok_or_else(|| "use 1s to 1h".to_owned())
 }
 
 pub async fn run(args: &Args, context: &Context) -> Result<()> {
@@ -129,7 +125,7 @@ async fn collect(
         .chain(operator_pods.iter().map(in_folder("operator")))
         .collect();
     // Requests for a pod on a dead node hang, and must not keep the others waiting.
-    pods.sort_by_key(|(_, pod)| !pods::is_ready(pod));
+    pods.sort_by_key(|(_, pod)| !is_ready(pod));
     let collected = stream::iter(pods).map(|(folder, pod)| pods::collect(collector, folder, pod));
     let mut collected = collected.buffer_unordered(CONCURRENT_PODS);
     while let Some(entries) = collected.next().await {

@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, time::Duration};
 
 use k8s_openapi::{api::core::v1::Event, apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
-use kube::{Resource, ResourceExt, api::ListParams, core::DeserializeGuard};
+use kube::{ResourceExt, api::ListParams, core::DeserializeGuard};
 use kvfleet_api::tenant::TenantState;
 use kvfleet_crds::{
     Tenant,
@@ -12,7 +12,7 @@ use kvfleet_crds::{
 use serde::Serialize;
 
 use crate::{
-    connect::{Admin, AdminMember, AdminReports, Kubernetes, Scope},
+    connect::{Admin, AdminMember, AdminReports, Kubernetes, Scope, cluster_of},
     error::{Error, ErrorKind, Result},
 };
 
@@ -150,15 +150,7 @@ pub async fn tenant_objects(kubernetes: &Kubernetes, namespace: &str, cluster: &
     let unreadable = listed
         .iter()
         .find_map(|tenant| Some(format!("cannot read Tenant {}: {}", tenant.name_any(), tenant.0.as_ref().err()?)));
-    let is_of_cluster = |tenant: &Tenant| {
-        let reference = &tenant.spec.cluster_ref;
-        reference.name == cluster
-            && reference
-                .namespace
-                .as_ref()
-                .or(tenant.meta().namespace.as_ref())
-                .is_some_and(|own| own == namespace)
-    };
+    let is_of_cluster = |tenant: &Tenant| cluster_of(tenant) == (namespace.to_owned(), cluster);
     let tenants = listed.into_iter().filter_map(|tenant| tenant.0.ok()).filter(is_of_cluster);
     Ok((tenants.collect(), denial.or(unreadable)))
 }

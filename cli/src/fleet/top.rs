@@ -18,6 +18,7 @@ use super::{
 use crate::{
     context::Context,
     error::{Error, ErrorKind, Result},
+    flags::duration_between,
     interrupt,
     output::Output,
 };
@@ -36,14 +37,8 @@ pub struct Args {
     #[arg(short, long, conflicts_with = "once")]
     watch: bool,
     /// The time between scrapes, over which rates are averaged
-    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = interval)]
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration_between("200ms", "1h"))]
     interval: Duration,
-}
-
-fn interval(text: &str) -> std::result::Result<Duration, String> {
-    let interval = kvfleet_units::duration::parse(text).map_err(|error| error.to_string())?;
-    let is_valid = (Duration::from_millis(200)..=Duration::from_secs(3_600)).contains(&interval);
-    is_valid.then_some(interval).ok_or_else(|| "use 200ms to 1h".to_owned())
 }
 
 pub async fn run(args: &Args, context: &Context) -> Result<()> {

@@ -105,7 +105,7 @@ impl<'a> Check<'a> {
         }
         if self.conflicts > 0 {
             let message = format!("the tenant already has {} of the source", count(self.conflicts, "key"));
-            return Err(Error::new(ErrorKind::ConditionFailed, message));
+            return Err(Error::conflict(message));
         }
         if !self.sees_existing {
             report.warn("the token may not read the tenant's keys, so existing keys are counted as new".to_owned());

@@ -26,11 +26,6 @@ use crate::{
 /// Owns the fields that the commands write.
 pub const FIELD_MANAGER: &str = "kubectl-kv";
 
-/// An error for a state that does not allow the operation.
-pub fn refusal(message: impl std::fmt::Display) -> Error {
-    Error::new(ErrorKind::ConditionFailed, message)
-}
-
 /// Returns the Tenant of `-t`, if that is given.
 pub async fn selected_tenant(context: &Context) -> Result<Option<Tenant>> {
     match &context.options.tenant {
@@ -73,12 +68,14 @@ pub fn true_condition(conditions: &[Condition], type_: ConditionType) -> Option<
 pub fn check_active(cluster: &KvCluster) -> Result<()> {
     let (maintenance, label) = (&cluster.spec.maintenance, label(cluster));
     let state = match (maintenance.paused, maintenance.hibernated) {
-        _ if cluster.metadata.deletion_timestamp.is_some() => return Err(refusal(format!("{label} is being deleted"))),
+        _ if cluster.metadata.deletion_timestamp.is_some() => return Err(Error::conflict(format!("{label} is being deleted"))),
         (true, _) => "paused",
         (_, true) => "hibernated",
         _ => return Ok(()),
     };
-    Err(refusal(format!("{label} is {state}: set spec.maintenance.{state} to false")))
+    Err(Error::conflict(format!(
+        "{label} is {state}: set spec.maintenance.{state} to false"
+    )))
 }
 
 /// The API of one KvCluster. Its calls fail if the object has been deleted and created again.

@@ -9,10 +9,9 @@ use std::{
 use clap::Parser;
 use kvfleet_crds::KvCluster;
 use kvfleet_operator::{
-    cluster::preview::{PreviewError, preview},
+    cluster::preview::{PreviewError, plan_shards, render},
     config::{Arguments, Config},
 };
-use serde::Serialize;
 use serde_json::json;
 
 use crate::{
@@ -36,23 +35,15 @@ pub struct Args {
     node_image: Option<String>,
 }
 
-#[derive(Debug, PartialEq, Eq, Serialize)]
-struct ShardPlan<'a> {
-    namespace: &'a str,
-    cluster: &'a str,
-    shard: u32,
-    steps: Vec<&'a str>,
-}
-
 pub async fn run(args: Args, context: &Context) -> Result<()> {
     let (manifest, config) = (read_manifest(&args.filename)?, operator_config(args.node_image)?);
     let kubernetes = context.kubernetes().await?;
     let limit = context.options.request_timeout * TIMEOUT_FACTOR;
-    let previewed = Box::pin(preview(&kubernetes.client, &config, &kubernetes.namespace, &manifest));
+    let previewed = Box::pin(plan_shards(&kubernetes.client, &config, &kubernetes.namespace, &manifest));
     let too_slow = |_| Error::unavailable(format!("the API server did not respond within {limit:?}; raise --request-timeout"));
     let previewed = tokio::time::timeout(limit, previewed).await.map_err(too_slow)?;
-    let text = previewed.map_err(|error| convert(&error))?;
-    context.output.result(&json!({"shards": parse(&text)}), &text)
+    let plans = previewed.map_err(|error| convert(&error))?;
+    context.output.result(&json!({"shards": plans}), render(&plans))
 }
 
 fn read_manifest(file: &Path) -> Result<String> {
@@ -111,29 +102,4 @@ fn missing_permission(message: &str) -> Option<String> {
     let (resource, group, namespace) = (quoted.next()?, quoted.next()?, quoted.next()?);
     let resource = format!("{resource}.{group}");
     Some(format!("{verb} {} in namespace {namespace:?}", resource.trim_end_matches('.')))
-}
-
-/// Splits the preview into its headings, `KvCluster a/b, shard 0:`, and their numbered steps.
-fn parse(text: &str) -> Vec<ShardPlan<'_>> {
-    let mut plans = Vec::new();
-    for line in text.lines() {
-        let numbered = line.trim_start().split_once(". ");
-        if let Some(plan) = parse_heading(line) {
-            plans.push(plan);
-        } else if let (Some(plan), Some((_, step))) = (plans.last_mut(), numbered) {
-            plan.steps.push(step);
-        }
-    }
-    plans
-}
-
-fn parse_heading(line: &str) -> Option<ShardPlan<'_>> {
-    let (object, shard) = line.strip_prefix("KvCluster ")?.strip_suffix(':')?.split_once(", shard ")?;
-    let (namespace, cluster) = object.split_once('/')?;
-    Some(ShardPlan {
-        namespace,
-        cluster,
-        shard: shard.parse().ok()?,
-        steps: Vec::new(),
-    })
 }

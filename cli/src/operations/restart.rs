@@ -11,7 +11,7 @@ use serde_json::json;
 
 use self::progress::{Rollout, closed_window};
 use super::{
-    cluster::{self, ClusterApi, check_active, label, refusal},
+    cluster::{self, ClusterApi, check_active, label},
     wait::{Progress, parse_timeout, poll},
 };
 use crate::{
@@ -70,12 +70,12 @@ fn check_restartable(cluster: &KvCluster) -> Result<()> {
     let (spec, label) = (&cluster.spec, label(cluster));
     if !spec.maintenance.fenced_members.is_empty() {
         let fenced = spec.maintenance.fenced_members.join(", ");
-        return Err(refusal(format!(
+        return Err(Error::conflict(format!(
             "a rollout of {label} would wait for the fenced {fenced}: clear spec.maintenance.fencedMembers first"
         )));
     }
     if spec.replicas == 1 && spec.storage.is_in_memory() {
-        return Err(refusal(format!(
+        return Err(Error::conflict(format!(
             "{label} has the only copy of its data in memory: raise spec.replicas first, or delete the pod to discard the data"
         )));
     }

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use self::targets::{Targets, is_placed, tenant_name};
 pub use self::time::TypedTime;
 use super::{
-    cluster::{self, ClusterApi, FIELD_MANAGER, check_active, label, refusal, true_condition},
+    cluster::{self, ClusterApi, FIELD_MANAGER, check_active, label, true_condition},
     wait::parse_timeout,
 };
 use crate::{
@@ -138,7 +138,7 @@ impl Args {
         }
         if let Some(tenant) = tenant.filter(|tenant| !is_placed(tenant)) {
             let (object, name) = (tenant.name_any(), tenant_name(tenant));
-            return Err(refusal(format!(
+            return Err(Error::conflict(format!(
                 "Tenant {object} is not placed on its cluster: see its conditions, or restore by name with --only {name}"
             )));
         }

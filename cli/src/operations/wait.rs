@@ -6,6 +6,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     error::{ErrorKind, Result},
+    flags::duration_between,
     output::Output,
 };
 
@@ -13,9 +14,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Parses `--timeout`.
 pub fn parse_timeout(text: &str) -> std::result::Result<Duration, String> {
-    let limit = kvfleet_units::duration::parse(text.trim()).map_err(|error| error.to_string())?;
-    let is_valid = (Duration::from_secs(1)..=Duration::from_secs(30 * 86_400)).contains(&limit);
-    is_valid.then_some(limit).ok_or_else(|| "use 1s to 30d".to_owned())
+    duration_between("1s", "30d")(text)
 }
 
 /// The result of one poll.

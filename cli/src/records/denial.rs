@@ -11,7 +11,7 @@ const GENERAL_ADVICE: &str = "; `kubectl kv whoami` shows the token's rules";
 
 /// Adds the readable and writable prefixes to a `scope-missing` error, unless they cannot be fetched.
 pub async fn explain(mut error: Error, tenant: &TenantConnection) -> Error {
-    if error.problem.as_ref().is_some_and(|problem| problem.code == Code::ScopeMissing)
+    if error.has_code(Code::ScopeMissing)
         && let Ok(client) = tenant.client().await
         && let Ok(caller) = client.caller().await
         && !caller.permissions.rules.is_empty()

@@ -7,22 +7,14 @@ use kvfleet_client::data::raw::Backoff;
 use crate::{
     connect::{TenantConnection, wait_to_retry},
     error::{Error, Result},
+    flags::duration_between,
 };
-
-const MAX_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct ResumeOptions {
     /// Fail if the stream stays interrupted for this long
-    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_timeout)]
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration_between("0s", "7d"))]
     resume_timeout: Duration,
-}
-
-fn parse_timeout(text: &str) -> std::result::Result<Duration, String> {
-    let timeout = kvfleet_units::duration::parse(text).map_err(|error| error.to_string())?;
-    (timeout <= MAX_TIMEOUT)
-        .then_some(timeout)
-        .ok_or_else(|| "use at most 7d".to_owned())
 }
 
 /// The failures of a stream since it last made progress.

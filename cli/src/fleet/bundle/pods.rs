@@ -15,11 +15,6 @@ use crate::{
 const MAX_LOG_LINES: i64 = 20_000;
 const MAX_LOG_BYTES: usize = 4 << 20;
 
-pub fn is_ready(pod: &Pod) -> bool {
-    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
-}
-
 pub async fn collect(collector: &Collector<'_>, folder: &str, pod: &Pod) -> Vec<Entry> {
     let containers = pod
         .spec

@@ -7,10 +7,7 @@ use super::handover::{Args, Handover};
 use crate::{
     connect::{Admin, AdminMember, AdminReports},
     error::{Error, ErrorKind, Result},
-    operations::{
-        cluster::refusal,
-        wait::{Progress, poll},
-    },
+    operations::wait::{Progress, poll},
     output::Output,
 };
 
@@ -88,7 +85,7 @@ fn find_primary(reports: &AdminReports, shard: u32) -> Result<&AdminMember> {
         match (leader, reports.failures.first()) {
             (Some(leader), None) => Error::usage(format!("the primary is {}: add its admin port with --admin", leader.name)),
             (Some(leader), Some(failure)) => Error::unavailable(format!("the primary {} has not responded; {failure}", leader.name)),
-            (None, _) => refusal(format!("shard {shard} has no primary; see `kubectl kv status`")),
+            (None, _) => Error::conflict(format!("shard {shard} has no primary; see `kubectl kv status`")),
         }
     })
 }
@@ -106,8 +103,8 @@ fn candidates(reports: &AdminReports, primary: &MemberReport, target: Option<&st
     let name = &primary.name;
     match target {
         _ if !ids.is_empty() => Ok(ids),
-        _ if !obstacles.is_empty() => Err(refusal(format!("{name} cannot hand over: {}", obstacles.join("; ")))),
-        None => Err(refusal(format!("{name} is the only member of shard {}", primary.shard))),
+        _ if !obstacles.is_empty() => Err(Error::conflict(format!("{name} cannot hand over: {}", obstacles.join("; ")))),
+        None => Err(Error::conflict(format!("{name} is the only member of shard {}", primary.shard))),
         Some(target) => {
             let mut names: Vec<_> = primary.members.iter().map(|member| member.name.as_str()).collect();
             names.sort_unstable();

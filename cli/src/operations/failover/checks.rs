@@ -8,7 +8,7 @@ use kvfleet_crds::{
 use super::handover::Handover;
 use crate::{
     error::{Error, Result},
-    operations::cluster::{label, refusal},
+    operations::cluster::label,
 };
 
 /// Returns the present leadership of the chosen shard, if `target` has it or can take it.
@@ -16,7 +16,7 @@ pub(super) fn check(cluster: &KvCluster, status: &KvClusterStatus, index: Option
     let shard = select_shard(cluster, status, index, target)?;
     let index = shard.index;
     let (Some(primary), Some(term)) = (&shard.primary, shard.term) else {
-        return Err(refusal(format!("shard {index} has no primary; see `kubectl kv status`")));
+        return Err(Error::conflict(format!("shard {index} has no primary; see `kubectl kv status`")));
     };
     let present = Handover {
         shard: index,
@@ -31,10 +31,10 @@ pub(super) fn check(cluster: &KvCluster, status: &KvClusterStatus, index: Option
     let candidates = shard.members.iter().filter(is_candidate);
     match candidates.map(|member| obstacle(cluster, member)).collect::<Option<Vec<_>>>() {
         None => Ok(present),
-        Some(obstacles) if obstacles.is_empty() => Err(refusal(format!(
+        Some(obstacles) if obstacles.is_empty() => Err(Error::conflict(format!(
             "{primary} is the only member of shard {index}; raise spec.replicas first"
         ))),
-        Some(obstacles) => Err(refusal(format!("{primary} cannot hand over: {}", obstacles.join("; ")))),
+        Some(obstacles) => Err(Error::conflict(format!("{primary} cannot hand over: {}", obstacles.join("; ")))),
     }
 }
 
@@ -54,7 +54,7 @@ fn obstacle(cluster: &KvCluster, member: &MemberStatus) -> Option<String> {
 fn select_shard<'a>(cluster: &KvCluster, status: &'a KvClusterStatus, index: Option<u32>, target: Option<&str>) -> Result<&'a ShardStatus> {
     let (label, shards) = (label(cluster), &status.shards);
     let Some(last) = shards.iter().map(|shard| shard.index).max() else {
-        return Err(refusal(format!("{label} has no members yet; see `kubectl kv status`")));
+        return Err(Error::conflict(format!("{label} has no members yet; see `kubectl kv status`")));
     };
     let unknown = |index| Error::not_found(format!("{label} has no shard {index}; its last shard is {last}"));
     let named = index.map(|index| shards.iter().find(|shard| shard.index == index).ok_or_else(|| unknown(index)));

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use crate::{
     connect::AdminOptions,
-    error::Result,
-    operations::{cluster::refusal, wait::parse_timeout},
+    error::{Error, Result},
+    operations::wait::parse_timeout,
 };
 
 /// The leadership of a shard before and after the command.
@@ -29,7 +29,7 @@ impl Handover {
             None if *primary == self.previous_primary => "as before".to_owned(),
             _ => return Ok(self),
         };
-        Err(refusal(format!(
+        Err(Error::conflict(format!(
             "the primary of shard {shard} in the new term {term} is {primary}, {instead}; run the command again"
         )))
     }

@@ -14,7 +14,7 @@ use crate::{
     context::Context,
     error::{Error, ErrorKind, Result},
     operations::{
-        cluster::{self, ClusterApi, awaiting_operator, check_active, current_status, refusal},
+        cluster::{self, ClusterApi, awaiting_operator, check_active, current_status},
         wait::{Progress, poll},
     },
     output::Output,
@@ -138,7 +138,7 @@ impl Request<'_> {
         let other = object.pointer(FIELD).filter(|other| is_pending(cluster, object, other));
         other.map_or(Ok(()), |other| {
             let removal = self.removal_command();
-            Err(refusal(format!(
+            Err(Error::conflict(format!(
                 "another switchover is pending ({other}); wait for it, or remove it: {removal}"
             )))
         })
@@ -188,7 +188,7 @@ impl Request<'_> {
                 return Ok(Progress::Done(handover));
             }
             match reported(&object, &self.field()) {
-                Some(("Refused", reason)) => Err(refusal(format!("the operator refused the switchover: {reason}"))),
+                Some(("Refused", reason)) => Err(Error::conflict(format!("the operator refused the switchover: {reason}"))),
                 Some((_, progress)) => Ok(Progress::Pending(progress.to_owned())),
                 None => Ok(Progress::Pending("waiting for the operator".to_owned())),
             }
@@ -230,7 +230,7 @@ impl Request<'_> {
             (Ok(handover), _) => handover.check(self.target),
             (Err(error), Ok(cluster)) => match (self.new_leadership(&cluster), error.kind) {
                 (Some(handover), _) => handover.check(self.target),
-                (None, ErrorKind::ConditionFailed) => Err(refusal(format!("{error}; the request is withdrawn"))),
+                (None, ErrorKind::ConditionFailed) => Err(Error::conflict(format!("{error}; the request is withdrawn"))),
                 (None, kind) => Err(Error::new(
                     kind,
                     format!("{error}; the request is withdrawn, but a transfer that has begun may finish: see `kubectl kv status`"),

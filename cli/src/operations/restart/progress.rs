@@ -9,9 +9,10 @@ use kvfleet_crds::{
 };
 
 use crate::{
+    connect::is_ready,
     error::{Error, Result},
     operations::{
-        cluster::{awaiting_operator, check_active, current_status, refusal, true_condition},
+        cluster::{awaiting_operator, check_active, current_status, true_condition},
         wait::Progress,
     },
 };
@@ -60,7 +61,7 @@ impl Rollout {
         let restarted = members.iter().filter(|member| self.has_restarted(member, pods)).count();
         let has_all = restarted == members.len() && restarted > 0;
         let tally = format!("{restarted} of {} members restarted", members.len());
-        let stopped = |cause: &dyn std::fmt::Display| refusal(format!("{tally}; {cause}; the restart stays requested"));
+        let stopped = |cause: &dyn std::fmt::Display| Error::conflict(format!("{tally}; {cause}; the restart stays requested"));
         if !has_all {
             if cluster
                 .spec
@@ -69,7 +70,7 @@ impl Rollout {
                 .as_ref()
                 .is_none_or(|at| at.0 < self.restarted_at)
             {
-                return Err(refusal(format!(
+                return Err(Error::conflict(format!(
                     "{tally}, but spec.maintenance.restartedAt was reverted, perhaps by a GitOps tool: set it in the manifest"
                 )));
             }
@@ -113,9 +114,7 @@ impl Rollout {
         let pod = pods.iter().find(|pod| pod.name_any() == member.pod);
         pod.is_some_and(|pod| {
             let is_new = pod.creation_timestamp().is_some_and(|created| created.0 >= self.restarted_at);
-            let mut conditions = pod.status.iter().flat_map(|status| &status.conditions).flatten();
-            let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
-            is_new && is_ready && member.ready && pod.metadata.deletion_timestamp.is_none()
+            is_new && is_ready(pod) && member.ready && pod.metadata.deletion_timestamp.is_none()
         })
     }
 }

@@ -9,10 +9,7 @@ use kvfleet_crds::{KvBackup, KvBackupStatus, KvCluster, restore::RestoreSource};
 use crate::{
     connect::Kubernetes,
     error::{Error, Result},
-    operations::{
-        backups,
-        cluster::{label, refusal},
-    },
+    operations::{backups, cluster::label},
     output::{age, alternatives},
 };
 
@@ -52,7 +49,7 @@ pub(super) fn check_time(backup: &KvBackup, from: &RestoreSource, time: Option<T
         .map(|line| format!("\n{line}"))
         .collect();
     match (time, status.and_then(|status| status.earliest_point.as_ref())) {
-        (Some(time), Some(earliest)) if time < earliest.0 => Err(refusal(format!(
+        (Some(time), Some(earliest)) if time < earliest.0 => Err(Error::conflict(format!(
             "--time {time} is before the earliest recovery point of KvBackup {}, {}{earlier}",
             backup.name_any(),
             earliest.0

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::request::Idempotency;
 use crate::{
     connect::{TenantConnection, parse_response},
-    error::{Error, ErrorKind, Result},
+    error::{Error, Result},
     flags::AckFlag,
     output::{self, Output},
     records::input::Input,
@@ -54,10 +54,7 @@ pub async fn transaction(args: &Args, tenant: &TenantConnection, output: Output)
     } else {
         "`else` was applied"
     };
-    Err(Error::new(
-        ErrorKind::ConditionFailed,
-        format!("a condition in `if` does not hold; {effect}"),
-    ))
+    Err(Error::conflict(format!("a condition in `if` does not hold; {effect}")))
 }
 
 async fn post(args: &Args, resource: &str, tenant: &TenantConnection, output: Output) -> Result<Bytes> {

@@ -41,7 +41,7 @@ pub use principal::Principal;
 pub(crate) use principal::no_grant;
 pub use propose::WriteOutcome;
 pub use range::RangeDeleteResult;
-pub use read::{CountAs, GetResult, PageLimits, PageResult, ReadInfo, ReadOptions};
+pub use read::{CountAs, GetResult, KeysRequest, PageLimits, PageResult, ReadInfo, ReadOptions, ScanRequest};
 pub use service::App;
 pub use throttle::StreamThrottle;
 pub(crate) use write::{check_sizes, put_result};

@@ -10,6 +10,8 @@ pub mod changefeed;
 pub mod config;
 pub mod data_dir;
 pub mod dump_log;
+#[cfg(test)]
+mod fixtures;
 #[cfg(any(test, fuzzing))]
 #[allow(clippy::unwrap_used, clippy::type_complexity)]
 pub mod fuzzing;

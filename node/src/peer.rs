@@ -19,8 +19,6 @@ mod frame;
 #[cfg(any(test, fuzzing))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
 pub(crate) mod fuzzing;
-#[cfg(test)]
-pub(crate) mod golden;
 mod hello;
 mod lane;
 mod link;

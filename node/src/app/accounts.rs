@@ -89,7 +89,8 @@ impl App {
     pub async fn admit_account(
         &self,
         principal: &Principal,
-        (tenant, kind): (&str, AccountVerb<'_>),
+        tenant: &str,
+        kind: AccountVerb<'_>,
         options: AccountOptions,
     ) -> Result<AccountCall, Failure> {
         self.check_access_level()?;
@@ -154,9 +155,14 @@ impl App {
             let action = Action::new(&call.admission.tenant().name, call.verb, Keys::None, 0);
             let admission = self.admit_part(principal, action, deadline).await?;
             let (tenant, subject) = (admission.tenant(), admission.actor()?);
-            let actor = (subject, principal.proof(tenant));
             match self
-                .propose_account(tenant.permanent_id(), actor, change.clone(), &call.options)
+                .propose_account(
+                    tenant.permanent_id(),
+                    subject,
+                    principal.proof(tenant),
+                    change.clone(),
+                    &call.options,
+                )
                 .await?
             {
                 Err(AccountRefusal::ConfigurationChanged) => {
@@ -172,7 +178,8 @@ impl App {
     async fn propose_account(
         &self,
         tenant: TenantId,
-        (subject, proof): (String, Proof),
+        subject: String,
+        proof: Proof,
         change: AccountChange,
         options: &AccountOptions,
     ) -> Result<Result<AccountOutcome, AccountRefusal>, Failure> {

@@ -77,7 +77,7 @@ impl App {
 
     /// Executes one operation that depends on the stored record. Fails like [`App::put`].
     pub async fn write_one(&self, admission: &Admission, operation: Operation, deadline: Instant) -> Result<OpOutcome, Failure> {
-        self.write_once(admission, (operation, None), deadline).await
+        self.write_once(admission, operation, None, deadline).await
     }
 
     /// Executes one operation. With a request id it is applied at most once, and every retry gets the same response.
@@ -87,17 +87,19 @@ impl App {
     pub async fn write_once(
         &self,
         admission: &Admission,
-        (operation, request): (Operation, Option<RequestId>),
+        operation: Operation,
+        request: Option<RequestId>,
         deadline: Instant,
     ) -> Result<OpOutcome, Failure> {
-        self.write_one_as(CountAs::Request, admission, (operation, request), deadline).await
+        self.write_one_as(CountAs::Request, admission, operation, request, deadline).await
     }
 
     async fn write_one_as(
         &self,
         count_as: CountAs,
         admission: &Admission,
-        (operation, request): (Operation, Option<RequestId>),
+        operation: Operation,
+        request: Option<RequestId>,
         deadline: Instant,
     ) -> Result<OpOutcome, Failure> {
         let write = Write {
@@ -123,14 +125,18 @@ impl App {
     /// Those of [`App::get`], [`App::put`] and `patch`; `overloaded` when every attempt conflicts.
     pub async fn patch(
         &self,
-        caller: (&Principal, &Admission),
+        principal: &Principal,
+        admission: &Admission,
         key: &str,
         options: PatchOptions,
         patch: impl Fn(&str) -> Result<String, Failure>,
         deadline: Instant,
     ) -> Result<OpResponse, Failure> {
-        let (tenant, request) = (caller.1.tenant().id, options.request);
-        match (self.patch_latest(caller, key, options, patch, deadline).await, request) {
+        let (tenant, request) = (admission.tenant().id, options.request);
+        match (
+            self.patch_latest(principal, admission, key, options, patch, deadline).await,
+            request,
+        ) {
             // The patch may have failed because an earlier try of the same request already changed the record. The latest view is at least
             // as new as the record that was read, so it has that response.
             (Err(Failure(problem)), Some(request)) if problem.status < 500 && !is_denial(problem.code) => {
@@ -149,7 +155,8 @@ impl App {
 
     async fn patch_latest(
         &self,
-        (principal, admission): (&Principal, &Admission),
+        principal: &Principal,
+        admission: &Admission,
         key: &str,
         options: PatchOptions,
         patch: impl Fn(&str) -> Result<String, Failure>,
@@ -160,8 +167,9 @@ impl App {
         for _ in 0..MAX_PATCH_ATTEMPTS {
             // Covers the old value, the new value and the parsed form. Many small JSON members take far more memory than their text.
             let bytes = |record: &Record, _| (16 * (record.value.len() as u64 + patch_bytes)).min(MAX_PATCH_MEMORY);
-            let target = (tenant.name.as_str(), key);
-            let found = self.get(principal, target, ReadOptions::default(), deadline, bytes).await;
+            let found = self
+                .get(principal, tenant.name.as_str(), key, ReadOptions::default(), deadline, bytes)
+                .await;
             let GetResult { record, share, .. } = found.map_err(|Failure(problem)| match problem.status {
                 500.. => failure::not_applied(Failure(problem)),
                 _ => Failure(problem),
@@ -197,7 +205,8 @@ impl App {
                 .write_one_as(
                     count_as,
                     admission,
-                    (update.with_timestamp(options.timestamp_ms), options.request),
+                    update.with_timestamp(options.timestamp_ms),
+                    options.request,
                     deadline,
                 )
                 .await?;

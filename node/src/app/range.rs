@@ -103,7 +103,8 @@ impl App {
     pub async fn range_backlog(
         &self,
         principal: &Principal,
-        (tenant, revision): (&str, u64),
+        tenant: &str,
+        revision: u64,
         options: ReadOptions,
         deadline: Instant,
     ) -> Result<(RangeBacklog, ReadInfo), Failure> {

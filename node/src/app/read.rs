@@ -79,6 +79,30 @@ pub struct GetResult {
     pub info: ReadInfo,
 }
 
+/// One page of a scan.
+pub struct ScanRequest {
+    /// The verb to authorise. With any but [`Verb::List`], the page must keep neither keys nor values.
+    pub verb: Verb,
+    pub range: ScanRange,
+    pub limits: PageLimits,
+}
+
+impl ScanRequest {
+    pub fn list(range: ScanRange, limits: PageLimits) -> Self {
+        let verb = Verb::List;
+        ScanRequest { verb, range, limits }
+    }
+}
+
+/// A read of several records by key.
+pub struct KeysRequest {
+    pub keys: Arc<[String]>,
+    /// Bytes to reserve for the page, including `held`.
+    pub memory: u64,
+    /// The memory that the request already holds for its keys.
+    pub held: Option<Share>,
+}
+
 /// Size limits of a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PageLimits {
@@ -105,7 +129,8 @@ impl App {
     pub async fn get(
         &self,
         principal: &Principal,
-        (tenant, key): (&str, &str),
+        tenant: &str,
+        key: &str,
         options: ReadOptions,
         deadline: Instant,
         response_len: impl Fn(&Record, u64) -> u64,
@@ -223,26 +248,13 @@ impl App {
     pub async fn scan<P: PageSink + Send + 'static>(
         &self,
         principal: &Principal,
-        (tenant, range): (&str, ScanRange),
-        limits: PageLimits,
+        tenant: &str,
+        request: ScanRequest,
         options: ReadOptions,
         deadline: Instant,
         new_page: impl FnOnce(u64, Share) -> P + Send + 'static,
     ) -> Result<PageResult<P, ScanPosition>, Failure> {
-        self.scan_as((principal, Verb::List), (tenant, range), limits, options, deadline, new_page)
-            .await
-    }
-
-    /// Like [`App::scan`], authorised as `verb`. With any verb but [`Verb::List`], the page must keep neither keys nor values.
-    pub async fn scan_as<P: PageSink + Send + 'static>(
-        &self,
-        (principal, verb): (&Principal, Verb),
-        (tenant, range): (&str, ScanRange),
-        limits: PageLimits,
-        options: ReadOptions,
-        deadline: Instant,
-        new_page: impl FnOnce(u64, Share) -> P + Send + 'static,
-    ) -> Result<PageResult<P, ScanPosition>, Failure> {
+        let ScanRequest { verb, range, limits } = request;
         let action = Action::new(tenant, verb, Keys::Range(&range), limits.memory);
         let (admission, point) = self.multi_read_point(principal, &action, options, deadline).await?;
         let limits = ScanLimits {
@@ -251,7 +263,8 @@ impl App {
             read_bytes: MAX_SCAN_BYTES,
         };
         self.fill_page(
-            (&admission, point),
+            &admission,
+            point,
             None,
             deadline,
             new_page,
@@ -261,22 +274,23 @@ impl App {
     }
 
     /// Reads the existing records among `keys`, in that order and from one view. If the page fills up, [`PageResult::next`] is the number
-    /// of keys examined. The page reserves `memory` bytes, including what the request already holds for its keys (`held`). Fails like
-    /// [`App::scan`].
+    /// of keys examined. Fails like [`App::scan`].
     pub async fn get_many<P: PageSink + Send + 'static>(
         &self,
         principal: &Principal,
-        (tenant, keys): (&str, Arc<[String]>),
-        (memory, held): (u64, Option<Share>),
+        tenant: &str,
+        request: KeysRequest,
         options: ReadOptions,
         deadline: Instant,
         new_page: impl FnOnce(u64, Share) -> P + Send + 'static,
     ) -> Result<PageResult<P, usize>, Failure> {
+        let KeysRequest { keys, memory, held } = request;
         let action = Action::new(tenant, Verb::List, Keys::Many(&keys), memory);
         let (admission, point) = self.multi_read_point(principal, &action, options, deadline).await?;
         let lru_group = admission.tenant().config.limits.evicts().then(|| self.group.clone());
         self.fill_page(
-            (&admission, point),
+            &admission,
+            point,
             held,
             deadline,
             new_page,
@@ -300,7 +314,8 @@ impl App {
     /// Fills a page by running `read` in a scan slot.
     async fn fill_page<P: PageSink + Send + 'static, L: Send + 'static>(
         &self,
-        (admission, point): (&Admission, ReadPoint),
+        admission: &Admission,
+        point: ReadPoint,
         held: Option<Share>,
         deadline: Instant,
         new_page: impl FnOnce(u64, Share) -> P + Send + 'static,

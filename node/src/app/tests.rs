@@ -23,6 +23,7 @@ use crate::{
         tests::{CLUSTER, Signer, write_keys},
     },
     changefeed::{self, Feeds, HistoryLimits},
+    fixtures::{TEST_TIMEOUT, config, eventually},
     limits::fair_share::Share,
     log::{Disk, RealDisk, Wal, WalOptions},
     peer::{Transport, TransportSettings},
@@ -30,9 +31,6 @@ use crate::{
     state::{Change, Command, LevelSupport, Machine, Response, TenantId},
     storage::FjallStoreManager,
 };
-
-/// Generous timeout for steps that take milliseconds on an idle machine.
-pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 const ID: u64 = 0x1001;
 
@@ -97,12 +95,7 @@ impl TestMember {
         };
         group.initialize(vec![address]).await.unwrap();
         // Wait like a readiness probe: local reads fail until the member knows the age of its state.
-        let ready = async {
-            while group.local_read().is_err() {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        tokio::time::timeout(TEST_TIMEOUT, ready).await.unwrap();
+        eventually("the member is ready", || group.local_read().is_ok()).await;
         let signer = Signer::new("k");
         let keys = directory.path().join("jwks.json");
         write_keys(&keys, &[&signer]);
@@ -132,13 +125,10 @@ impl TestMember {
     /// Creates or updates a tenant. `generation` is also its credential generation.
     pub(crate) async fn tenant(&self, name: &str, generation: u64, limits: TenantLimits) -> TenantStatus {
         let config = TenantConfig {
-            uid: format!("uid-of-{name}"),
             owner: format!("tests/{name}"),
             generation,
-            cluster_generation: 1,
             credential_generation: generation,
-            previous_credential_issued_at: None,
-            limits,
+            ..config(&format!("uid-of-{name}"), limits)
         };
         let put = Command::PutTenant {
             name: name.to_owned(),
@@ -155,21 +145,21 @@ impl TestMember {
         assert!(matches!(response, Response::Settings(_)), "{response:?}");
     }
 
-    pub(crate) fn claims(&self, tenant: &TenantStatus) -> Claims {
-        Claims {
-            iss: CLUSTER.to_string(),
-            sub: tenant.name.clone(),
-            tid: tenant.id,
-            scope: "read write".into(),
-            r#gen: tenant.config.credential_generation,
-            iat: tenant.credential_issued_at,
-            exp: None,
-            shard: 0,
-        }
-    }
-
     pub(crate) fn token(&self, tenant: &TenantStatus) -> String {
-        self.signer.token(&self.claims(tenant))
+        self.signer.token(&tenant_claims(tenant))
+    }
+}
+
+pub(crate) fn tenant_claims(tenant: &TenantStatus) -> Claims {
+    Claims {
+        iss: CLUSTER.to_string(),
+        sub: tenant.name.clone(),
+        tid: tenant.id,
+        scope: "read write".into(),
+        r#gen: tenant.config.credential_generation,
+        iat: tenant.credential_issued_at,
+        exp: None,
+        shard: 0,
     }
 }
 

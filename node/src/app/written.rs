@@ -19,7 +19,8 @@ impl App {
     pub async fn get_written(
         &self,
         principal: &Principal,
-        (tenant, key): (&str, &str),
+        tenant: &str,
+        key: &str,
         revision: u64,
         deadline: Instant,
         response_len: impl Fn(&Record, u64) -> u64,
@@ -29,7 +30,7 @@ impl App {
             min_revision: Some(revision),
             count_as: CountAs::Part,
         };
-        let mut found = self.get(principal, (tenant, key), options, deadline, &response_len).await?;
+        let mut found = self.get(principal, tenant, key, options, deadline, &response_len).await?;
         if found.record.as_ref().is_some_and(|record| record.revision == revision) {
             return Ok(found);
         }

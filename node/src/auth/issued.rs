@@ -73,7 +73,7 @@ pub fn random_uuid() -> Option<u128> {
 }
 
 /// Verifies a token whose header has the `typ` of `purpose`.
-pub(super) fn verify(token: &str, purpose: Purpose, (keys, key): (&KeySet, KeyStatus), cluster: &str) -> Result<Credential, &'static str> {
+pub(super) fn verify(token: &str, purpose: Purpose, keys: &KeySet, key: KeyStatus, cluster: &str) -> Result<Credential, &'static str> {
     let claims: IssuedClaims = keys.verify(token)?;
     if claims.iss != cluster {
         return Err("it belongs to another cluster");
@@ -155,13 +155,13 @@ pub struct TokenSigner<'a> {
 
 impl TokenSigner<'_> {
     pub fn token(&self, template: &TokenTemplate<'_>, issued_at: u64) -> Secret {
-        self.sign(template, Purpose::Access, (issued_at, template.expires_at), 0).into()
+        self.sign(template, Purpose::Access, issued_at, template.expires_at, 0).into()
     }
 
     pub fn pair(&self, template: &TokenTemplate<'_>, issued_at: u64, salt: u128) -> SignedPair {
         let access_expires_at = template.expires_at.min(issued_at.saturating_add(bounds::ACCESS_TOKEN_TTL));
-        let access = self.sign(template, Purpose::Access, (issued_at, access_expires_at), salt);
-        let refresh = self.sign(template, Purpose::Refresh, (issued_at, template.expires_at), salt);
+        let access = self.sign(template, Purpose::Access, issued_at, access_expires_at, salt);
+        let refresh = self.sign(template, Purpose::Refresh, issued_at, template.expires_at, salt);
         SignedPair {
             stored: SessionPair {
                 access: hash_token(&access),
@@ -175,7 +175,7 @@ impl TokenSigner<'_> {
         }
     }
 
-    fn sign(&self, template: &TokenTemplate<'_>, purpose: Purpose, (iat, exp): (u64, u64), salt: u128) -> String {
+    fn sign(&self, template: &TokenTemplate<'_>, purpose: Purpose, iat: u64, exp: u64, salt: u128) -> String {
         let (row, user) = match template.id {
             CredentialId::Token(id) => (id, None),
             CredentialId::Session { user, session } => (session, Some(user.clone())),

@@ -111,8 +111,8 @@ impl Trust {
         let Selector { typ, kid } = serde_json::from_slice(&header.unwrap_or_default()).unwrap_or_default();
         if let Some(purpose) = typ.as_deref().and_then(Purpose::from_typ) {
             let key = self.token_keys.as_ref().zip(self.status(self.describe_token_key()));
-            let key = key.ok_or(AuthError::Invalid(UNKNOWN_KEY))?;
-            return issued::verify(token, purpose, key, &self.cluster).map_err(AuthError::Invalid);
+            let (keys, status) = key.ok_or(AuthError::Invalid(UNKNOWN_KEY))?;
+            return issued::verify(token, purpose, keys, status, &self.cluster).map_err(AuthError::Invalid);
         }
         let key = self.status(kid.as_deref().and_then(|kid| self.describe_cluster_key(kid)));
         if key.is_none()

@@ -58,7 +58,8 @@ impl Feeds {
     pub fn changed_keys(
         &self,
         tenants: &[TenantId],
-        (from, through): (backup::Position, u64),
+        from: backup::Position,
+        through: u64,
         from_is_view: bool,
         scan_bytes: u64,
         visit: &mut dyn FnMut(ChangedKey) -> ControlFlow<()>,
@@ -99,7 +100,7 @@ impl Feeds {
         if is_from_checked && uncached.is_empty() {
             return Ok(KeyHistory::default());
         }
-        self.scan_files(uncached, (from, through), from_is_view, scan_bytes, visit)
+        self.scan_files(uncached, from, through, from_is_view, scan_bytes, visit)
     }
 
     /// Returns the last revision that this member knows to precede `time_ms`, or 0. Blocks.
@@ -141,7 +142,8 @@ impl Feeds {
     fn scan_files(
         &self,
         tenants: Vec<TenantId>,
-        (from, through): (Position, u64),
+        from: Position,
+        through: u64,
         from_is_view: bool,
         scan_bytes: u64,
         visit: &mut dyn FnMut(ChangedKey) -> ControlFlow<()>,

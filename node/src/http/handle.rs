@@ -121,7 +121,7 @@ impl DataPort {
             });
         }
         if let Some(code) = code {
-            log_failure(&ctx, &tenant, (code, extended), observation);
+            log_failure(&ctx, &tenant, code, extended, observation);
         }
         scheduled.finish(ctx.body.received(), response)
     }
@@ -142,7 +142,7 @@ fn compress(ctx: &RequestContext, response: Response) -> impl Future<Output = Re
 }
 
 /// Logs at most one line per second for each code; `left_out` counts the lines suppressed since the last one.
-fn log_failure(ctx: &RequestContext, tenant: &str, (code, extended): (Code, Option<&ExtendedCode>), observation: Observation) {
+fn log_failure(ctx: &RequestContext, tenant: &str, code: Code, extended: Option<&ExtendedCode>, observation: Observation) {
     let (name, trace_id) = (extended.map_or(code.as_str(), |extended| extended.text), ctx.trace.id());
     let Observation { method, route, status, .. } = observation;
     // These are expected outcomes, like a cache miss.

@@ -146,14 +146,15 @@ impl Relay {
     /// `no-leader` if the tenant is not found and a shard does not respond; `overloaded`.
     pub async fn locate(
         &self,
-        search: (&str, Searcher),
+        tenant: &str,
+        searcher: Searcher,
         shards: u32,
         is_here: impl Future<Output = Result<bool, Failure>>,
         deadline: Instant,
     ) -> Result<Location, Failure> {
         let others = (0..shards).filter(|shard| *shard != self.shard).collect();
         let others = self.links.as_ref().map(|links| (links, others));
-        self.directory.locate(search, others, is_here, deadline).await
+        self.directory.locate(tenant, searcher, others, is_here, deadline).await
     }
 
     /// Returns the destination of a request for `shard`. A login has no credential.

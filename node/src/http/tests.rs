@@ -52,7 +52,8 @@ use serde_json::Value;
 
 use super::DataPort;
 use crate::{
-    app::tests::{TEST_TIMEOUT, TestMember},
+    app::tests::{TestMember, tenant_claims},
+    fixtures::{TEST_TIMEOUT, eventually},
     http::relay::Relay,
     state::Level,
     telemetry::metrics::RequestMetrics,
@@ -147,12 +148,7 @@ impl Client {
 
     pub(super) async fn upgraded_with(limits: TenantLimits) -> Self {
         let client = Self::with_limits(limits).await;
-        let raised = async {
-            while client.member.app.latest_view().level() < Level::NEWEST {
-                tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-            }
-        };
-        tokio::time::timeout(TEST_TIMEOUT, raised).await.unwrap();
+        eventually("the level is raised", || client.member.app.latest_view().level() >= Level::NEWEST).await;
         client
     }
 
@@ -174,7 +170,7 @@ impl Client {
     /// Returns a client whose token has the tenant's current claims with `change` applied.
     pub(super) fn with_claims(&self, change: impl FnOnce(&mut Claims)) -> Self {
         let status = self.member.app.latest_view().tenant_status(self.tenant).unwrap();
-        let mut claims = self.member.claims(&status);
+        let mut claims = tenant_claims(&status);
         change(&mut claims);
         let token = self.member.signer.token(&claims);
         Client { token, ..self.clone() }

@@ -12,15 +12,16 @@ use crate::{
     telemetry::metrics::{MemberMetrics, MetricSample, components},
 };
 
-pub(super) fn register(
-    metrics: &MemberMetrics,
+/// Returns the source of an open member's metrics.
+pub(super) fn source(
     member: &AdminContext,
     transport: Transport,
     disk: DiskSpace,
     usage: DiskUsage,
     flushes: FlushMonitor,
-    (relay, port_tls): (Arc<Relay>, Arc<PortTls>),
-) {
+    relay: Arc<Relay>,
+    port_tls: Arc<PortTls>,
+) -> impl Fn() -> Vec<MetricSample> + use<> {
     // Capture only parts of the member. It holds the registry, so capturing all of it would create a reference cycle.
     let (health, group, views, log) = (
         member.health.clone(),
@@ -29,7 +30,7 @@ pub(super) fn register(
         member.log.clone(),
     );
     let copier = Arc::clone(&member.copier);
-    metrics.set_source(move || {
+    move || {
         let mut metrics = state_metrics(false, health.is_ready(), &usage);
         metrics.extend(disk.metrics());
         metrics.extend(disk.history_metrics());
@@ -43,7 +44,7 @@ pub(super) fn register(
         metrics.extend(relay.metrics());
         metrics.extend(port_tls.metrics());
         metrics
-    });
+    }
 }
 
 /// Omits the group's metrics: a quarantined member has no group, and zeros would look like real values.

@@ -161,15 +161,16 @@ async fn open_locked(
     let usage = DiskUsage::start(data_dir.path().to_owned()).map_err(LifecycleError::spawn_failed("the disk"))?;
     let admin_port = admin_port::open(&ports.admin, tls, admin::router(member.clone()))?;
     let (data_port, relay, port_tls) = data_port::open(process, &member, feeds.clone())?;
-    metrics::register(
-        &process.member_metrics,
+    let source = metrics::source(
         &member,
         transport.clone(),
         disk.clone(),
         usage,
         flushes.clone(),
-        (Arc::clone(&relay), port_tls),
+        Arc::clone(&relay),
+        port_tls,
     );
+    process.member_metrics.set_source(source);
     let disk_monitor = DiskMonitor::start(disk, group.clone(), config.disk_timeout, data_port.aborter());
     let disk_monitor = disk_monitor.map_err(LifecycleError::spawn_failed("the disk"))?;
     let monitored = group.clone();

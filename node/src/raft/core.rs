@@ -63,7 +63,8 @@ impl Core {
     /// `started` is the time at which openraft was started.
     pub(super) fn new(
         settings: GroupSettings,
-        (raft, started): (Raft, Instant),
+        raft: Raft,
+        started: Instant,
         wal: Wal,
         transport: Transport,
         views: Views,

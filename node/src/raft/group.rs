@@ -120,8 +120,8 @@ impl Group {
         let _ = raft.with_raft_state(|_| ()).await;
         freshness.set_metrics(raft.metrics());
 
-        let core = Core::new(settings, (raft, started), wal, transport, views, faults);
-        let parts = Arc::new(GroupParts::new(core, (progress, exit), freshness, retention, transfers));
+        let core = Core::new(settings, raft, started, wal, transport, views, faults);
+        let parts = Arc::new(GroupParts::new(core, progress, exit, freshness, retention, transfers));
         let core = &parts.core;
         core.track_tasks([
             runtime::spawn(Arc::clone(&parts.status).watch_metrics()),

@@ -43,7 +43,8 @@ pub(super) struct GroupParts {
 impl GroupParts {
     pub(super) fn new(
         core: Core,
-        (progress, exit): (Arc<ApplyProgress>, ApplyExit),
+        progress: Arc<ApplyProgress>,
+        exit: ApplyExit,
         freshness: Arc<Freshness>,
         retention: Arc<LogRetention>,
         transfers: Arc<SnapshotTransfers>,

@@ -111,13 +111,13 @@ async fn dispatch(
         }
         RpcMethod::Forward => {
             let rpc = ForwardRequest::decode(body)?;
-            let received = PreparedCommand::decode(rpc.proposal).map_err(|_| WireError::unknown("command", 0_u64))?;
+            let (prepared, command) = PreparedCommand::decode(rpc.proposal).map_err(|_| WireError::unknown("command", 0_u64))?;
             let cost = ForwardCost {
                 bytes: rpc.cost,
                 requests: rpc.requests,
             };
             let deadline = deadline_after(rpc.timeout_ms);
-            Some(parts.writes.propose_forwarded(received, cost, deadline).await.encode())
+            Some(parts.writes.propose_forwarded(prepared, command, cost, deadline).await.encode())
         }
         RpcMethod::ReadIndex => {
             let rpc = ReadIndexRequest::decode(body)?;

@@ -194,13 +194,8 @@ impl Command {
     /// Builds a write that only evicts, to bring a cache back within a lowered quota.
     pub fn shrink(tenant: TenantId, victims: Vec<String>) -> Self {
         Command::Write(Write {
-            tenant,
-            request: None,
-            checks: Vec::new(),
-            operations: Vec::new(),
-            all_or_nothing: false,
-            otherwise: None,
             victims,
+            ..Write::new(tenant, Vec::new())
         })
     }
 

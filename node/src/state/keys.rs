@@ -235,7 +235,7 @@ pub fn elements(tenant: TenantId, list: u64, index: u64) -> Vec<u8> {
 }
 
 /// `elements`: the rows `first..end` of a list.
-pub fn elements_between(tenant: TenantId, list: u64, (first, end): (u64, u64)) -> KeyRange {
+pub fn elements_between(tenant: TenantId, list: u64, first: u64, end: u64) -> KeyRange {
     KeyRange {
         start: Bound::Included(elements(tenant, list, first)),
         end: Bound::Excluded(elements(tenant, list, end)),

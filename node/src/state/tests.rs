@@ -34,7 +34,10 @@ use kvfleet_identity::ClusterId;
 use tempfile::TempDir;
 
 use super::{batch::Batch, snapshot::Origin, *};
-use crate::storage::{self, Direction, FjallStore, KeyRange, Keyspace, Reader, Store, StoreError};
+use crate::{
+    fixtures::{config, limits, new_put},
+    storage::{self, Direction, FjallStore, KeyRange, Keyspace, Reader, Store, StoreError},
+};
 
 /// Initial clock value in Unix milliseconds, large enough that no subtraction underflows.
 const START: u64 = 1_700_000_000_000;
@@ -283,25 +286,6 @@ fn multi_write(index: u64, commands: impl IntoIterator<Item = (u64, Command)>) -
     }
 }
 
-/// Returns the default limits with `change` applied.
-fn limits(change: impl FnOnce(&mut TenantLimits)) -> TenantLimits {
-    let mut limits = TenantLimits::default();
-    change(&mut limits);
-    limits
-}
-
-fn config(uid: &str, limits: TenantLimits) -> TenantConfig {
-    TenantConfig {
-        uid: uid.to_owned(),
-        owner: "team/acme".to_owned(),
-        generation: 1,
-        cluster_generation: 1,
-        credential_generation: 1,
-        previous_credential_issued_at: None,
-        limits,
-    }
-}
-
 fn put_tenant(name: &str, limits: TenantLimits) -> Command {
     put_config(name, config("uid-1", limits))
 }
@@ -328,19 +312,6 @@ fn release_tenant(name: &str, uid: &str) -> Command {
 fn delete_tenant(name: &str, uid: &str) -> Command {
     let (name, uid) = (name.to_owned(), uid.to_owned());
     Command::DeleteTenant { name, uid }
-}
-
-/// Builds a `Put` with all options at their defaults, for use in `Put { …, ..new_put(key, value) }`.
-fn new_put(key: &str, value: &str) -> Put {
-    Put {
-        key: key.to_owned(),
-        value: Bytes::copy_from_slice(value.as_bytes()),
-        kind: Kind::String,
-        content_type: None,
-        metadata: Vec::new(),
-        ttl: Ttl::Default,
-        condition: Condition::None,
-    }
 }
 
 fn put(key: &str, value: &str) -> Command {

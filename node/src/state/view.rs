@@ -286,7 +286,7 @@ impl View {
     /// Reads all elements of a list as a JSON array.
     fn elements(&self, tenant: TenantId, list: &List) -> Result<Bytes, StoreError> {
         let Some(rows) = list.rows() else { return Ok(list.inline_json()) };
-        let range = keys::elements_between(tenant, rows.id, (rows.first, rows.end));
+        let range = keys::elements_between(tenant, rows.id, rows.first, rows.end);
         let found = self.reader.range(Keyspace::Elements, range, Direction::Ascending);
         let indexed = found.map(|row| {
             let (key, text) = row?;

@@ -75,17 +75,22 @@ impl Write {
     /// Maximum total size of the candidates' keys, which every member logs.
     pub const MAX_VICTIM_BYTES: usize = 1 << 20;
 
-    /// Builds a write with a single operation.
-    pub fn single(tenant: TenantId, operation: Operation) -> Self {
+    /// Builds a write without checks, whose operations succeed or fail independently.
+    pub fn new(tenant: TenantId, operations: Vec<Operation>) -> Self {
         Write {
             tenant,
             request: None,
             checks: Vec::new(),
-            operations: vec![operation],
+            operations,
             all_or_nothing: false,
             otherwise: None,
             victims: Vec::new(),
         }
+    }
+
+    /// Builds a write with a single operation.
+    pub fn single(tenant: TenantId, operation: Operation) -> Self {
+        Write::new(tenant, vec![operation])
     }
 
     /// Iterates over the operations of both branches.

@@ -112,15 +112,18 @@ impl<'p> Increment<'p> {
                 self.omitted.insert(tenant.id, OmissionReason::History);
             }
         }
-        let (tenants, range) = (self.covered(), (self.from, self.view().revision()));
-        let history = feeds.changed_keys(&tenants, range, from_is_view, scan_bytes, &mut |change| match self.keys.add(
-            change.tenant,
-            change.key,
-            Event::change(change.position),
-        ) {
-            true => ControlFlow::Continue(()),
-            false => ControlFlow::Break(()),
-        })?;
+        let (tenants, through) = (self.covered(), self.view().revision());
+        let history = feeds.changed_keys(
+            &tenants,
+            self.from,
+            through,
+            from_is_view,
+            scan_bytes,
+            &mut |change| match self.keys.add(change.tenant, change.key, Event::change(change.position)) {
+                true => ControlFlow::Continue(()),
+                false => ControlFlow::Break(()),
+            },
+        )?;
         if let Some(unread) = history.unread {
             self.keys.end_before(Event::change(unread));
         }

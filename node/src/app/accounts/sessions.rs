@@ -34,7 +34,7 @@ impl App {
     ///
     /// # Errors
     /// `login-failed`, `rate-limited`, `overloaded`, `tenant-suspended`; or the shard did not respond in time.
-    pub async fn login(&self, login: Login, (trust, shard): (&Trust, u32), options: AccountOptions) -> Result<SignedPair, Failure> {
+    pub async fn login(&self, login: Login, trust: &Trust, shard: u32, options: AccountOptions) -> Result<SignedPair, Failure> {
         let (signer, deadline) = (trust.signer().ok_or_else(failure::no_token_key)?, options.deadline);
         let mut found = None;
         if self.has_tenant(&login.tenant) {
@@ -53,7 +53,7 @@ impl App {
         let lane = Lane::Login(found.as_ref().map(|(tenant, _)| tenant.id));
         let found = found.and_then(|(tenant, user)| Some((tenant, user?)));
         let (name, hash) = ((login.tenant, login.username), found.as_ref().map(|(_, user)| &user.password));
-        let is_match = self.check_password((name.clone(), lane), &login.password, hash, deadline).await?;
+        let is_match = self.check_password(name.clone(), lane, &login.password, hash, deadline).await?;
         let (tenant, user) = match found {
             Some(found) if is_match => found,
             found => {
@@ -82,7 +82,7 @@ impl App {
             shard,
         };
         let pair = signer.pair(&TokenTemplate::new(claimed, &id, &user.permissions, expires_at, random()?), now, 0);
-        let actor = (format!("user:{}", user.name), Proof::None);
+        let subject = format!("user:{}", user.name);
         let change = AccountChange::Login {
             user: user.name,
             verified: user.password,
@@ -90,7 +90,9 @@ impl App {
             pair: pair.stored.clone(),
             expires_at_ms: expires_at.saturating_mul(1_000),
         };
-        let outcome = self.propose_account(tenant.permanent_id(), actor, change, &options).await?;
+        let outcome = self
+            .propose_account(tenant.permanent_id(), subject, Proof::None, change, &options)
+            .await?;
         outcome.map(|_| pair).map_err(|_| failure::login_failed())
     }
 

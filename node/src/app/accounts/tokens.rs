@@ -20,7 +20,8 @@ impl App {
     pub async fn create_token(
         &self,
         call: &AccountCall,
-        (trust, shard): (&Trust, u32),
+        trust: &Trust,
+        shard: u32,
         request: TokenRequest,
     ) -> Result<(Token, Secret), Failure> {
         let signer = trust.signer().ok_or_else(failure::no_token_key)?;

@@ -68,8 +68,11 @@ impl App {
             let target = name.to_owned();
             let user = self.read_accounts(call, move |view, tenant, _| view.user(tenant, &target)).await?;
             let hash = user.ok_or_else(|| failure::refused(&AccountRefusal::UserNotFound))?.password;
-            let attempt = ((tenant.name.clone(), name.to_owned()), Lane::Authenticated(tenant.id));
-            if !self.check_password(attempt, current, Some(&hash), deadline).await? {
+            let login = (tenant.name.clone(), name.to_owned());
+            if !self
+                .check_password(login, Lane::Authenticated(tenant.id), current, Some(&hash), deadline)
+                .await?
+            {
                 return Err(failure::login_failed().pointer("/current_password"));
             }
             verified = Some(hash);
@@ -111,7 +114,8 @@ impl App {
     /// `rate-limited` after too many failures; `overloaded` when too many passwords are queued.
     pub(super) async fn check_password(
         &self,
-        (name, lane): (LoginName, Lane),
+        name: LoginName,
+        lane: Lane,
         password: &Secret,
         hash: Option<&PasswordHash>,
         deadline: Instant,

@@ -75,7 +75,8 @@ impl Directory {
     /// Searches the `others` shards, and this one with `is_here`. `tenant` must be a DNS label.
     pub(super) async fn locate(
         &self,
-        (tenant, searcher): (&str, Searcher),
+        tenant: &str,
+        searcher: Searcher,
         others: Option<(&Links, Vec<u32>)>,
         is_here: impl Future<Output = Result<bool, Failure>>,
         deadline: Instant,

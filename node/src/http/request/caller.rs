@@ -42,10 +42,11 @@ pub(super) fn by_token(port: &DataPort, head: &axum::http::request::Parts, crede
 pub(super) async fn by_grant(
     port: &DataPort,
     forwarded: Option<Forwarded>,
-    (credential, tenant): (&Arc<Credential>, &str),
+    credential: &Arc<Credential>,
+    tenant: &str,
     deadline: Instant,
 ) -> Result<Caller, Failure> {
-    match locate(port, forwarded, (tenant, Searcher::Token), deadline).await? {
+    match locate(port, forwarded, tenant, Searcher::Token, deadline).await? {
         Location::Here => port.app.bind_external(credential, tenant, deadline).await.map(Caller::Local),
         Location::Shard(shard) => Ok(Caller::Remote(port.relay.destination(shard, Some(credential)))),
         Location::Nowhere => Err(no_grant()),
@@ -56,7 +57,8 @@ pub(super) async fn by_grant(
 pub(in crate::http) async fn locate(
     port: &DataPort,
     forwarded: Option<Forwarded>,
-    (tenant, searcher): (&str, Searcher),
+    tenant: &str,
+    searcher: Searcher,
     deadline: Instant,
 ) -> Result<Location, Failure> {
     if port.app.has_tenant(tenant) {
@@ -69,5 +71,5 @@ pub(in crate::http) async fn locate(
     if forwarded.is_some() {
         return Ok(if is_here.await? { Location::Here } else { Location::Nowhere });
     }
-    port.relay.locate((tenant, searcher), port.auth.shards(), is_here, deadline).await
+    port.relay.locate(tenant, searcher, port.auth.shards(), is_here, deadline).await
 }

@@ -30,7 +30,8 @@ impl WriteConditions {
     pub(in crate::http) async fn resolve(
         &self,
         app: &App,
-        (principal, action): (&Principal, &Action<'_>),
+        principal: &Principal,
+        action: &Action<'_>,
         key: &str,
         deadline: Instant,
     ) -> Result<Condition, Failure> {

@@ -120,7 +120,7 @@ impl RequestContext {
         };
         let forwarded = self.forwarded();
         self.caller = Some(match (tenant, self.deadline()) {
-            (Ok(tenant), Ok(deadline)) => caller::by_grant(&self.port, forwarded, (&credential, &tenant), deadline).await,
+            (Ok(tenant), Ok(deadline)) => caller::by_grant(&self.port, forwarded, &credential, &tenant, deadline).await,
             (Err(failure), _) | (_, Err(failure)) => Err(failure),
         });
     }

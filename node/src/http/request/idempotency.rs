@@ -81,12 +81,12 @@ impl RequestIds {
 
 impl RequestContext {
     /// Computes the ids of this request. `returns_record` is whether the response includes the record.
-    pub(in crate::http) fn request_ids(&self, body: (&[u8], Payload<'_>), returns_record: bool) -> Result<RequestIds, Failure> {
+    pub(in crate::http) fn request_ids(&self, body: &[u8], payload: Payload<'_>, returns_record: bool) -> Result<RequestIds, Failure> {
         let Some(key) = parse_key(self.headers())? else {
             return Ok(RequestIds(Vec::new()));
         };
         let (key, uri) = (hash_parts([key.as_bytes()]), &self.head.uri);
-        let contents = content_hashes(&self.head.method, uri.path(), uri.query(), self.headers(), body).into_iter();
+        let contents = content_hashes(&self.head.method, uri.path(), uri.query(), self.headers(), body, payload).into_iter();
         Ok(RequestIds(
             contents
                 .map(|content| RequestId {
@@ -100,13 +100,7 @@ impl RequestContext {
 }
 
 /// Hashes everything that determines the request's effect. A retry may differ in `ack`, the timeout and the preferred response.
-fn content_hashes(
-    method: &Method,
-    path: &str,
-    query: Option<&str>,
-    headers: &HeaderMap,
-    (body, payload): (&[u8], Payload<'_>),
-) -> Vec<u128> {
+fn content_hashes(method: &Method, path: &str, query: Option<&str>, headers: &HeaderMap, body: &[u8], payload: Payload<'_>) -> Vec<u128> {
     let mut relevant: Vec<(&str, &[u8])> = headers
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_bytes()))
@@ -222,7 +216,7 @@ mod tests {
                 b"",
                 body.as_bytes(),
             ]);
-            let contents = content_hashes(&Method::POST, "/a", None, &headers, (body.as_bytes(), Payload::JSON));
+            let contents = content_hashes(&Method::POST, "/a", None, &headers, body.as_bytes(), Payload::JSON);
             assert!(contents.contains(&released), "{body}");
             assert_eq!(contents[0] == released, is_stored, "{body}");
         }
@@ -234,13 +228,7 @@ mod tests {
             let pairs = headers
                 .iter()
                 .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
-            content_hashes(
-                &Method::POST,
-                path,
-                Some(query),
-                &pairs.collect(),
-                (body.as_bytes(), Payload::Opaque),
-            )[0]
+            content_hashes(&Method::POST, path, Some(query), &pairs.collect(), body.as_bytes(), Payload::Opaque)[0]
         };
         let first = hash("/a", "ttl=5", &[("kv-kind", "json"), ("kv-meta-a", "1")], "b");
         assert_eq!(

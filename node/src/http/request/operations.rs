@@ -132,7 +132,7 @@ impl<'b> RawOperation<'b> {
                     count: self.count,
                     end: self.end.unwrap_or_default(),
                 };
-                change.into_operation(body, pointer, key, (ttl, condition))
+                change.into_operation(body, pointer, key, ttl, condition)
             }
             OpType::Put | OpType::Create => {
                 let condition = match (op_type, condition) {
@@ -263,7 +263,7 @@ impl RawListChange<'_> {
             count: self.count,
             end: self.end.unwrap_or_default(),
         };
-        change.into_operation(body, "", key, (ttl, condition))
+        change.into_operation(body, "", key, ttl, condition)
     }
 }
 
@@ -276,7 +276,7 @@ struct ListChange<'b> {
 }
 
 impl ListChange<'_> {
-    fn into_operation(self, body: &Bytes, pointer: &str, key: String, (ttl, condition): (Ttl, Condition)) -> Result<Operation, Failure> {
+    fn into_operation(self, body: &Bytes, pointer: &str, key: String, ttl: Ttl, condition: Condition) -> Result<Operation, Failure> {
         let ListChange {
             op_type,
             values,

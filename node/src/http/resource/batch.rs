@@ -174,7 +174,7 @@ async fn execute(
         parsed.checks.len() + then_ops.len().max(else_ops.len()),
         then_ops.iter().chain(&else_ops),
     )?;
-    let ids = ctx.request_ids((&value, Payload::JSON), false)?;
+    let ids = ctx.request_ids(&value, Payload::JSON, false)?;
     let write = Write {
         tenant: admission.tenant().id,
         request: None,

@@ -53,12 +53,12 @@ pub(in crate::http) async fn create(ctx: &mut RequestContext, tenant: String) ->
     }
     let operation = operation.with_timestamp(timestamp_ms);
     let location = key::location(&admission.tenant().name, operation.key());
-    let target = (admission.tenant().name.clone(), operation.key().to_owned());
+    let (tenant_name, written_key) = (admission.tenant().name.clone(), operation.key().to_owned());
     let deadline = ctx.deadline()?;
     let returns_record = PreferReturn::parse(ctx.headers()) == Some(PreferReturn::Representation);
-    let ids = ctx.request_ids((&body, Payload::JSON), returns_record)?;
+    let ids = ctx.request_ids(&body, Payload::JSON, returns_record)?;
     let app = &ctx.port.app;
-    let propose = |operation, request| app.write_once(&admission, (operation, request), deadline);
+    let propose = |operation, request| app.write_once(&admission, operation, request, deadline);
     let result = match ids.submit(operation, propose).await? {
         Err(Refusal::PreconditionFailed { current }) => return Err(key_exists(current)),
         outcome => outcome.map_err(refused)?,
@@ -66,7 +66,7 @@ pub(in crate::http) async fn create(ctx: &mut RequestContext, tenant: String) ->
     ctx.port.app.wait_for_ack(ack, result.revision(), deadline).await?;
     drop((body, share));
 
-    let mut response = build_idempotent(ctx, &principal, target, (&result, PreferReturn::Minimal), deadline).await?;
+    let mut response = build_idempotent(ctx, &principal, tenant_name, written_key, &result, PreferReturn::Minimal, deadline).await?;
     if let Ok(location) = HeaderValue::try_from(location) {
         response.headers_mut().insert(header::LOCATION, location);
     }

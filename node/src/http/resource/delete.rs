@@ -28,7 +28,7 @@ pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String, pa
     let action = Action::new(&tenant, Verb::Delete, Keys::One(&key), 0);
     let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     check_sizes(admission.tenant(), &key, &[])?;
-    let condition = conditions.resolve(&ctx.port.app, (&principal, &action), &key, deadline).await?;
+    let condition = conditions.resolve(&ctx.port.app, &principal, &action, &key, deadline).await?;
     let delete = Operation::Delete(Delete { key, condition }).with_timestamp(timestamp_ms);
     let deletion = ctx.port.app.delete(&admission, delete, deadline).await?;
     ctx.port.app.wait_for_ack(ack, deletion.revision, deadline).await?;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::scan::{CountSink, check_range};
 use crate::{
-    app::{Action, App, Keys, PageLimits, Principal, ReadOptions, Verb},
+    app::{Action, App, Keys, PageLimits, Principal, ReadOptions, ScanRequest, Verb},
     http::{
         request::{context::RequestContext, headers, reject},
         response::{body, page::PAGE_OVERHEAD},
@@ -42,7 +42,7 @@ pub(in crate::http) async fn delete(ctx: &mut RequestContext, tenant: String) ->
     let action = Action::new(&tenant, Verb::Delete, Keys::Range(&range), 0);
     let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     if dry_run {
-        let would_delete = Some(count(&ctx.port.app, (&principal, &tenant), &range, deadline).await?);
+        let would_delete = Some(count(&ctx.port.app, &principal, &tenant, &range, deadline).await?);
         return body::json(&RangeDeleted {
             would_delete,
             ..RangeDeleted::default()
@@ -84,8 +84,8 @@ pub(in crate::http) async fn progress(ctx: &mut RequestContext, tenant: String, 
         let detail = "a range delete is identified by its revision, as in the `progress` URL of its response";
         Failure::new(Code::RouteNotFound, detail)
     })?;
-    let (target, deadline) = ((tenant.as_str(), revision), ctx.deadline()?);
-    let (backlog, info) = ctx.port.app.range_backlog(&principal, target, options, deadline).await?;
+    let deadline = ctx.deadline()?;
+    let (backlog, info) = ctx.port.app.range_backlog(&principal, &tenant, revision, options, deadline).await?;
     ctx.record_read(&info);
     body::json(&RangeLeft {
         left: backlog.records,
@@ -106,7 +106,7 @@ fn check_all(prefix: &str, all: bool) -> Result<(), Failure> {
 }
 
 /// Counts the records page by page, until the deadline. Each page is a separate read, as in a scan.
-async fn count(app: &App, (principal, tenant): (&Principal, &str), range: &ScanRange, deadline: Instant) -> Result<u64, Failure> {
+async fn count(app: &App, principal: &Principal, tenant: &str, range: &ScanRange, deadline: Instant) -> Result<u64, Failure> {
     let (mut count, mut rest) = (0, range.clone());
     let limits = PageLimits {
         items: usize::MAX,
@@ -114,15 +114,14 @@ async fn count(app: &App, (principal, tenant): (&Principal, &str), range: &ScanR
     };
     loop {
         let new_page = |_, _| CountSink(0);
-        let page = app.scan_as(
-            (principal, Verb::DryRun),
-            (tenant, rest),
+        let request = ScanRequest {
+            verb: Verb::DryRun,
+            range: rest,
             limits,
-            ReadOptions::default(),
-            deadline,
-            new_page,
-        );
-        let page = page.await?;
+        };
+        let page = app
+            .scan(principal, tenant, request, ReadOptions::default(), deadline, new_page)
+            .await?;
         count += page.page.0;
         match page.next {
             Some(position) => rest = range.clone().after(position),

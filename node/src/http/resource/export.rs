@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::scan::check_range;
 use crate::{
-    app::{CountAs, PageLimits, PageResult, Principal, ReadOptions},
+    app::{CountAs, PageLimits, PageResult, Principal, ReadOptions, ScanRequest},
     http::{
         port::DataPort,
         request::{context::RequestContext, headers},
@@ -117,10 +117,10 @@ impl Export {
             now_ms,
             share,
         };
-        let target = (self.tenant.as_str(), range.clone());
         let app = &self.port.app;
+        let request = ScanRequest::list(range.clone(), CHUNK_LIMITS);
         let listing = app
-            .scan(&self.principal, target, CHUNK_LIMITS, self.options, deadline, new_page)
+            .scan(&self.principal, &self.tenant, request, self.options, deadline, new_page)
             .await?;
         let PageResult { page, next, info } = listing;
         if *self.storage_id.get_or_insert(info.tenant) != info.tenant {

@@ -46,7 +46,7 @@ pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: String, path_
         ReadVerdict::Send => record.value.len() as u64,
         ReadVerdict::Failed | ReadVerdict::NotModified => 0,
     };
-    let lookup = ctx.port.app.get(&principal, (&tenant, &key), options, deadline, response_bytes);
+    let lookup = ctx.port.app.get(&principal, &tenant, &key, options, deadline, response_bytes);
     let found = lookup.await?;
     ctx.record_read(&found.info);
     let now_ms = found.info.now_ms;
@@ -87,7 +87,8 @@ pub(in crate::http) async fn get(ctx: &mut RequestContext, tenant: String, path_
 pub(super) async fn read_back(
     ctx: &mut RequestContext,
     principal: &Principal,
-    (tenant, key): (String, String),
+    tenant: String,
+    key: String,
     revision: u64,
     deadline: Instant,
 ) -> Result<Response, Failure> {
@@ -95,7 +96,7 @@ pub(super) async fn read_back(
     let found = ctx
         .port
         .app
-        .get_written(principal, (&tenant, &key), revision, deadline, length)
+        .get_written(principal, &tenant, &key, revision, deadline, length)
         .await?;
     ctx.tenant = Some(found.info.tenant);
     let record = found.record.ok_or_else(key_not_found)?;

@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::scan::parse_max_bytes;
 use crate::{
-    app::{Action, CountAs, Keys, PageResult, Principal, ReadOptions, Verb, batch_too_large},
+    app::{Action, CountAs, Keys, KeysRequest, PageResult, Principal, ReadOptions, Verb, batch_too_large},
     http::{
         request::{
             body::BufferedBody,
@@ -108,15 +108,16 @@ async fn get(ctx: &mut RequestContext, principal: &Principal, tenant: &str, requ
         detail: Detail::Full,
     };
     let keys: Arc<[String]> = keys.into();
-    let (target, memory) = (
-        (tenant, Arc::clone(&keys)),
-        (page_options.max_bytes + page_options.overhead, body_share),
-    );
+    let request = KeysRequest {
+        keys: Arc::clone(&keys),
+        memory: page_options.max_bytes + page_options.overhead,
+        held: body_share,
+    };
     let new_page = move |now_ms, share| PageWriter::new(page_options, now_ms, share);
     let listing = ctx
         .port
         .app
-        .get_many(principal, target, memory, options, deadline, new_page)
+        .get_many(principal, tenant, request, options, deadline, new_page)
         .await?;
     let PageResult { page, next, info } = listing;
     ctx.record_read(&info);

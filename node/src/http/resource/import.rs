@@ -108,7 +108,7 @@ pub(in crate::http) async fn import(ctx: &mut RequestContext, tenant: String) ->
             blank = if line.iter().all(u8::is_ascii_whitespace) { blank + 1 } else { 0 };
             let read = match blank {
                 0 => match json::parse(&line) {
-                    Ok(parsed) => batch.add_line((line_no, &line), parsed, port.app.now_ms(), conflict, &mut summary),
+                    Ok(parsed) => batch.add_line(line_no, &line, parsed, port.app.now_ms(), conflict, &mut summary),
                     Err(failure) => Err(Box::pin(format::explain(&line, &mut lines)).await.unwrap_or(failure)),
                 },
                 1..=MAX_BLANK_LINES => Ok(()),
@@ -139,7 +139,8 @@ impl ImportBatch {
     /// Adds a parsed line to the batch.
     fn add_line(
         &mut self,
-        (line_no, line): (u64, &Bytes),
+        line_no: u64,
+        line: &Bytes,
         parsed: ImportLine<'_>,
         now_ms: u64,
         conflict: OnConflict,
@@ -212,14 +213,9 @@ impl ImportBatch {
             OnConflict::Fail => false,
         };
         Write {
-            tenant,
-            request: None,
-            checks: Vec::new(),
-            operations,
             // Skipping one record must not prevent the others from being written.
             all_or_nothing: !may_skip,
-            otherwise: None,
-            victims: Vec::new(),
+            ..Write::new(tenant, operations)
         }
     }
 

@@ -56,13 +56,13 @@ impl JsonWrite {
         let action = Action::new(tenant, Verb::Put, Keys::One(&key), ctx.body.declared_len());
         let admission = ctx.port.app.admit(&principal, action, deadline).await?;
         check_sizes(admission.tenant(), &key, &[])?;
-        let condition = conditions.resolve(&ctx.port.app, (&principal, &action), &key, deadline).await?;
+        let condition = conditions.resolve(&ctx.port.app, &principal, &action, &key, deadline).await?;
         let (max_bytes, too_long) = limit(&admission.tenant().config.limits);
         let memory = ctx.port.app.memory(&admission);
         let mut body = ctx.body.read(max_bytes, Some(memory), || too_long).await?;
         body.value = json::to_utf8(body.value)?;
         Ok(JsonWrite {
-            ids: ctx.request_ids((&body.value, Payload::JSON), false)?,
+            ids: ctx.request_ids(&body.value, Payload::JSON, false)?,
             key,
             condition,
             body,
@@ -83,7 +83,7 @@ impl JsonWrite {
         // Restart the deadline: the time of the upload does not count against it.
         let deadline = ctx.deadline()?;
         let app = &ctx.port.app;
-        let propose = |operation, request| app.write_once(&self.admission, (operation, request), deadline);
+        let propose = |operation, request| app.write_once(&self.admission, operation, request, deadline);
         let result = self
             .ids
             .submit(operation.with_timestamp(self.timestamp_ms), propose)

@@ -47,7 +47,7 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
     let action = Action::new(&tenant, Verb::Modify, Keys::One(&key), ctx.body.declared_len());
     let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     check_sizes(admission.tenant(), &key, &metadata)?;
-    let condition = conditions.resolve(&ctx.port.app, (&principal, &action), &key, deadline).await?;
+    let condition = conditions.resolve(&ctx.port.app, &principal, &action, &key, deadline).await?;
     let limit = admission.tenant().config.limits.max_value_size;
     let memory = ctx.port.app.memory(&admission);
     let BufferedBody { value, share } = ctx.body.read(limit, Some(memory), || value_too_large(limit)).await?;
@@ -63,7 +63,7 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
         _ if declared.kind == Kind::Json => Payload::JsonValue,
         _ => Payload::Opaque,
     };
-    let ids = ctx.request_ids((&value, payload), preferred != Some(PreferReturn::Minimal))?;
+    let ids = ctx.request_ids(&value, payload, preferred != Some(PreferReturn::Minimal))?;
     let app = &ctx.port.app;
     let json_patch = match media.as_str() {
         "application/merge-patch+json" => Some(Patch::Merge(json::parse(&value)?)),
@@ -98,8 +98,7 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
                 Ok(patched)
             }
         };
-        let caller = (&principal, &admission);
-        let patch = |attrs, request| app.patch(caller, &key, PatchOptions { request, ..attrs }, &change, deadline);
+        let patch = |attrs, request| app.patch(&principal, &admission, &key, PatchOptions { request, ..attrs }, &change, deadline);
         Box::pin(ids.submit(attrs, patch)).await?
     } else {
         let has_kind_header = ctx.headers().contains_key(kv::KIND);
@@ -135,13 +134,13 @@ pub(in crate::http) async fn patch(ctx: &mut RequestContext, tenant: String, pat
             ttl,
             condition,
         });
-        let propose = |update, request| app.write_once(&admission, (update, request), deadline);
+        let propose = |update, request| app.write_once(&admission, update, request, deadline);
         ids.submit(update.with_timestamp(timestamp_ms), propose).await?.map_err(refused)?
     };
     ctx.port.app.wait_for_ack(ack, result.revision(), deadline).await?;
     drop(share);
-    let target = (admission.tenant().name.clone(), key);
-    build_idempotent(ctx, &principal, target, (&result, PreferReturn::Representation), deadline).await
+    let tenant_name = admission.tenant().name.clone();
+    build_idempotent(ctx, &principal, tenant_name, key, &result, PreferReturn::Representation, deadline).await
 }
 
 fn to_failure(error: PatchError) -> Failure {

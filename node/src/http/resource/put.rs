@@ -46,7 +46,7 @@ pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: String, path_
     let admission = ctx.port.app.admit(&principal, action, deadline).await?;
     let tenant = admission.tenant();
     check_sizes(tenant, &key, &metadata)?;
-    let condition = conditions.resolve(&ctx.port.app, (&principal, &action), &key, deadline).await?;
+    let condition = conditions.resolve(&ctx.port.app, &principal, &action, &key, deadline).await?;
     let limit = match declared.kind {
         Kind::List => list_text_limit(&tenant.config.limits),
         _ => tenant.config.limits.max_value_size,
@@ -59,7 +59,7 @@ pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: String, path_
 
     let DeclaredKind { kind, content_type } = declared;
     let location = key::location(&tenant.name, &key);
-    let target = (tenant.name.clone(), key.clone());
+    let (tenant_name, written_key) = (tenant.name.clone(), key.clone());
     let put = Put {
         key,
         value,
@@ -81,7 +81,7 @@ pub(in crate::http) async fn put(ctx: &mut RequestContext, tenant: String, path_
     ctx.port.app.wait_for_ack(ack, Some(written.revision), deadline).await?;
     drop(share);
 
-    let mut response = write_response::build(ctx, &principal, target, (&written, PreferReturn::Minimal), deadline).await;
+    let mut response = write_response::build(ctx, &principal, tenant_name, written_key, &written, PreferReturn::Minimal, deadline).await;
     if let Ok(location) = HeaderValue::try_from(location) {
         response.headers_mut().insert(header::LOCATION, location);
     }

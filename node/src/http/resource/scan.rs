@@ -5,7 +5,7 @@ use kvfleet_api::tenant::bounds;
 use serde::Serialize;
 
 use crate::{
-    app::{PageLimits, PageResult},
+    app::{PageLimits, PageResult, ScanRequest},
     http::{
         request::{context::RequestContext, cursor, headers, query::Query, reject},
         response::{
@@ -60,7 +60,6 @@ pub(in crate::http) async fn scan(ctx: &mut RequestContext, tenant: String) -> R
     }
     let has_delimiter = range.delimiter.is_some();
     let encode_cursor = |next: Option<ScanPosition>| next.map(|position| cursor::encode(&owner, &range, &position));
-    let target = (tenant.as_str(), page_range);
     match mode {
         ScanMode::Items(items, page_options) => {
             let limits = PageLimits {
@@ -71,7 +70,8 @@ pub(in crate::http) async fn scan(ctx: &mut RequestContext, tenant: String) -> R
                 let page = PageWriter::new(page_options, now_ms, share);
                 if has_delimiter { page.with_prefixes() } else { page }
             };
-            let listing = ctx.port.app.scan(&principal, target, limits, options, deadline, new_page).await?;
+            let request = ScanRequest::list(page_range, limits);
+            let listing = ctx.port.app.scan(&principal, &tenant, request, options, deadline, new_page).await?;
             let PageResult { page, next, info } = listing;
             ctx.record_read(&info);
             Ok(page.into_response(&encode_cursor(next).map_or(Continuation::None, Continuation::Cursor), info.revision))
@@ -83,7 +83,8 @@ pub(in crate::http) async fn scan(ctx: &mut RequestContext, tenant: String) -> R
                 memory: PAGE_OVERHEAD,
             };
             let new_page = |_, _| CountSink(0);
-            let listing = ctx.port.app.scan(&principal, target, limits, options, deadline, new_page).await?;
+            let request = ScanRequest::list(page_range, limits);
+            let listing = ctx.port.app.scan(&principal, &tenant, request, options, deadline, new_page).await?;
             let PageResult { page, next, info } = listing;
             ctx.record_read(&info);
             body::json(&CountResponse {

@@ -19,19 +19,22 @@ use crate::{
     state::{OpResponse, PutResult},
 };
 
-/// Builds the response. It includes the record if the client prefers that, or has no preference and `default` is to include it. `target` is
-/// the tenant and the key.
+/// Builds the response. It includes the record if the client prefers that, or has no preference and `default` is to include it.
 pub(super) async fn build(
     ctx: &mut RequestContext,
     principal: &Principal,
-    target: (String, String),
-    (written, default): (&PutResult, PreferReturn),
+    tenant: String,
+    key: String,
+    written: &PutResult,
+    default: PreferReturn,
     deadline: Instant,
 ) -> Response {
     let item = match PreferReturn::parse(ctx.headers()).unwrap_or(default) {
         PreferReturn::Minimal => None,
         // The write has succeeded, so a failure to read the record back is ignored.
-        PreferReturn::Representation => Box::pin(read_back(ctx, principal, target, written.revision, deadline)).await.ok(),
+        PreferReturn::Representation => Box::pin(read_back(ctx, principal, tenant, key, written.revision, deadline))
+            .await
+            .ok(),
     };
     with_item(ctx, item, written)
 }
@@ -40,32 +43,36 @@ pub(super) async fn build(
 pub(super) async fn build_idempotent(
     ctx: &mut RequestContext,
     principal: &Principal,
-    target: (String, String),
-    (result, default): (&OpResponse, PreferReturn),
+    tenant: String,
+    key: String,
+    result: &OpResponse,
+    default: PreferReturn,
     deadline: Instant,
 ) -> Result<Response, Failure> {
     let written = result.written().ok_or_else(|| unexpected("the result of another operation"))?;
     if !ctx.headers().contains_key(kv::IDEMPOTENCY_KEY) {
-        return Ok(build(ctx, principal, target, (&written, default), deadline).await);
+        return Ok(build(ctx, principal, tenant, key, &written, default, deadline).await);
     }
     let app = ctx.port.app.clone();
     let item = match (PreferReturn::parse(ctx.headers()).unwrap_or(default), result.record()) {
         (PreferReturn::Minimal, _) => None,
-        (PreferReturn::Representation, Some(record)) if may_read(&app, principal, &target, deadline).await => {
-            let json = item::encode(&target.1, &record, record.updated_at_ms);
+        (PreferReturn::Representation, Some(record)) if may_read(&app, principal, &tenant, &key, deadline).await => {
+            let json = item::encode(&key, &record, record.updated_at_ms);
             let mut response = body::with_type("application/json", json.into());
             set_written(&written, response.headers_mut());
             Some(response)
         }
         (PreferReturn::Representation, Some(_)) => None,
         // The record was too large to cache.
-        (PreferReturn::Representation, None) => Box::pin(read_back(ctx, principal, target, written.revision, deadline)).await.ok(),
+        (PreferReturn::Representation, None) => Box::pin(read_back(ctx, principal, tenant, key, written.revision, deadline))
+            .await
+            .ok(),
     };
     Ok(with_item(ctx, item, &written))
 }
 
 /// A token may have only the write scope.
-async fn may_read(app: &App, principal: &Principal, (tenant, key): &(String, String), deadline: Instant) -> bool {
+async fn may_read(app: &App, principal: &Principal, tenant: &str, key: &str, deadline: Instant) -> bool {
     let action = Action::new(tenant, Verb::Get, Keys::One(key), 0);
     app.allows(principal, action, deadline).await
 }

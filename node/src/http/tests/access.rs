@@ -3,7 +3,7 @@
 use kvfleet_api::tenant::Access;
 
 use super::*;
-use crate::state::Command;
+use crate::{fixtures::limits, state::Command};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn token_is_valid_only_for_its_own_tenant() {
@@ -101,10 +101,7 @@ async fn tenant_access_mode_is_enforced() {
     let client = Client::new().await;
     assert_eq!(client.put("a", "1").await.status, 201);
     let set_access = async |access| {
-        let limits = TenantLimits {
-            access,
-            ..TenantLimits::default()
-        };
+        let limits = limits(|limits| limits.access = access);
         client.member.tenant("acme", 1, limits).await;
     };
     set_access(Access::ReadOnly).await;

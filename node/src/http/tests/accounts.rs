@@ -3,11 +3,12 @@
 use kvfleet_api::{
     access::{Permissions, Rule},
     path,
-    tenant::{Access, RateLimit},
+    tenant::Access,
 };
 use serde_json::json;
 
 use super::{credentials::*, *};
+use crate::fixtures::request_rate;
 
 const REFRESH: &str = "POST /api/v1/auth/refresh";
 
@@ -288,11 +289,7 @@ async fn leaked_token_cannot_starve_its_revocation_even_in_a_read_only_tenant() 
     let (leaked, id) = tenant.issue(&Permissions::admin()).await;
     let restrict = |config: &mut kvfleet_api::tenant::TenantConfig, _: &mut _| {
         config.limits.access = Access::ReadOnly;
-        config.limits.rate_limit = RateLimit {
-            requests_per_second: 1,
-            burst: 1,
-            bytes_per_second: None,
-        };
+        config.limits.rate_limit = request_rate(1, 1);
     };
     tenant.declare(Vec::new(), restrict).await;
     for request in ["GET usage", "GET tokens", "DELETE tokens"] {
@@ -306,7 +303,7 @@ async fn leaked_token_cannot_starve_its_revocation_even_in_a_read_only_tenant() 
 #[tokio::test]
 async fn tokens_need_the_token_key() {
     let entry = Client::upgraded().await;
-    let tenant = TestTenant::create(&entry, (&entry, 0), "acme", Vec::new()).await;
+    let tenant = TestTenant::create(&entry, &entry, 0, "acme", Vec::new()).await;
     let problem = tenant.admin.post("tokens", json!({"name": "a", "admin": true})).await.problem();
     assert!(
         problem.code == Code::NotYetSupported && problem.detail.contains("token.key"),

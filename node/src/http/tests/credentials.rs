@@ -10,6 +10,7 @@ use serde_json::json;
 use super::*;
 use crate::{
     auth::{tests::CLUSTER, unix_seconds},
+    fixtures::config,
     state::Command,
 };
 
@@ -109,10 +110,10 @@ impl TestTenant {
     pub(super) async fn start(grants: Vec<Grant>) -> (Self, Issuers) {
         let entry = Client::upgraded().await;
         let issuers = Issuers::install(&entry, 1);
-        (TestTenant::create(&entry, (&entry, 0), "acme", grants).await, issuers)
+        (TestTenant::create(&entry, &entry, 0, "acme", grants).await, issuers)
     }
 
-    pub(super) async fn create(entry: &Client, (home, shard): (&Client, u32), name: &'static str, grants: Vec<Grant>) -> Self {
+    pub(super) async fn create(entry: &Client, home: &Client, shard: u32, name: &'static str, grants: Vec<Grant>) -> Self {
         let mut tenant = TestTenant {
             admin: entry.at_tenant(name),
             home: Arc::clone(&home.member),
@@ -128,13 +129,8 @@ impl TestTenant {
     pub(super) async fn declare(&mut self, mut grants: Vec<Grant>, change: impl FnOnce(&mut TenantConfig, &mut TenantAccess)) {
         let name = self.admin.tenant;
         let mut config = TenantConfig {
-            uid: format!("uid-of-{name}"),
             owner: format!("tests/{name}"),
-            generation: 1,
-            cluster_generation: 1,
-            credential_generation: 1,
-            previous_credential_issued_at: None,
-            limits: TenantLimits::default(),
+            ..config(&format!("uid-of-{name}"), TenantLimits::default())
         };
         grants.push(token_grant("ops", Permissions::admin()));
         let mut access = TenantAccess::new(grants);

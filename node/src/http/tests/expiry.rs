@@ -5,7 +5,7 @@ use std::time::Duration;
 use kvfleet_api::admin::Settings;
 use serde_json::json;
 
-use super::{Client, TEST_TIMEOUT};
+use super::{Client, eventually};
 
 /// Stores `key` with a short TTL on a member that does not sweep, and returns its expiry once the shard's time has passed it.
 async fn expire_unrecorded(client: &Client, key: &str) -> u64 {
@@ -13,12 +13,7 @@ async fn expire_unrecorded(client: &Client, key: &str) -> u64 {
     let view = client.member.app.latest_view();
     let record = view.get(view.tenant("acme").unwrap().id, key, 0).unwrap().unwrap();
     let expires_ms = record.expires_at_ms.unwrap();
-    let passed = async {
-        while client.member.app.now_ms() < expires_ms {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(TEST_TIMEOUT, passed).await.unwrap();
+    eventually("the record has expired", || client.member.app.now_ms() >= expires_ms).await;
     expires_ms
 }
 

@@ -3,7 +3,10 @@
 use kvfleet_api::error::Outcome;
 
 use super::*;
-use crate::log::fake::{FakeDisk, FlushMode};
+use crate::{
+    fixtures::limits,
+    log::fake::{FakeDisk, FlushMode},
+};
 
 /// The bytes that corrupt a file, and the distance between them.
 const CORRUPTION: (&[u8], usize) = (b"spoiled", 16 << 10);
@@ -47,10 +50,7 @@ async fn expect_internal_error(send: impl AsyncFn() -> TestResponse) -> (String,
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreadable_value_is_an_internal_error() {
-    let limits = TenantLimits {
-        max_value_size: 4 << 20,
-        ..TenantLimits::default()
-    };
+    let limits = limits(|limits| limits.max_value_size = 4 << 20);
     let client = Client::with_limits(limits).await;
     let mut rng = fastrand::Rng::with_seed(7);
     // More than the engine keeps in memory before it writes a file.

@@ -7,6 +7,7 @@ use kvfleet_api::tenant::Access;
 use serde_json::json;
 
 use super::*;
+use crate::fixtures::limits;
 
 /// Reads a streaming response line by line.
 struct FeedStream {
@@ -213,10 +214,7 @@ async fn compacted_start_revision_returns_410() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn feeds_per_tenant_are_limited() {
     let client = Client::upgraded().await;
-    let limits = TenantLimits {
-        max_feeds: 2,
-        ..TenantLimits::default()
-    };
+    let limits = limits(|limits| limits.max_feeds = 2);
     client.member.tenant("acme", 1, limits).await;
     let first = FeedStream::open(&client, "changes", "application/x-ndjson").await;
     let _second = FeedStream::open(&client, "changes", "text/event-stream").await;
@@ -318,10 +316,7 @@ async fn feed_ends_on_suspension_and_on_drain() {
     assert_eq!(drained.json().await["type"], "bookmark");
     let put = client.put("a", "1").await.revision();
     assert_eq!(suspended.json().await["revision"], put);
-    let limits = TenantLimits {
-        access: Access::Suspended,
-        ..TenantLimits::default()
-    };
+    let limits = limits(|limits| limits.access = Access::Suspended);
     client.member.tenant("acme", 1, limits).await;
     let end = suspended.json().await;
     assert_eq!((&end["type"], &end["problem"]["code"]), (&json!("end"), &json!("tenant-suspended")));
@@ -346,10 +341,7 @@ async fn interrupted_initial_records_offer_no_resume_point() {
     let mut unread = FeedStream::open(&client, "changes?initial=true", "application/x-ndjson").await;
     assert!(events.line().await.unwrap().starts_with("data: "));
     let first = lines.json().await;
-    let limits = TenantLimits {
-        access: Access::Suspended,
-        ..TenantLimits::default()
-    };
+    let limits = limits(|limits| limits.access = Access::Suspended);
     client.member.tenant("acme", 1, limits).await;
     let event = events.line().await.unwrap();
     let data = event.strip_prefix("data: ").unwrap_or_else(|| panic!("not a data line: {event}"));

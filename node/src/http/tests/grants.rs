@@ -104,7 +104,7 @@ async fn each_key_verifies_only_its_own_kind_of_token() {
     let grants = vec![service_account_grant("web", reader()), group_grant("readers", reader())];
     let (tenant, issuers) = TestTenant::start(grants).await;
     let (pod, member) = (Issuers::service_account_claims("apps", "web"), &tenant.admin.member);
-    let own = member.claims(&member.app.latest_view().tenant_status("acme").unwrap());
+    let own = tenant_claims(&member.app.latest_view().tenant_status("acme").unwrap());
     let changed = |field: &str, value: &str| {
         let mut claims = pod.clone();
         claims[field] = value.into();
@@ -308,7 +308,8 @@ async fn tenant_is_not_reported_absent_while_a_shard_is_silent() {
     let issuers = Issuers::install(&shards.local, 2);
     let tenant = TestTenant::create(
         &shards.local,
-        (&shards.remote, 1),
+        &shards.remote,
+        1,
         "shop",
         vec![service_account_grant("web", reader())],
     )

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use kvfleet_api::tenant::RateLimit;
 
 use super::{bodies::gzip, rates::rate_limited, *};
+use crate::fixtures::request_rate;
 
 const PLAIN: &[(&str, &str)] = &[("content-type", "application/x-ndjson")];
 const GZIP: &[(&str, &str)] = &[("content-type", "application/x-ndjson"), ("content-encoding", "gzip")];
@@ -27,12 +28,7 @@ fn bytes_left(response: &TestResponse) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn import_costs_one_request_per_500_lines() {
-    let client = rate_limited(RateLimit {
-        requests_per_second: 2,
-        burst: 1,
-        bytes_per_second: None,
-    })
-    .await;
+    let client = rate_limited(request_rate(2, 1)).await;
     let expired = "{\"key\":\"k\",\"value\":\"\",\"expires_at\":\"2020-01-01T00:00:00Z\"}\n".repeat(2_000);
     let end = "{\"end\":true}\n\n".repeat(1_000);
     for (lines, (imported, skipped)) in [(records(2_000), (2_000, 0)), (expired, (0, 2_000)), (end, (0, 0))] {
@@ -55,12 +51,7 @@ async fn import_costs_one_request_per_500_lines() {
 /// A client that sends 500 records in each request pays once for each.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn short_import_costs_one_request() {
-    let client = rate_limited(RateLimit {
-        requests_per_second: 1,
-        burst: 2,
-        bytes_per_second: None,
-    })
-    .await;
+    let client = rate_limited(request_rate(1, 2)).await;
     for _ in 0..2 {
         assert_eq!(import(&client, &records(500)).await.status, 200);
     }

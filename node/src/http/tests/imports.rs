@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use serde_json::json;
 
 use super::*;
+use crate::fixtures::limits;
 
 const LINES: &[(&str, &str)] = &[("content-type", "application/x-ndjson")];
 
@@ -154,10 +155,7 @@ async fn common_ndjson_media_types_are_accepted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_formats_are_named_with_a_documented_conversion() {
-    let limits = TenantLimits {
-        max_value_size: 1 << 10,
-        ..TenantLimits::default()
-    };
+    let limits = limits(|limits| limits.max_value_size = 1 << 10);
     let client = Client::upgraded_with(limits).await;
     let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/api/export-import.md")).unwrap();
     let record = json!({"key": "a", "value": {"flags": 1}});

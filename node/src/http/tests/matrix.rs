@@ -179,6 +179,7 @@ fn permission_sets() -> [Permissions; 4] {
 
 /// Creates `tenant` on `home`, and a tenant with the same id and the same grant names on the other shard.
 async fn set_up(entry: &Client, homes: [(&Client, u32); 2]) -> (TestTenant, Vec<Caller>) {
+    let [(home, shard), (other_home, other_shard)] = homes;
     let issuers = Issuers::install(entry, 2);
     let mut grants = Vec::new();
     for (index, permissions) in permission_sets().into_iter().enumerate() {
@@ -186,11 +187,12 @@ async fn set_up(entry: &Client, homes: [(&Client, u32); 2]) -> (TestTenant, Vec<
         grants.push(service_account_grant(&format!("pod{index}"), permissions.clone()));
         grants.push(group_grant(&format!("group{index}"), permissions));
     }
-    let tenant = TestTenant::create(entry, homes[0], "shop", grants).await;
-    let elsewhere = TestTenant::create(entry, homes[1], "elsewhere", Vec::new()).await;
+    let tenant = TestTenant::create(entry, home, shard, "shop", grants).await;
+    let elsewhere = TestTenant::create(entry, other_home, other_shard, "elsewhere", Vec::new()).await;
     let neighbour = TestTenant::create(
         entry,
-        homes[0],
+        home,
+        shard,
         "neighbour",
         vec![service_account_grant("other", Permissions::admin())],
     )

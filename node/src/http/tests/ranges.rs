@@ -7,6 +7,7 @@ use kvfleet_api::{
 use serde_json::json;
 
 use super::*;
+use crate::fixtures::limits;
 
 impl Client {
     async fn delete_range(&self, query: &str) -> (u16, RangeDeleted) {
@@ -68,11 +69,7 @@ async fn keys_with_the_prefix_are_deleted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_range_is_hidden_immediately_and_later_writes_survive() {
     const KEYS: usize = 3_000;
-    let client = Client::upgraded_with(TenantLimits {
-        quota_keys: KEYS as u64,
-        ..TenantLimits::default()
-    })
-    .await;
+    let client = Client::upgraded_with(limits(|limits| limits.quota_keys = KEYS as u64)).await;
     client.fill("a/", KEYS).await;
     let (status, result) = client.delete_range("all=true").await;
     assert_eq!((status, result.deleted), (202, None));
@@ -102,11 +99,7 @@ async fn large_range_is_hidden_immediately_and_later_writes_survive() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenant_at_its_quota_can_write_after_a_range_delete() {
     const KEYS: usize = 3_000;
-    let client = Client::upgraded_with(TenantLimits {
-        quota_keys: KEYS as u64,
-        ..TenantLimits::default()
-    })
-    .await;
+    let client = Client::upgraded_with(limits(|limits| limits.quota_keys = KEYS as u64)).await;
     client.fill("a/", KEYS).await;
     assert_eq!(client.put("b", "v").await.error(), (403, Code::KeyCountExceeded));
     assert_eq!(client.delete_range("prefix=a/").await.0, 202);

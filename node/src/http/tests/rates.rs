@@ -6,14 +6,13 @@ use kvfleet_api::tenant::RateLimit;
 use serde_json::json;
 
 use super::*;
-use crate::limits::rate::RateScope;
+use crate::{
+    fixtures::{limits, request_rate},
+    limits::rate::RateScope,
+};
 
 /// Refills slowly enough that a test can observe the end of a burst.
-const SLOW: RateLimit = RateLimit {
-    requests_per_second: 1,
-    burst: 20,
-    bytes_per_second: None,
-};
+const SLOW: RateLimit = request_rate(1, 20);
 
 async fn client_with(limits: TenantLimits) -> Client {
     let client = Client::upgraded().await;
@@ -22,11 +21,7 @@ async fn client_with(limits: TenantLimits) -> Client {
 }
 
 pub(super) async fn rate_limited(rate_limit: RateLimit) -> Client {
-    client_with(TenantLimits {
-        rate_limit,
-        ..TenantLimits::default()
-    })
-    .await
+    client_with(limits(|limits| limits.rate_limit = rate_limit)).await
 }
 
 /// Returns a parameter of the `requests` item in a rate limit header, such as `r` in `"requests";r=3;t=2`.

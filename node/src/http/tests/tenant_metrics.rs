@@ -1,7 +1,10 @@
 //! Tests which tenant a request is attributed to, and how it is counted.
 
 use super::*;
-use crate::telemetry::metrics::{MemberMetrics, Observation, exposition, registry};
+use crate::{
+    fixtures::limits,
+    telemetry::metrics::{MemberMetrics, Observation, exposition, registry},
+};
 
 async fn client_with_limit(limit: u16) -> Client {
     let client = Client::new().await;
@@ -44,10 +47,7 @@ async fn request_counts_only_for_the_tenant_of_an_accepted_token() {
 
     assert_eq!(client.at_tenant("@me").put("a", "1").await.status, 201);
     assert_eq!(client.at_tenant("invented").get("a").await.status, 403);
-    let suspended = TenantLimits {
-        access: kvfleet_api::tenant::Access::Suspended,
-        ..TenantLimits::default()
-    };
+    let suspended = limits(|limits| limits.access = kvfleet_api::tenant::Access::Suspended);
     client.member.tenant("acme", 1, suspended).await;
     assert_eq!(client.get("a").await.error().1, Code::TenantSuspended);
     assert_eq!(

@@ -134,12 +134,10 @@ async fn deleted_tenant_leaves_no_tombstones() {
     assert!(client.member.app.latest_view().tombstone_bytes(tenant) > 0);
     let (name, uid) = ("acme".to_owned(), status.config.uid);
     client.member.command(Command::DeleteTenant { name, uid }).await;
-    let reaped = async {
-        while client.member.app.latest_view().tombstone_bytes(tenant) > 0 {
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(TEST_TIMEOUT, reaped).await.unwrap();
+    eventually("the tombstones are reaped", || {
+        client.member.app.latest_view().tombstone_bytes(tenant) == 0
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

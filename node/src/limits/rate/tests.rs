@@ -3,16 +3,9 @@
 use tokio::time::advance;
 
 use super::*;
+use crate::fixtures::request_rate;
 
 const ACME: TenantId = TenantId(1);
-
-fn limit(requests_per_second: u64, burst: u64) -> RateLimit {
-    RateLimit {
-        requests_per_second,
-        burst,
-        bytes_per_second: None,
-    }
-}
 
 /// Sends requests until one is rejected, and returns how many were allowed.
 fn drain(limiter: &RateLimiter, limit: &RateLimit) -> u64 {
@@ -25,7 +18,7 @@ fn drain(limiter: &RateLimiter, limit: &RateLimit) -> u64 {
 async fn burst_is_immediate_and_refills_at_the_rate() {
     let limiter = RateLimiter::new();
     for (rate, burst) in [(1_000, 2_000), (3, 7), (1, 1), (1_000_000, 10)] {
-        let limit = limit(rate, burst);
+        let limit = request_rate(rate, burst);
         advance(Duration::from_secs(3_600)).await;
         assert_eq!(drain(&limiter, &limit), burst, "{limit:?}");
         // The clock is paused, so the bucket does not refill.
@@ -53,10 +46,10 @@ async fn burst_is_immediate_and_refills_at_the_rate() {
 #[tokio::test(start_paused = true)]
 async fn new_limit_applies_immediately() {
     let limiter = RateLimiter::new();
-    let slow = limit(1, 10);
+    let slow = request_rate(1, 10);
     assert_eq!(drain(&limiter, &slow), 10);
     // The debt is ten requests, not ten seconds.
-    let fast = limit(1_000, 2_000);
+    let fast = request_rate(1_000, 2_000);
     assert_eq!(drain(&limiter, &fast), 1_990);
     // The debt is capped at the new burst.
     assert_eq!(drain(&limiter, &slow), 0);
@@ -66,7 +59,7 @@ async fn new_limit_applies_immediately() {
 
 #[tokio::test(start_paused = true)]
 async fn tenants_and_scopes_have_separate_buckets() {
-    let (limiter, limit) = (RateLimiter::new(), limit(10, 10));
+    let (limiter, limit) = (RateLimiter::new(), request_rate(10, 10));
     assert_eq!(drain(&limiter, &limit), 10);
     assert_eq!(limiter.try_acquire(ACME, &limit, RateScope::Local), Ok(()));
     assert_eq!(limiter.try_acquire(TenantId(2), &limit, RateScope::Leader), Ok(()));
@@ -77,7 +70,7 @@ async fn bytes_are_charged_after_the_request() {
     let limiter = RateLimiter::new();
     let limit = RateLimit {
         bytes_per_second: Some(1_000),
-        ..limit(1_000_000, 1_000_000)
+        ..request_rate(1_000_000, 1_000_000)
     };
     let take = || limiter.try_acquire(ACME, &limit, RateScope::Leader);
     assert_eq!(take(), Ok(()));
@@ -109,7 +102,7 @@ async fn extreme_values_saturate() {
     for (tenant, (rate, burst)) in (1..).zip(numbers.iter().flat_map(|rate| numbers.map(|burst| (*rate, burst)))) {
         let limit = RateLimit {
             bytes_per_second: Some(rate.max(1)),
-            ..limit(rate, burst)
+            ..request_rate(rate, burst)
         };
         let tenant = TenantId(tenant);
         assert_eq!(limiter.try_acquire(tenant, &limit, RateScope::Leader), Ok(()), "{limit:?}");
@@ -131,7 +124,7 @@ async fn extreme_values_saturate() {
 
 #[tokio::test(start_paused = true)]
 async fn leader_rejection_empties_the_local_bucket() {
-    let (limiter, limit) = (RateLimiter::new(), limit(10, 100));
+    let (limiter, limit) = (RateLimiter::new(), request_rate(10, 100));
     assert_eq!(limiter.try_acquire(ACME, &limit, RateScope::Leader), Ok(()));
     let exceeded = RateExceeded {
         retry_after: Duration::from_millis(70),
@@ -148,7 +141,7 @@ async fn byte_rejection_ends_when_the_byte_limit_is_removed() {
     let limiter = RateLimiter::new();
     let byte_limit = RateLimit {
         bytes_per_second: Some(1_000),
-        ..limit(10, 100)
+        ..request_rate(10, 100)
     };
     assert_eq!(limiter.try_acquire(ACME, &byte_limit, RateScope::Leader), Ok(()));
     let exceeded = RateExceeded {
@@ -156,13 +149,13 @@ async fn byte_rejection_ends_when_the_byte_limit_is_removed() {
     };
     limiter.apply_rejection(ACME, &byte_limit, exceeded);
     assert_eq!(limiter.try_acquire(ACME, &byte_limit, RateScope::Leader), Err(exceeded));
-    assert_eq!(drain(&limiter, &limit(10, 100)), 99);
+    assert_eq!(drain(&limiter, &request_rate(10, 100)), 99);
 }
 
 /// Concurrent callers share a single burst.
 #[test]
 fn threads_share_one_bucket() {
-    let (limiter, limit) = (RateLimiter::new(), limit(1, 10_000));
+    let (limiter, limit) = (RateLimiter::new(), request_rate(1, 10_000));
     let total: u64 = std::thread::scope(|scope| {
         let threads: Vec<_> = (0..4).map(|_| scope.spawn(|| drain(&limiter, &limit))).collect();
         threads.into_iter().map(|thread| thread.join().unwrap()).sum()

@@ -1,18 +1,9 @@
 //! Tests of the log on full and failing disks.
 
-use std::io::ErrorKind;
-use std::sync::Mutex;
+use std::{io::ErrorKind, sync::Mutex};
 
 use super::*;
-use crate::log::disk::fake::FlushMode;
-
-fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = std::time::Instant::now() + Duration::from_secs(20);
-    while !condition() {
-        assert!(std::time::Instant::now() < deadline, "{what}: not within 20 s");
-        std::thread::yield_now();
-    }
-}
+use crate::{fixtures::wait_until, log::disk::fake::FlushMode};
 
 /// Opens a log with one entry, and returns it with the errors that were passed to `on_fatal`.
 fn open_recording_fatal(disk: &FakeDisk) -> (Wal, Arc<Mutex<Vec<String>>>) {

@@ -2,9 +2,14 @@
 //! independently of this code, from the documented layout and with a bitwise CRC32C.
 
 use super::*;
-use crate::log::group::WriteGroup;
-use crate::log::record::{Frame, Record, Salt};
-use crate::log::segment::{Mark, SegmentHeader};
+use crate::{
+    fixtures::hex,
+    log::{
+        group::WriteGroup,
+        record::{Frame, Record, Salt},
+        segment::{Mark, SegmentHeader},
+    },
+};
 
 const SALT: [u8; 16] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15];
 const ID: LogId = LogId {
@@ -18,10 +23,6 @@ const VOTE: Vote = Vote {
     voted_for: Some(5),
     committed: true,
 };
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
 
 /// One group with every kind of record; the last one carries the flag that closes the group.
 #[test]

@@ -1,7 +1,10 @@
 //! Golden bytes of hellos and frame headers.
 
 use super::*;
-use crate::peer::{PeerInfo, PeerRefusal, golden};
+use crate::{
+    fixtures::assert_golden_file,
+    peer::{PeerInfo, PeerRefusal},
+};
 
 #[test]
 fn golden_frames_are_unchanged() {
@@ -52,5 +55,8 @@ fn golden_frames_are_unchanged() {
         assert_eq!(frame::read(&mut bytes.clone()).unwrap().unwrap().0, refusal(reason));
         samples.push((format!("frame refusal {reason:?}"), bytes.freeze()));
     }
-    golden::check("frames", samples.iter().map(|(name, bytes)| (name.as_str(), bytes.as_ref())));
+    assert_golden_file(
+        "tests/golden/frames.txt",
+        samples.iter().map(|(name, bytes)| (name.as_str(), bytes.as_ref())),
+    );
 }

@@ -237,11 +237,12 @@ impl EvictionPool {
 
 #[cfg(test)]
 mod tests {
-    use kvfleet_api::tenant::{Eviction, TenantConfig, TenantLimits};
+    use kvfleet_api::tenant::{Eviction, TenantLimits};
 
     use super::*;
     use crate::{
-        state::{Command, CommittedEntry, Condition, EntryBody, EntryId, Kind, Machine, Operation, Proposal, Put, Ttl},
+        fixtures::{config, new_put},
+        state::{Command, CommittedEntry, EntryBody, EntryId, Machine, Operation, Proposal},
         storage::FjallStore,
     };
 
@@ -262,37 +263,19 @@ mod tests {
         };
         let quota = |quota_keys| Command::PutTenant {
             name: "t".to_owned(),
-            config: TenantConfig {
-                uid: "uid".to_owned(),
-                owner: "o".to_owned(),
-                generation: 1,
-                cluster_generation: 1,
-                credential_generation: 1,
-                previous_credential_issued_at: None,
-                limits: TenantLimits {
+            config: config(
+                "uid",
+                TenantLimits {
                     quota_keys,
                     max_key_length: 2_048,
                     eviction: Eviction::LeastRecentlyUsed,
                     ..TenantLimits::default()
                 },
-            },
+            ),
         };
         run(quota(1_100));
-        let put = |number| {
-            Operation::Put(Put {
-                key: format!("{number:02000}"),
-                value: "v".into(),
-                kind: Kind::String,
-                content_type: None,
-                metadata: Vec::new(),
-                ttl: Ttl::Default,
-                condition: Condition::None,
-            })
-        };
-        run(Command::Write(Write {
-            operations: (0..1_100).map(put).collect(),
-            ..Write::single(TENANT, put(0))
-        }));
+        let put = |number| Operation::Put(new_put(&format!("{number:02000}"), "v"));
+        run(Command::Write(Write::new(TENANT, (0..1_100).map(put).collect())));
         let choose = |records| {
             let space = Capacity { records, bytes: records };
             let query = VictimQuery {

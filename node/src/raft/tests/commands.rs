@@ -1,9 +1,11 @@
 //! Builders for the commands that tests propose.
 
-use bytes::Bytes;
-use kvfleet_api::tenant::{TenantConfig, TenantLimits};
+use kvfleet_api::tenant::TenantConfig;
 
-use crate::state::{Command, Condition, Delete, Kind, Operation, Put, TenantId, Ttl};
+use crate::{
+    fixtures::{config, limits, new_put},
+    state::{Command, Condition, Delete, Operation, Put, TenantId, Ttl},
+};
 
 /// The first tenant of a fresh group.
 const TENANT: TenantId = TenantId(1);
@@ -12,16 +14,9 @@ pub(crate) fn put_tenant(name: &str, generation: u64) -> Command {
     Command::PutTenant {
         name: name.to_owned(),
         config: TenantConfig {
-            uid: name.to_owned(),
             owner: format!("tests/{name}"),
             generation,
-            cluster_generation: 1,
-            credential_generation: 1,
-            previous_credential_issued_at: None,
-            limits: TenantLimits {
-                max_value_size: 8 << 20,
-                ..TenantLimits::default()
-            },
+            ..config(name, limits(|limits| limits.max_value_size = 8 << 20))
         },
     }
 }
@@ -38,13 +33,9 @@ pub(crate) fn put_if(key: &str, value: &str, ttl: Ttl, condition: Condition) -> 
     Command::single(
         TENANT,
         Operation::Put(Put {
-            key: key.to_owned(),
-            value: Bytes::copy_from_slice(value.as_bytes()),
-            kind: Kind::String,
-            content_type: None,
-            metadata: Vec::new(),
             ttl,
             condition,
+            ..new_put(key, value)
         }),
     )
 }

@@ -34,13 +34,8 @@ async fn deleted_range_is_absent_everywhere_and_later_writes_survive() {
     wait_for_all(&cluster, "at the newest level", |view| view.level() == Level::NEWEST).await;
     let puts = (0..3_000).map(|n| put(&format!("a/{n:04}"), "old"));
     let write = Write {
-        tenant: TENANT,
-        request: None,
-        checks: Vec::new(),
-        operations: puts.filter_map(|put| put.single_operation().cloned()).collect(),
         all_or_nothing: true,
-        otherwise: None,
-        victims: Vec::new(),
+        ..Write::new(TENANT, puts.filter_map(|put| put.single_operation().cloned()).collect())
     };
     cluster.group(leader).propose(Command::Write(write), deadline()).await.unwrap();
     cluster.put(leader, "b", "kept").await;

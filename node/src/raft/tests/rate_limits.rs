@@ -9,6 +9,7 @@ use super::{
     test_cluster::{TestCluster, deadline},
 };
 use crate::{
+    fixtures::request_rate,
     limits::rate::RateScope,
     raft::{Barrier, ForwardCost, Group, ProposeError, ReadError},
     state::{Command, Level, Response, TenantId},
@@ -16,11 +17,7 @@ use crate::{
 
 const TENANT: TenantId = TenantId(1);
 const BURST: u64 = 60;
-const LOW_RATE: RateLimit = RateLimit {
-    requests_per_second: 10,
-    burst: BURST,
-    bytes_per_second: None,
-};
+const LOW_RATE: RateLimit = request_rate(10, BURST);
 
 /// Forms a group whose tenant `t` has this rate limit. Also returns the leader.
 async fn cluster_with_limit(rate: RateLimit) -> (TestCluster, usize) {
@@ -93,11 +90,7 @@ async fn rate_limit_is_shared_by_all_members() {
 /// The leader rejects a request that a follower admitted, and the follower then throttles locally.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_learns_of_exhausted_limit_from_leader() {
-    let slowest = RateLimit {
-        requests_per_second: 1,
-        burst: 1_000,
-        bytes_per_second: None,
-    };
+    let slowest = request_rate(1, 1_000);
     let (cluster, leader) = cluster_with_limit(slowest).await;
     let [one, other] = [1, 2].map(|next| cluster.group((leader + next) % 3));
     while cluster

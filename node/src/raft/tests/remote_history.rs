@@ -6,7 +6,10 @@ use kvfleet_api::{Code, token::Claims};
 
 use super::test_cluster::{CLUSTER, TestCluster, deadline};
 use crate::{
-    app::{App, FeedStart, Principal, tests::RevisionFormat},
+    app::{
+        App, FeedStart, Principal,
+        tests::{RevisionFormat, tenant_claims},
+    },
     changefeed::{self, HistoryLimits, ReadLimits},
     raft::{Group, HistoryQuery, HistoryStart},
     state::{Change, ChangeBatch, ChangeKind, ChangeSink, TenantId},
@@ -96,13 +99,7 @@ async fn feed_on_replaced_member_has_no_gaps() {
     let tenant = views.latest().tenant_status("t").unwrap();
     let principal = Principal::new(&crate::auth::Credential::from_claims(Claims {
         iss: CLUSTER.to_string(),
-        sub: tenant.name.clone(),
-        tid: tenant.id,
-        scope: "read write".into(),
-        r#gen: tenant.config.credential_generation,
-        iat: tenant.credential_issued_at,
-        exp: None,
-        shard: 0,
+        ..tenant_claims(&tenant)
     }))
     .unwrap();
     // This member's history starts at revision 6, as after installing a snapshot.

@@ -92,7 +92,8 @@ impl WriteRouter {
     /// Proposes a forwarded command if this member is the leader and the tenant is within its rate limit and forward budget.
     pub(crate) async fn propose_forwarded(
         &self,
-        (prepared, command): (PreparedCommand, Command),
+        prepared: PreparedCommand,
+        command: Command,
         cost: ForwardCost,
         deadline: Instant,
     ) -> ProposeAttempt {

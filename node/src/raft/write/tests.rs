@@ -109,13 +109,8 @@ fn deletions(count: usize) -> PreparedCommand {
 fn deletions_of(tenant: u32, count: usize) -> PreparedCommand {
     let operations = (0..count).map(|number| delete_op(&number.to_string())).collect();
     PreparedCommand::new(Command::Write(Write {
-        tenant: TenantId(tenant),
-        request: None,
-        checks: Vec::new(),
-        operations,
         all_or_nothing: true,
-        otherwise: None,
-        victims: Vec::new(),
+        ..Write::new(TenantId(tenant), operations)
     }))
     .0
 }

@@ -67,7 +67,7 @@ fn apply_change(editor: &mut AccountEditor, actor: &Actor, change: AccountChange
             verified,
             password,
             permissions,
-        } => return users::update(editor, actor, &name, verified.as_ref(), (password, permissions)),
+        } => return users::update(editor, actor, &name, verified.as_ref(), password, permissions),
         AccountChange::DeleteUser { name } => users::delete(editor, actor, &name)?,
         AccountChange::Login {
             user,
@@ -91,7 +91,7 @@ fn apply_change(editor: &mut AccountEditor, actor: &Actor, change: AccountChange
             session,
             presented,
             next,
-        } => return sessions::refresh(editor, actor, (&user, session), presented, next),
+        } => return sessions::refresh(editor, actor, &user, session, presented, next),
         AccountChange::Logout { user, session } => sessions::logout(editor, actor, &user, session)?,
     }
     let revision = editor.revision();

@@ -42,7 +42,8 @@ pub(super) fn login(
 pub(super) fn refresh(
     editor: &mut AccountEditor,
     actor: &Actor,
-    (user, id): (&str, u128),
+    user: &str,
+    id: u128,
     presented: TokenHash,
     next: SessionPair,
 ) -> Result<AccountOutcome, ApplyError> {

@@ -46,7 +46,8 @@ pub(super) fn update(
     actor: &Actor,
     name: &str,
     verified: Option<&PasswordHash>,
-    (password, permissions): (Option<PasswordHash>, Option<Permissions>),
+    password: Option<PasswordHash>,
+    permissions: Option<Permissions>,
 ) -> Result<AccountOutcome, ApplyError> {
     let mut row = load(editor, name)?.ok_or(AccountRefusal::UserNotFound)?;
     if verified.is_some_and(|verified| *verified != row.user.password) {

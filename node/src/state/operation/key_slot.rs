@@ -39,7 +39,11 @@ pub(super) struct KeySlot<'t> {
 }
 
 /// Kind, `Content-Type` and metadata.
-type Attrs = (Kind, Option<String>, Vec<(String, String)>);
+pub(super) struct Attrs {
+    pub(super) kind: Kind,
+    pub(super) content_type: Option<String>,
+    pub(super) metadata: Vec<(String, String)>,
+}
 
 /// The content of a record to write.
 pub(super) struct Content {
@@ -128,10 +132,15 @@ impl<'t> KeySlot<'t> {
             content_type,
             metadata,
         } = content;
+        let attrs = Attrs {
+            kind,
+            content_type,
+            metadata,
+        };
         if kind == Kind::List {
-            return self.write_whole_list(batch, &value, (kind, content_type, metadata), expires_at_ms);
+            return self.write_whole_list(batch, &value, attrs, expires_at_ms);
         }
-        let header = self.header(batch, expires_at_ms, ValueLocation::new(&value), (kind, content_type, metadata));
+        let header = self.header(batch, expires_at_ms, ValueLocation::new(&value), attrs);
         let result = self.put_result(&header);
         batch.put_record(self.tenant.id, &self.key, self.stored.as_ref(), &Record { header, value });
         Ok(result)
@@ -144,7 +153,7 @@ impl<'t> KeySlot<'t> {
             return Err(Refusal::NotAList.into());
         }
         checks::list(&self.tenant.config.limits, &edited.list)?;
-        self.check_quota(batch, charge(&self.key, edited.list.bytes, &attrs.2))?;
+        self.check_quota(batch, charge(&self.key, edited.list.bytes, &attrs.metadata))?;
         let list = batch.put_elements(self.tenant.id, edited);
         let header = self.header(batch, expires_at_ms, ValueLocation::List(list), attrs);
         let result = self.put_result(&header);
@@ -160,7 +169,7 @@ impl<'t> KeySlot<'t> {
         attrs: Attrs,
         expires_at_ms: Option<u64>,
     ) -> Result<Header, ApplyError> {
-        self.check_quota(batch, charge(&self.key, edited.list.bytes, &attrs.2))?;
+        self.check_quota(batch, charge(&self.key, edited.list.bytes, &attrs.metadata))?;
         let list = batch.put_elements(self.tenant.id, edited);
         let header = self.header(batch, expires_at_ms, ValueLocation::List(list), attrs);
         if self.live().is_some() {
@@ -192,7 +201,12 @@ impl<'t> KeySlot<'t> {
             _ => old.value_length(),
         };
         self.check_quota(batch, charge(&self.key, value_bytes, &metadata))?;
-        let header = self.header(batch, expires_at_ms, old.value, (old.kind, old.content_type, metadata));
+        let attrs = Attrs {
+            kind: old.kind,
+            content_type: old.content_type,
+            metadata,
+        };
+        let header = self.header(batch, expires_at_ms, old.value, attrs);
         let result = self.put_result(&header);
         batch.put_header(self.tenant.id, &self.key, self.stored.as_ref(), &header);
         Ok(result)
@@ -219,7 +233,12 @@ impl<'t> KeySlot<'t> {
         }
     }
 
-    fn header(&self, batch: &mut Batch, expires_at_ms: Option<u64>, value: ValueLocation, (kind, content_type, metadata): Attrs) -> Header {
+    fn header(&self, batch: &mut Batch, expires_at_ms: Option<u64>, value: ValueLocation, attrs: Attrs) -> Header {
+        let Attrs {
+            kind,
+            content_type,
+            metadata,
+        } = attrs;
         let revision = batch.next_revision();
         if let Some(tombstone) = &self.tombstone {
             batch.remove_tombstone(self.tenant.id, &self.key, tombstone);

@@ -4,16 +4,18 @@ use bytes::Bytes;
 
 use super::{
     checks::{Condition, Ttl},
-    key_slot::KeySlot,
+    key_slot::{Attrs, KeySlot},
     list_result::ListResult,
 };
-use crate::state::batch::Batch;
-use crate::state::codec::numbered::message;
-use crate::state::list::ListEnd;
-use crate::state::op_time::OpTime;
-use crate::state::record::{Header, ValueLocation};
-use crate::state::refusal::{ApplyError, Refusal};
-use crate::state::tenants::Tenant;
+use crate::state::{
+    batch::Batch,
+    codec::numbered::message,
+    list::ListEnd,
+    op_time::OpTime,
+    record::{Header, ValueLocation},
+    refusal::{ApplyError, Refusal},
+    tenants::Tenant,
+};
 
 /// Removes up to `count` elements from one end of a list. The list still exists when it is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +53,12 @@ impl Pop {
         if list.count == 0 && self.ttl == Ttl::Default {
             return Ok(ListResult::new(Header::clone(live), Bytes::new(), false));
         }
-        let (old, attrs) = (list.clone(), (live.kind, live.content_type.clone(), live.metadata.clone()));
+        let old = list.clone();
+        let attrs = Attrs {
+            kind: live.kind,
+            content_type: live.content_type.clone(),
+            metadata: live.metadata.clone(),
+        };
         let expires_at_ms = slot.expiry(self.ttl)?;
         let count = self.count.min(Pop::MAX_COUNT);
         let budget = batch.charge_pop(count)?;

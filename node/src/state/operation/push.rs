@@ -4,16 +4,18 @@ use bytes::Bytes;
 
 use super::{
     checks::{self, Condition, Ttl},
-    key_slot::KeySlot,
+    key_slot::{Attrs, KeySlot},
     list_result::ListResult,
 };
-use crate::state::batch::Batch;
-use crate::state::codec::numbered::message;
-use crate::state::list::{self, List, ListEnd};
-use crate::state::op_time::OpTime;
-use crate::state::record::{Header, Kind, ValueLocation};
-use crate::state::refusal::{ApplyError, Refusal};
-use crate::state::tenants::Tenant;
+use crate::state::{
+    batch::Batch,
+    codec::numbered::message,
+    list::{self, List, ListEnd},
+    op_time::OpTime,
+    record::{Header, Kind, ValueLocation},
+    refusal::{ApplyError, Refusal},
+    tenants::Tenant,
+};
 
 /// Adds elements to one end of a list in order, creating the list if absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +62,12 @@ impl Push {
             return Err(Refusal::NotAList.into());
         }
         checks::list(limits, &edited.list)?;
-        let header = slot.write_list(batch, edited, (Kind::List, content_type, metadata), expires_at_ms)?;
+        let attrs = Attrs {
+            kind: Kind::List,
+            content_type,
+            metadata,
+        };
+        let header = slot.write_list(batch, edited, attrs, expires_at_ms)?;
         Ok(ListResult::new(header, Bytes::new(), true))
     }
 }

@@ -197,17 +197,10 @@ fn pops_per_write_are_bounded() {
         shard.run(push(key, ListEnd::Tail, &[&large]));
     }
     let write = |operations: Vec<Command>, all_or_nothing| {
+        let operations = operations.iter().map(|command| command.single_operation().cloned().unwrap());
         Command::Write(Write {
-            tenant: ACME,
-            request: None,
-            checks: Vec::new(),
-            operations: operations
-                .iter()
-                .map(|command| command.single_operation().cloned().unwrap())
-                .collect(),
             all_or_nothing,
-            otherwise: None,
-            victims: Vec::new(),
+            ..Write::new(ACME, operations.collect())
         })
     };
     let total = ["a", "b", "c"].map(|key| pop(key, ListEnd::Tail, 1));
@@ -254,13 +247,8 @@ fn bytes_written_per_write_are_bounded() {
         condition: Condition::None,
     };
     let write = Write {
-        tenant: ACME,
-        request: None,
-        checks: Vec::new(),
-        operations: vec![Operation::Update(touch); 5_000],
         all_or_nothing: true,
-        otherwise: None,
-        victims: Vec::new(),
+        ..Write::new(ACME, vec![Operation::Update(touch); 5_000])
     };
     let refusal = Refusal::WriteTooCostly { limit: 32 << 20 };
     let response = shard.run(Command::Write(write));
@@ -277,10 +265,7 @@ fn list_bytes_read_per_write_are_bounded() {
     let pushes = |count| {
         let push = push("l", ListEnd::Head, &["y"]).single_operation().cloned().unwrap();
         assert!(push.needs_own_entry(), "its cost must not delay other writes");
-        Command::Write(Write {
-            operations: vec![push; count],
-            ..Write::single(ACME, Operation::Put(new_put("", "")))
-        })
+        Command::Write(Write::new(ACME, vec![push; count]))
     };
     let mut shard = TestShard::with_tenant(limits(|limits| {
         limits.max_value_size = 8 * mib;

@@ -22,10 +22,9 @@ fn full_cache() -> TestShard {
 
 fn write(operations: Vec<Operation>, all_or_nothing: bool, victims: &[&str]) -> Command {
     Command::Write(Write {
-        operations,
         all_or_nothing,
         victims: victims.iter().map(|key| (*key).to_owned()).collect(),
-        ..Write::single(ACME, Operation::Put(new_put("", "")))
+        ..Write::new(ACME, operations)
     })
 }
 
@@ -104,10 +103,9 @@ fn record_named_by_the_write_is_not_evicted() {
     shard.put("b", "1");
     let guarded = Write {
         checks: vec![check("a", Condition::Present)],
-        operations: puts(&[("c", "1")]),
         all_or_nothing: true,
         victims: vec!["a".to_owned(), "b".to_owned()],
-        ..Write::single(ACME, Operation::Put(new_put("", "")))
+        ..Write::new(ACME, puts(&[("c", "1")]))
     };
     assert!(matches!(shard.run(Command::Write(guarded)), Response::Written { .. }));
     assert_eq!(live_keys(&shard), "ac");
@@ -175,13 +173,12 @@ fn empty_write_shrinks_a_cache_to_its_quota() {
     // A transaction that takes an empty branch is not such a step.
     shard.run(put_tenant("acme", cache_limits(|limits| limits.quota_keys = 0)));
     let empty_branch = Write {
-        operations: Vec::new(),
         all_or_nothing: true,
         otherwise: Some(Otherwise {
             operations: puts(&[("d", "1")]),
         }),
         victims: vec!["c".to_owned()],
-        ..Write::single(ACME, Operation::Put(new_put("", "")))
+        ..Write::new(ACME, Vec::new())
     };
     shard.run(Command::Write(empty_branch));
     assert_eq!(live_keys(&shard), "c");

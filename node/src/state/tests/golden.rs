@@ -13,9 +13,12 @@ use kvfleet_api::{
 };
 
 use super::*;
-use crate::state::{
-    meta::{encode_applied, encode_membership, encode_number, encode_settings, encode_tokens},
-    usage::Usage,
+use crate::{
+    fixtures::{assert_golden_file, hex},
+    state::{
+        meta::{encode_applied, encode_membership, encode_number, encode_settings, encode_tokens},
+        usage::Usage,
+    },
 };
 
 const TIME: u64 = 1_700_000_000_123;
@@ -177,22 +180,9 @@ fn responses() -> Vec<(&'static str, Response)> {
     responses
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Compares the encodings with a golden file, one per line.
 fn assert_golden(file: &str, encoded: impl Iterator<Item = (&'static str, Bytes)>) {
-    let found: String = encoded.map(|(name, bytes)| format!("{name}: {}\n", hex(&bytes))).collect();
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/state/tests/golden").join(file);
-    if std::env::var_os("KVNODE_BLESS").is_some() {
-        std::fs::write(&golden, &found).unwrap();
-    }
-    assert_eq!(
-        found,
-        std::fs::read_to_string(golden).unwrap(),
-        "KVNODE_BLESS=1 cargo test -p kvfleet-node --lib golden"
-    );
+    assert_golden_file(&format!("src/state/tests/golden/{file}"), encoded);
 }
 
 #[test]

@@ -24,8 +24,7 @@ fn id(key: u128, content: u128) -> RequestId {
 fn with_id(request: RequestId, operations: Vec<Operation>) -> Command {
     Command::Write(Write {
         request: Some(Box::new(request)),
-        operations,
-        ..Write::single(ACME, Operation::Put(new_put("", "")))
+        ..Write::new(ACME, operations)
     })
 }
 

@@ -4,17 +4,10 @@ use super::*;
 use crate::state::write::with_savepoint;
 
 fn multi_op(operations: Vec<Command>, all_or_nothing: bool) -> Command {
+    let operations = operations.into_iter().filter_map(|command| command.single_operation().cloned());
     Command::Write(Write {
-        tenant: ACME,
-        request: None,
-        checks: Vec::new(),
-        operations: operations
-            .into_iter()
-            .filter_map(|command| command.single_operation().cloned())
-            .collect(),
         all_or_nothing,
-        otherwise: None,
-        victims: Vec::new(),
+        ..Write::new(ACME, operations.collect())
     })
 }
 
@@ -81,13 +74,8 @@ fn checks_run_before_operations() {
     shard.put("a", "v");
     let write = |checks| {
         Command::Write(Write {
-            tenant: ACME,
-            request: None,
             checks,
-            operations: vec![create("b").single_operation().cloned().unwrap()],
-            all_or_nothing: false,
-            otherwise: None,
-            victims: Vec::new(),
+            ..Write::new(ACME, vec![create("b").single_operation().cloned().unwrap()])
         })
     };
     let passing = check("a", Condition::Revision(2));

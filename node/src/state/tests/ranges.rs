@@ -28,10 +28,7 @@ fn fill(shard: &mut TestShard<impl Store>, keys: impl Iterator<Item = String>) {
     let keys: Vec<_> = keys.collect();
     for keys in keys.chunks(1_000) {
         let operations = keys.iter().map(|key| Operation::Put(new_put(key, "v")));
-        let write = Write {
-            operations: operations.collect(),
-            ..Write::single(ACME, Operation::Put(new_put("", "")))
-        };
+        let write = Write::new(ACME, operations.collect());
         shard.run(Command::Write(write));
     }
 }

@@ -1,9 +1,8 @@
 //! Tests of streaming and installing snapshots, including streams that must be refused.
 
-use std::time::{Duration, Instant};
-
 use super::*;
 use crate::{
+    fixtures::wait_until,
     state::snapshot::{MAX_FRAME_BYTES, ReceivedSnapshot, SnapshotError, SnapshotReceiver, SnapshotStream},
     storage::{BulkLoader, FjallStoreManager, Row, StoreManager},
 };
@@ -72,11 +71,7 @@ pub(super) fn empty_target() -> (TestShard, Arc<dyn StoreManager<Store = FjallSt
 
 /// A background thread deletes the files after their last reader is dropped.
 fn wait_until_removed(path: &Path) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while path.exists() {
-        assert!(Instant::now() < deadline, "{} was not removed", path.display());
-        std::thread::yield_now();
-    }
+    wait_until(&format!("{} is removed", path.display()), || !path.exists());
 }
 
 #[test]

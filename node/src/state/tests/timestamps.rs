@@ -242,10 +242,7 @@ fn fill_with_tombstones(shard: &mut TestShard) -> Option<Refusal> {
         let operations: Vec<_> = deletions.by_ref().take(500).collect();
         left -= operations.len();
         shard.advance(1);
-        let response = shard.run(Command::Write(Write {
-            operations,
-            ..Write::single(ACME, Operation::Put(new_put("", "")))
-        }));
+        let response = shard.run(Command::Write(Write::new(ACME, operations)));
         let Response::Written { results } = response else {
             panic!("{response:?}")
         };
@@ -335,9 +332,8 @@ fn rolled_back_write_leaves_no_tombstone() {
     let operations = [delete_at(START + 1, "a"), put_at(START + 1, "b", "v"), put_at(START - 1, "a", "v")];
     let operations = operations.iter().map(|command| command.single_operation().unwrap().clone());
     let write = Write {
-        operations: operations.collect(),
         all_or_nothing: true,
-        ..Write::single(ACME, Operation::Put(new_put("", "")))
+        ..Write::new(ACME, operations.collect())
     };
     let stored_ms = START + 1;
     assert_eq!(

@@ -111,18 +111,15 @@ fn transaction_applies_one_of_two_branches() {
     let operation = |command: Command| command.single_operation().cloned().unwrap();
     let transaction = |condition| {
         Command::Write(Write {
-            tenant: ACME,
-            request: None,
             checks: vec![Check {
                 key: "lock".to_owned(),
                 condition,
             }],
-            operations: vec![operation(put("lock", "me")), operation(put("got", "1"))],
             all_or_nothing: true,
             otherwise: Some(Otherwise {
                 operations: vec![operation(put("missed", "1"))],
             }),
-            victims: Vec::new(),
+            ..Write::new(ACME, vec![operation(put("lock", "me")), operation(put("got", "1"))])
         })
     };
     assert!(matches!(shard.run(transaction(Condition::Absent)), Response::Written { results } if results.len() == 2));

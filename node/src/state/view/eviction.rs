@@ -34,7 +34,7 @@ impl View {
     /// Returns up to 10,000 of a tenant's records starting at `from`, and the key to resume from.
     pub fn record_stats(&self, tenant: TenantId, from: &str) -> Result<(Vec<RecordStat>, Option<String>), StoreError> {
         let (mut records, mut read_bytes) = (Vec::new(), 0);
-        let next = self.walk(tenant, ("", from), |key, header| {
+        let next = self.walk(tenant, "", from, |key, header| {
             let within_limit = read_bytes < MAX_READ_BYTES;
             if within_limit {
                 let bytes = header.charge(key);

@@ -42,7 +42,7 @@ impl View {
         let range = revision.map_or_else(|| ranges.of(tenant).first(), |revision| ranges.get(tenant, revision));
         let Some(range) = range else { return Ok(None) };
         let mut keys = Vec::new();
-        let next = self.walk(tenant, (&range.prefix, &range.next), |key, header| {
+        let next = self.walk(tenant, &range.prefix, &range.next, |key, header| {
             let is_hidden = range.hides(key, header.revision);
             let proceed = !is_hidden || keys.len() < max_keys;
             if is_hidden && proceed {
@@ -61,7 +61,7 @@ impl View {
         let Some(range) = self.tables.ranges.get(tenant, revision) else {
             return Ok(RangeBacklog { records, more: false });
         };
-        let next = self.walk(tenant, (&range.prefix, &range.next), |key, header| {
+        let next = self.walk(tenant, &range.prefix, &range.next, |key, header| {
             records += u64::from(range.hides(key, header.revision));
             true
         })?;
@@ -73,7 +73,7 @@ impl View {
     pub fn may_have_prefix(&self, tenant: TenantId, prefix: &str, now_ms: u64) -> Result<bool, StoreError> {
         let now_ms = self.effective_time(now_ms);
         let absent = |key: &str, header: &Header| header.is_expired(now_ms) || self.is_hidden(tenant, key, header);
-        Ok(self.walk(tenant, (prefix, prefix), absent)?.is_some())
+        Ok(self.walk(tenant, prefix, prefix, absent)?.is_some())
     }
 
     /// Visits the records with `prefix`, starting at `from`, until `visit` returns `false` or the scan limit is reached. Returns the key at
@@ -81,7 +81,8 @@ impl View {
     pub(super) fn walk(
         &self,
         tenant: TenantId,
-        (prefix, from): (&str, &str),
+        prefix: &str,
+        from: &str,
         mut visit: impl FnMut(&str, &Header) -> bool,
     ) -> Result<Option<String>, StoreError> {
         let rows = keys::records_with_prefix(tenant, prefix, from);

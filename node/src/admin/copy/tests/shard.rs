@@ -8,7 +8,7 @@ use std::{
 
 use kvfleet_api::{
     backup::{Begin, ControlLine, ENTRY_PREFIX, End, Fingerprint, IncrementRequest, Position, Section},
-    tenant::{TenantConfig, TenantLimits},
+    tenant::TenantLimits,
 };
 use serde_json::Value;
 use tempfile::TempDir;
@@ -21,6 +21,7 @@ use crate::{
         page,
     },
     changefeed::{self, Feeds, HistoryLimits},
+    fixtures::config,
     raft::ReadPoint,
     state::*,
     storage::FjallStore,
@@ -151,18 +152,6 @@ fn attach_history(machine: &mut Machine<FjallStore>, directory: PathBuf, limits:
     let (writer, feeds) = changefeed::open(directory, limits, Box::new(machine.views()), view.revision(), view.clock_ms());
     machine.set_change_sink(Box::new(writer));
     feeds
-}
-
-pub(super) fn config(uid: &str, limits: TenantLimits) -> TenantConfig {
-    TenantConfig {
-        uid: uid.to_owned(),
-        owner: "team/acme".to_owned(),
-        generation: 1,
-        cluster_generation: 1,
-        credential_generation: 1,
-        previous_credential_issued_at: None,
-        limits,
-    }
 }
 
 pub(super) fn new_put(key: &str, kind: Kind, value: impl Into<bytes::Bytes>) -> Put {

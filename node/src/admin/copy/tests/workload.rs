@@ -3,11 +3,14 @@
 use fastrand::Rng;
 use kvfleet_api::tenant::{Eviction, TenantLimits, TenantState};
 
-use super::shard::{config, new_put};
-use crate::state::{
-    accounts::{Proof, samples as accounts},
-    transfers::samples as transfers,
-    *,
+use super::shard::new_put;
+use crate::{
+    fixtures::config,
+    state::{
+        accounts::{Proof, samples as accounts},
+        transfers::samples as transfers,
+        *,
+    },
 };
 
 pub(super) const TENANTS: [&str; 2] = ["acme", "cache"];

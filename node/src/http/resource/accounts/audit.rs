@@ -22,7 +22,7 @@ struct EntryJson {
 }
 
 pub(super) async fn list(ctx: &mut RequestContext, tenant: &str) -> Result<Response, Failure> {
-    let (call, page) = admit(ctx, (tenant, AccountVerb::Manage), |query| {
+    let (call, page) = admit(ctx, tenant, AccountVerb::Manage, |query| {
         Page::parse(query, |text| text.parse().ok())
     })
     .await?;

@@ -29,15 +29,15 @@ pub(super) async fn login(ctx: &mut RequestContext) -> Result<Response, Failure>
     let login = bodies::login(&text)?;
     let port = &ctx.port;
     port.app.count_login(&login.tenant)?;
-    let search = (login.tenant.as_str(), Searcher::Login);
-    if let Location::Shard(shard) = caller::locate(port, ctx.forwarded(), search, options.deadline).await? {
+    let (tenant, searcher) = (login.tenant.as_str(), Searcher::Login);
+    if let Location::Shard(shard) = caller::locate(port, ctx.forwarded(), tenant, searcher, options.deadline).await? {
         // The body has been read and decoded, so the relay gets a copy.
         ctx.head.headers.remove(header::CONTENT_ENCODING);
         ctx.body = RequestBody::new(Body::from(text), &ctx.head.headers);
         ctx.forward = Some(port.relay.destination(shard, None));
         return Err(caller::other_shard());
     }
-    respond(&port.app.login(login, (&port.auth.trust(), port.relay.shard()), options).await?)
+    respond(&port.app.login(login, &port.auth.trust(), port.relay.shard(), options).await?)
 }
 
 pub(super) async fn refresh(ctx: &mut RequestContext) -> Result<Response, Failure> {
@@ -45,13 +45,13 @@ pub(super) async fn refresh(ctx: &mut RequestContext) -> Result<Response, Failur
         let detail = "send the refresh token as `Authorization: Bearer <token>`, and no body";
         return Err(Failure::new(Code::TokenMissing, detail));
     }
-    let (call, ()) = admit(ctx, (SELF_ALIAS, AccountVerb::Session), |_| Ok(())).await?;
+    let (call, ()) = admit(ctx, SELF_ALIAS, AccountVerb::Session, |_| Ok(())).await?;
     ctx.body.expect_empty().await?;
     respond(&ctx.port.app.refresh(&call, &ctx.port.auth.trust()).await?)
 }
 
 pub(super) async fn logout(ctx: &mut RequestContext) -> Result<Response, Failure> {
-    let (call, ()) = admit(ctx, (SELF_ALIAS, AccountVerb::Session), |_| Ok(())).await?;
+    let (call, ()) = admit(ctx, SELF_ALIAS, AccountVerb::Session, |_| Ok(())).await?;
     ctx.body.expect_empty().await?;
     ctx.port.app.logout(&call).await?;
     Ok(StatusCode::NO_CONTENT.into_response())

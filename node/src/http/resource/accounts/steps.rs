@@ -32,14 +32,15 @@ pub(super) fn options(ctx: &RequestContext, mut query: Query) -> Result<AccountO
 /// Authenticates and admits the request. `parse` takes the handler's own parameters from the query.
 pub(super) async fn admit<T>(
     ctx: &mut RequestContext,
-    target: (&str, AccountVerb<'_>),
+    tenant: &str,
+    verb: AccountVerb<'_>,
     parse: impl FnOnce(&mut Query) -> Result<T, Failure>,
 ) -> Result<(AccountCall, T), Failure> {
     let principal = ctx.principal()?;
     let mut query = ctx.query()?;
     let parameters = parse(&mut query)?;
     let options = options(ctx, query)?;
-    Ok((ctx.port.app.admit_account(&principal, target, options).await?, parameters))
+    Ok((ctx.port.app.admit_account(&principal, tenant, verb, options).await?, parameters))
 }
 
 /// Reads a JSON body as UTF-8, and restarts the deadline, which the upload does not count against.

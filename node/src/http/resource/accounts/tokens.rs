@@ -48,24 +48,24 @@ fn describe(token: Token, secret: Option<Secret>) -> TokenJson {
 }
 
 pub(super) async fn create(ctx: &mut RequestContext, tenant: &str) -> Result<Response, Failure> {
-    let (mut call, ()) = admit(ctx, (tenant, AccountVerb::Manage), |_| Ok(())).await?;
+    let (mut call, ()) = admit(ctx, tenant, AccountVerb::Manage, |_| Ok(())).await?;
     let request = bodies::token(&read_body(ctx, &mut call.options).await?)?;
     let port = &ctx.port;
     let (token, secret) = port
         .app
-        .create_token(&call, (&port.auth.trust(), port.relay.shard()), request)
+        .create_token(&call, &port.auth.trust(), port.relay.shard(), request)
         .await?;
     Ok((StatusCode::CREATED, body::json(&describe(token, Some(secret)))?).into_response())
 }
 
 pub(super) async fn list(ctx: &mut RequestContext, tenant: &str) -> Result<Response, Failure> {
-    let (call, page) = admit(ctx, (tenant, AccountVerb::Manage), |query| Page::parse(query, parse_id)).await?;
+    let (call, page) = admit(ctx, tenant, AccountVerb::Manage, |query| Page::parse(query, parse_id)).await?;
     let tokens = ctx.port.app.tokens(&call, page.after, page.read_limit()).await?;
     page.respond(tokens, |token| format_id(token.id), |token| describe(token, None))
 }
 
 pub(super) async fn revoke(ctx: &mut RequestContext, tenant: &str, id: &str) -> Result<Response, Failure> {
-    let (call, ()) = admit(ctx, (tenant, AccountVerb::Revoke), |_| Ok(())).await?;
+    let (call, ()) = admit(ctx, tenant, AccountVerb::Revoke, |_| Ok(())).await?;
     // A 204 for a name or a mistyped id would claim a revocation that has not happened.
     let id = parse_id(id).ok_or_else(|| reject::parameter("id", "must be the token's UUID, as GET /tokens lists it, not its name"))?;
     ctx.body.expect_empty().await?;
@@ -74,7 +74,7 @@ pub(super) async fn revoke(ctx: &mut RequestContext, tenant: &str, id: &str) -> 
 }
 
 pub(super) async fn revoke_all(ctx: &mut RequestContext, tenant: &str) -> Result<Response, Failure> {
-    let (call, all) = admit(ctx, (tenant, AccountVerb::Revoke), |query: &mut Query| query.flag("all")).await?;
+    let (call, all) = admit(ctx, tenant, AccountVerb::Revoke, |query: &mut Query| query.flag("all")).await?;
     if !all {
         return Err(reject::parameter(
             "all",

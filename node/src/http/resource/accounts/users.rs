@@ -34,7 +34,7 @@ struct UserJson {
     created_at: String,
 }
 
-fn describe(username: String, (id, permissions, created_at_ms): (u128, Permissions, u64)) -> UserJson {
+fn describe(username: String, id: u128, permissions: Permissions, created_at_ms: u64) -> UserJson {
     UserJson {
         id: format_id(id),
         username,
@@ -44,14 +44,16 @@ fn describe(username: String, (id, permissions, created_at_ms): (u128, Permissio
 }
 
 fn describe_user(user: User) -> UserJson {
-    describe(user.name, (user.id, user.permissions, user.created_at_ms))
+    describe(user.name, user.id, user.permissions, user.created_at_ms)
 }
 
 /// Registers in the token's tenant. A ServiceAccount or OIDC token names it with the `tenant` parameter.
 pub(super) async fn register(ctx: &mut RequestContext) -> Result<Response, Failure> {
     let tenant = ctx.query().and_then(|mut query| query.take("tenant")).ok().flatten();
-    let target = (tenant.as_deref().unwrap_or(SELF_ALIAS), AccountVerb::Manage);
-    let (mut call, _) = admit(ctx, target, |query| query.take("tenant")).await?;
+    let (mut call, _) = admit(ctx, tenant.as_deref().unwrap_or(SELF_ALIAS), AccountVerb::Manage, |query| {
+        query.take("tenant")
+    })
+    .await?;
     let (name, password, permissions) = bodies::registration(&read_body(ctx, &mut call.options).await?)?;
     let user = ctx.port.app.register(&call, name, &password, permissions).await?;
     Ok((StatusCode::CREATED, body::json(&describe_user(user))?).into_response())
@@ -59,21 +61,21 @@ pub(super) async fn register(ctx: &mut RequestContext) -> Result<Response, Failu
 
 pub(super) async fn list(ctx: &mut RequestContext, tenant: &str) -> Result<Response, Failure> {
     let parse_cursor = |name: &str| check_name("", name).ok().map(|()| name.to_owned());
-    let (call, page) = admit(ctx, (tenant, AccountVerb::Manage), |query| Page::parse(query, parse_cursor)).await?;
+    let (call, page) = admit(ctx, tenant, AccountVerb::Manage, |query| Page::parse(query, parse_cursor)).await?;
     let users = ctx.port.app.users(&call, page.after.clone(), page.read_limit()).await?;
     page.respond(users, |user| user.name.clone(), describe_user)
 }
 
 pub(super) async fn update(ctx: &mut RequestContext, tenant: &str, name: &str) -> Result<Response, Failure> {
-    let (mut call, ()) = admit(ctx, (tenant, AccountVerb::UpdateUser(name)), |_| Ok(())).await?;
+    let (mut call, ()) = admit(ctx, tenant, AccountVerb::UpdateUser(name), |_| Ok(())).await?;
     check_path_name(name)?;
     let change = bodies::user_change(&read_body(ctx, &mut call.options).await?)?;
-    let updated = ctx.port.app.update_user(&call, name, change).await?;
-    body::json(&describe(name.to_owned(), updated))
+    let (id, permissions, created_at_ms) = ctx.port.app.update_user(&call, name, change).await?;
+    body::json(&describe(name.to_owned(), id, permissions, created_at_ms))
 }
 
 pub(super) async fn delete(ctx: &mut RequestContext, tenant: &str, name: &str) -> Result<Response, Failure> {
-    let (call, ()) = admit(ctx, (tenant, AccountVerb::Revoke), |_| Ok(())).await?;
+    let (call, ()) = admit(ctx, tenant, AccountVerb::Revoke, |_| Ok(())).await?;
     check_path_name(name)?;
     ctx.body.expect_empty().await?;
     ctx.port.app.delete_user(&call, name.to_owned()).await?;

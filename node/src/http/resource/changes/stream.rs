@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::{WORK_TIMEOUT, encode};
 use crate::{
-    app::{CountAs, Feed, PageLimits, PageResult, Principal, ReadOptions},
+    app::{CountAs, Feed, PageLimits, PageResult, Principal, ReadOptions, ScanRequest},
     changefeed::ReadLimits,
     http::{
         port::DataPort,
@@ -154,12 +154,12 @@ impl FeedStream {
             now_ms,
             share,
         };
-        let target = (records.tenant.as_str(), records.range.clone());
         let deadline = Instant::now() + WORK_TIMEOUT;
+        let request = ScanRequest::list(records.range.clone(), limits);
         let listing = self
             .port
             .app
-            .scan(&records.principal, target, limits, options, deadline, new_page)
+            .scan(&records.principal, &records.tenant, request, options, deadline, new_page)
             .await?;
         let PageResult { page, next, .. } = listing;
         let mut lines = page.lines;

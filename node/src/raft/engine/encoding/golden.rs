@@ -12,8 +12,9 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendError, TransferLeaderErro
 
 use super::*;
 use crate::{
+    fixtures::assert_golden_file,
     limits::rate::RateExceeded,
-    peer::{PeerAddress, golden},
+    peer::PeerAddress,
     raft::{
         engine::types::{Entry, EntryData, Member, Membership, Payload, Types, log_id, vote},
         error::{MembershipError, MembershipRefusal, ProposeError},
@@ -342,7 +343,10 @@ fn all() -> Vec<Sample> {
 
 #[test]
 fn encodings_match_the_golden_file_and_round_trip() {
-    golden::check("calls", all().iter().map(|(name, bytes, _)| (name.as_str(), bytes.as_ref())));
+    assert_golden_file(
+        "tests/golden/calls.txt",
+        all().iter().map(|(name, bytes, _)| (name.as_str(), bytes.as_ref())),
+    );
     for (name, bytes, reencode) in all() {
         assert_eq!(reencode(bytes.clone()), Some(bytes), "{name}");
     }

@@ -13,6 +13,7 @@ use super::{
     world::World,
 };
 use crate::{
+    fixtures::config,
     raft::{Group, ReadError, ReadPoint},
     state::{Command, Condition, Delete, Kind, Operation, Put, TenantId, Ttl, View},
 };
@@ -26,13 +27,8 @@ pub(super) async fn ensure_tenant(group: &Group, view: &View, world: &World) {
         return;
     }
     let config = TenantConfig {
-        uid: "u".to_owned(),
         owner: "tests/t".to_owned(),
-        generation: 1,
-        cluster_generation: 1,
-        credential_generation: 1,
-        previous_credential_issued_at: None,
-        limits: TenantLimits::default(),
+        ..config("u", TenantLimits::default())
     };
     let put = Command::PutTenant {
         name: TENANT.to_owned(),

@@ -6,7 +6,7 @@
 
 use tokio::time::Instant;
 
-use super::{failure, propose::WriteOutcome, read::CountAs, service::App};
+use super::{failure, service::App};
 use crate::{
     protocol::problem::Failure,
     state::{Capacity, Operation, Tenant, Write},
@@ -24,18 +24,17 @@ pub(super) struct Eviction<'a> {
 }
 
 impl App {
-    /// Proposes a write, evicting records as needed.
-    pub(super) async fn write_evicting(
+    /// Chooses the first victims for a write that needs `bytes`. Returns `None` if the write cannot add data.
+    pub(super) async fn plan_eviction<'a>(
         &self,
-        count_as: CountAs,
         tenant: &Tenant,
-        write: Write,
+        write: &'a Write,
         bytes: u64,
         deadline: Instant,
-    ) -> Result<WriteOutcome, Failure> {
+    ) -> Result<Option<Eviction<'a>>, Failure> {
         let records = write.all_operations().filter(|operation| Operation::may_grow(operation)).count() as u64;
         if records == 0 {
-            return self.propose_write(count_as, write, deadline).await;
+            return Ok(None);
         }
         let mut needed = Capacity { records, bytes };
         if !write.all_or_nothing && write.operations.len() > 1 {
@@ -47,7 +46,7 @@ impl App {
             self.sweep_for_quota(tenant, bytes, deadline).await?;
         }
         let mut eviction = Eviction {
-            write: &write,
+            write,
             needed,
             victims: None,
         };
@@ -55,8 +54,7 @@ impl App {
             // An initial empty list is ignored: other writes may free capacity and use it before the next list is requested.
             eviction.victims = Some(self.victims(&eviction, deadline).await?).filter(|victims| !victims.is_empty());
         }
-        self.propose_with_retries(count_as, tenant, || write.clone(), bytes, Some(&mut eviction), deadline)
-            .await
+        Ok(Some(eviction))
     }
 
     /// Requests victims for more capacity. Returns false if the leader names the same ones again.

@@ -64,14 +64,17 @@ impl App {
         if let Some((part, refusal)) = write.find_oversized(&tenant.config.limits) {
             return Ok(WriteOutcome::Refused { part, refusal });
         }
+        let mut eviction = None;
         if tenant.config.limits.evicts() {
-            return Box::pin(self.write_evicting(count_as, tenant, write, charge, deadline)).await;
-        }
-        // A non-atomic batch may be partly applied and then cannot be retried, so sweep first if expired records use up the quota.
-        if !write.all_or_nothing && write.operations.len() > 1 && self.needs_sweep(tenant, charge) {
+            eviction = Box::pin(self.plan_eviction(tenant, &write, charge, deadline)).await?;
+            if eviction.is_none() {
+                return self.propose_write(count_as, write.clone(), deadline).await;
+            }
+        } else if !write.all_or_nothing && write.operations.len() > 1 && self.needs_sweep(tenant, charge) {
+            // A non-atomic batch may be partly applied and then cannot be retried, so sweep first if expired records use up the quota.
             self.sweeper.sweep(tenant.id, deadline).await.map_err(failure::not_applied)?;
         }
-        self.propose_with_retries(count_as, tenant, || write.clone(), charge, None, deadline)
+        self.propose_with_retries(count_as, tenant, || write.clone(), charge, eviction.as_mut(), deadline)
             .await
     }
 

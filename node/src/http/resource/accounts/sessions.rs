@@ -29,8 +29,7 @@ pub(super) async fn login(ctx: &mut RequestContext) -> Result<Response, Failure>
     let login = bodies::login(&text)?;
     let port = &ctx.port;
     port.app.count_login(&login.tenant)?;
-    let (tenant, searcher) = (login.tenant.as_str(), Searcher::Login);
-    if let Location::Shard(shard) = caller::locate(port, ctx.forwarded(), tenant, searcher, options.deadline).await? {
+    if let Location::Shard(shard) = caller::locate(port, ctx.forwarded(), &login.tenant, Searcher::Login, options.deadline).await? {
         // The body has been read and decoded, so the relay gets a copy.
         ctx.head.headers.remove(header::CONTENT_ENCODING);
         ctx.body = RequestBody::new(Body::from(text), &ctx.head.headers);

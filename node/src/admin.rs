@@ -4,7 +4,7 @@
 //! through the leader if this member is a follower. The types are in `kvfleet_api::admin` and `kvfleet_api::backup`.
 
 mod access;
-mod access_report;
+mod access_files;
 mod context;
 mod copier;
 mod copy;
@@ -12,7 +12,6 @@ mod epoch;
 mod failure;
 mod fenced;
 mod formation;
-mod issuer_keys;
 mod members;
 mod membership;
 mod quarantined;

@@ -17,29 +17,24 @@
 //! ```
 
 mod durable;
-mod epoch;
 mod error;
-mod fenced;
+mod hints;
 mod identity;
 mod lock;
-mod members;
 mod move_aside;
 mod quarantine;
 mod rebuild;
 
 use std::path::{Path, PathBuf};
 
-pub use epoch::{load_epoch, save_epoch};
 pub use error::DataDirError;
-pub use fenced::{load_fenced, save_fenced};
+pub use hints::{load_epoch, load_fenced, load_members, save_epoch, save_fenced, save_members, was_member};
 pub use identity::{FORMAT, MemberIdentity, NoRandomness, new_cluster_id};
+use kvfleet_identity::ClusterId;
 pub use lock::{DirLock, acquire_lock};
-pub use members::{load_members, save_members, was_member};
 pub use move_aside::{AsideReason, Successor, move_aside};
 pub use quarantine::quarantine;
 pub use rebuild::PendingRebuild;
-
-use kvfleet_identity::ClusterId;
 
 /// An open data directory. Holds the directory's lock.
 #[derive(Debug)]

@@ -23,7 +23,6 @@ mod joining;
 mod memory_limit;
 mod metrics;
 mod open_member;
-mod plain_ports;
 mod ports;
 mod process;
 mod provisioning;

@@ -21,7 +21,7 @@
 //! - The **mark** is the number of the last durable group, written before that group's callbacks run. A log that ends below its mark has
 //!   lost acknowledged data, and is also damaged.
 //!
-//! Write path: [`Wal`] → `state` (readers' view and queue) → `writer` (one thread) → `group` → `segment` → [`Disk`]. At start, `recovery`
+//! Write path: [`Wal`] → `state` (readers' view and queue) → `writer` (one thread) → `record` → `segment` → [`Disk`]. At start, `recovery`
 //! reads the whole log.
 
 mod codec;
@@ -32,7 +32,6 @@ mod error;
 #[cfg(any(test, fuzzing))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
 pub(crate) mod fuzzing;
-mod group;
 mod inspect;
 mod metrics;
 mod options;

@@ -7,14 +7,13 @@ pub mod cgroup;
 pub mod descriptors;
 mod machine;
 pub mod memory;
-mod priority;
 #[cfg(all(test, tokio_unstable))]
 pub(crate) mod simulated;
 mod threads;
 
 #[cfg(not(all(test, tokio_unstable)))]
 pub(crate) use machine::{blocking, run_on_raft, spawn, thread, wall_ms};
-pub(crate) use priority::lower_priority;
 #[cfg(all(test, tokio_unstable))]
 pub(crate) use simulated::{blocking, run_on_raft, spawn, thread, wall_ms};
 pub use threads::Runtimes;
+pub(crate) use threads::lower_priority;

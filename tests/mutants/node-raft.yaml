@@ -74,7 +74,7 @@ proves: maxBatch bounds the entries of a message between members
 file: node/src/raft/settings.rs
 find: "max_payload_entries: self.max_batch.min(MAX_APPEND_ENTRIES),"
 replace: "max_payload_entries: MAX_APPEND_ENTRIES,"
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::append_batching"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::batching::max_batch"]
 ---
 name: a-read-key-is-evicted
 proves: a recently read record is not evicted while a colder one exists
@@ -201,7 +201,7 @@ proves: each write of an entry gets its own response
 file: node/src/raft/write/in_flight.rs
 find: for (write, response) in writes.into_iter().zip(written.data.0) {
 replace: for (write, response) in writes.into_iter().zip(written.data.0.into_iter().rev()) {
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::write_batching"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "raft::tests::batching"]
 ---
 name: sweeps-starve-reaps
 proves: the rows of deleted tenants are removed even while records expire continuously

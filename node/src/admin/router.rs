@@ -11,11 +11,11 @@ use axum::{
 use kvfleet_api::path::admin as path;
 
 use super::{
-    access, access_report,
+    access, access_files,
     context::AdminContext,
     copy,
     epoch::{self, EpochFence},
-    failure, fenced, formation, issuer_keys, members, membership, rebuild, settings, shard, stats, tenants, transfers,
+    failure, fenced, formation, members, membership, rebuild, settings, shard, stats, tenants, transfers,
 };
 use crate::{
     protocol::problem::{self, Failure},
@@ -41,8 +41,8 @@ pub fn router(member: AdminContext) -> Router {
         .route(path::TENANTS, get(tenants::list))
         .route(path::TENANT, get(tenants::read).put(tenants::put).delete(tenants::delete))
         .route(path::SETTINGS, get(settings::read).put(settings::put))
-        .route(path::ACCESS, get(access_report::read))
-        .route(path::ISSUER_KEYS, get(issuer_keys::outdated).put(issuer_keys::put))
+        .route(path::ACCESS, get(access_files::read))
+        .route(path::ISSUER_KEYS, get(access_files::outdated_keys).put(access_files::put_keys))
         .route(path::COPY_TENANTS, post(copy::tenants))
         .route(path::COPY_FULL, post(copy::full))
         .route(path::COPY_INCREMENT, post(copy::increment))

@@ -9,13 +9,12 @@ use axum::{
     body::Body,
     extract::Request,
     http::{Method, StatusCode, header},
-    response::Response,
+    response::{IntoResponse, Response},
 };
 use hyper::body::Body as _;
-use kvfleet_api::{Code, error::ExtendedCode};
+use kvfleet_api::{Code, error::ExtendedCode, path};
 
 use super::{
-    fallback,
     port::DataPort,
     request::{context::RequestContext, headers},
     resource::{
@@ -28,6 +27,7 @@ use super::{
     server::{check_size, check_tls},
 };
 use crate::{
+    http::relay::ResponseKind,
     protocol::problem::Failure,
     telemetry::{
         metrics::{Observation, RequestMetrics},
@@ -61,7 +61,7 @@ impl DataPort {
         };
         let outcome = match outcome {
             Err(failure) if ctx.forward.is_some() || failure.0.code == Code::RouteNotFound => {
-                match Box::pin(fallback::handle(&mut ctx, label, failure)).await {
+                match Box::pin(fallback(&mut ctx, label, failure)).await {
                     // The member that served the request has counted and logged it.
                     Ok(mut response) => {
                         response::headers::limit_metadata(response.headers_mut());
@@ -227,4 +227,24 @@ fn method_not_allowed(ctx: &RequestContext) -> Failure {
         ctx.head.method
     );
     Failure::new(Code::MethodNotAllowed, detail)
+}
+
+/// Fallback for requests that no local handler served: forwards them to the tenant's shard, or responds to another member's probe or
+/// lookup. Otherwise the original failure stands. Successful local requests never get here.
+async fn fallback(ctx: &mut RequestContext, route: &str, failure: Failure) -> Result<Response, Failure> {
+    let Some(destination) = ctx.forward.take() else {
+        let (relay, app, deadline) = (&ctx.port.relay, &ctx.port.app, ctx.deadline());
+        let Some(tenant) = relay.lookup_subject(&ctx.head) else {
+            return relay.handle_probe(&ctx.head, || app.is_ready()).ok_or(failure);
+        };
+        let is_here = app.confirm_tenant(tenant, deadline?).await?;
+        return Ok(if is_here { StatusCode::NO_CONTENT } else { StatusCode::NOT_FOUND }.into_response());
+    };
+    let kind = if route == path::CHANGES {
+        ResponseKind::Feed
+    } else {
+        ResponseKind::Finite
+    };
+    let body = ctx.body.take_raw();
+    ctx.port.relay.forward(destination, &ctx.head, body, kind).await
 }

@@ -2,13 +2,20 @@
 
 use std::sync::Arc;
 
+use axum::{Router, response::Response};
+use hyper::service::Service;
+use hyper_util::service::TowerToHyperService;
 use kvfleet_identity::ClusterId;
 use prometheus_client::registry::Registry;
 use tokio::runtime::Handle;
 
-use super::{error::LifecycleError, plain_ports, ports::Ports};
+use super::{
+    error::LifecycleError,
+    ports::{Port, PortError, Ports},
+};
 use crate::{
     config::Config,
+    http,
     net::tls::TlsDirectory,
     peer::{Transport, TransportError, TransportSettings},
     runtime::descriptors,
@@ -40,8 +47,8 @@ impl Process {
         let (health, member_metrics) = (Health::default(), MemberMetrics::default());
         let mut requests = RequestMetrics::with_tenants(config.tenant_metrics);
         let registry = Arc::new(metrics::registry(&requests, ports.limiters(), &member_metrics));
-        plain_ports::serve(&ports.health, health::router(health.clone()))?;
-        plain_ports::serve(&ports.metrics, metrics::router(Arc::clone(&registry)))?;
+        serve_plain(&ports.health, health::router(health.clone()))?;
+        serve_plain(&ports.metrics, metrics::router(Arc::clone(&registry)))?;
         let spans = config.otlp.as_ref().and_then(|collector| {
             let sources = MetricSources {
                 ports: ports.limiters(),
@@ -78,4 +85,22 @@ impl Process {
             None => Ok(Transport::standalone(settings)),
         }
     }
+}
+
+/// Serves `router` over plain HTTP until the process exits.
+fn serve_plain(port: &Port, router: Router) -> Result<(), PortError> {
+    let service = TowerToHyperService::new(router);
+    let server = http::serve(port.listen()?, Arc::clone(&port.limiter), move |request| {
+        let response = service.call(request);
+        async move {
+            let Ok(response): Result<Response, _> = response.await;
+            response
+        }
+    });
+    tokio::spawn(async move {
+        // Dropping the server would stop it.
+        let _server = server;
+        std::future::pending::<()>().await;
+    });
+    Ok(())
 }

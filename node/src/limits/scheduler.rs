@@ -8,7 +8,6 @@ mod account;
 mod gate;
 #[cfg(test)]
 mod tests;
-mod wakeup;
 mod work;
 
 use std::{

@@ -1,26 +1,29 @@
 //! Public handle of the log, usable from any thread. Write methods return immediately and report their result through a callback.
 
-use std::io;
-use std::ops::Range;
-use std::path::Path;
-use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
+use std::{
+    io,
+    ops::Range,
+    path::Path,
+    sync::{Arc, Mutex},
+    thread::JoinHandle,
+};
 
-use super::disk::{Disk, RealDisk};
-use super::entry::{Entry, LogId, Vote};
-use super::entry_table::{EntryLocation, LogSize};
-use super::error::OpenError;
-use super::group::WriteGroup;
-use super::metrics::WalMetrics;
-use super::options::WalOptions;
-use super::record::{Frame, Record, Salt};
-use super::recovery::{self, RecoveredLog, io_error};
-use super::repair;
-use super::replay::Replay;
-use super::segment::{self, DATA_OFFSET, MarkSlot};
-use super::spares::{self, SparePool};
-use super::state::{LogChange, Phase, Shared, StoredEntry, WalState, WriteCallback, WriteRequest};
-use super::writer::Writer;
+use super::{
+    disk::{Disk, RealDisk},
+    entry::{Entry, LogId, Vote},
+    entry_table::{EntryLocation, LogSize},
+    error::OpenError,
+    metrics::WalMetrics,
+    options::WalOptions,
+    record::{Frame, Record, Salt, WriteGroup},
+    recovery::{self, RecoveredLog, io_error},
+    repair,
+    replay::Replay,
+    segment::{self, DATA_OFFSET, MarkSlot},
+    spares::{self, SparePool},
+    state::{LogChange, Phase, Shared, StoredEntry, WalState, WriteCallback, WriteRequest},
+    writer::Writer,
+};
 
 /// Maximum span of adjacent records that one read fetches.
 const READ_AHEAD_BYTES: u64 = 1 << 20;

@@ -3,21 +3,22 @@
 //! Each group takes these steps: one write, one `fdatasync`, write the mark, publish the entry locations, run the callbacks in order. The
 //! mark is written before the callbacks run, and becomes durable with the next group's flush or after a short idle time.
 
-use std::collections::VecDeque;
-use std::io;
-use std::mem;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::{
+    collections::VecDeque,
+    io, mem,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::{Arc, atomic::Ordering},
+    time::Instant,
+};
 
-use super::disk::Disk;
-use super::entry_table::EntryLocation;
-use super::group::WriteGroup;
-use super::record::Record;
-use super::segment::{DATA_OFFSET, LogMeta, Mark, MarkSlot, Segment};
-use super::spares::{SparePool, is_exhausted};
-use super::state::{LogChange, Phase, Shared, WalState, WriteCallback, WriteRequest, clone_error};
+use super::{
+    disk::Disk,
+    entry_table::EntryLocation,
+    record::{Record, WriteGroup},
+    segment::{DATA_OFFSET, LogMeta, Mark, MarkSlot, Segment},
+    spares::{SparePool, is_exhausted},
+    state::{LogChange, Phase, Shared, WalState, WriteCallback, WriteRequest, clone_error},
+};
 
 /// The writer's state. It reflects what is on disk, whereas readers also see queued changes.
 pub(super) struct Writer {

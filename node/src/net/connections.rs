@@ -10,9 +10,8 @@
 mod activity;
 mod bind;
 mod limiter;
-mod streamed_body;
 mod throttle;
-mod tracked_stream;
+mod tracked;
 
 use std::{io, os::fd::AsFd, time::Duration};
 
@@ -20,9 +19,8 @@ pub use activity::ConnectionActivity;
 pub(crate) use activity::WRITE_TIMEOUT;
 pub(crate) use bind::bind;
 pub use limiter::{ConnectionLimiter, ConnectionSlot, ConnectionStats};
-pub(crate) use streamed_body::StreamedBody;
 pub(crate) use throttle::{Allowance, RefusalThrottle};
-pub(crate) use tracked_stream::TrackedStream;
+pub(crate) use tracked::{StreamedBody, TrackedStream};
 
 /// Idle time before TCP keepalive starts probing for a dead client (power loss, unplugged cable).
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);

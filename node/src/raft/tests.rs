@@ -2,8 +2,8 @@
 //! directories. Tests wait for conditions, with a timeout, instead of sleeping.
 
 mod accounts;
-mod append_batching;
 pub(super) mod assertions;
+mod batching;
 pub(super) mod commands;
 mod consistency;
 mod disk_faults;
@@ -30,4 +30,3 @@ mod storage_suite;
 mod test_cluster;
 mod threads;
 mod workload;
-mod write_batching;

@@ -6,13 +6,11 @@
 mod elements;
 mod eviction;
 mod expiry;
-mod ranges;
 mod records;
 pub(super) mod requests;
 mod savepoint;
-mod tenants;
+mod tables;
 mod tombstones;
-mod transfers;
 mod write_cost;
 mod write_state;
 

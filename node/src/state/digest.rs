@@ -1,5 +1,5 @@
 //! An incremental digest of records, tenants, idempotency records, tombstones and accounts. Members that have applied the same entries have
-//! the same digest; `checkpoint` describes where they compare it.
+//! the same digest; `raft` compares it at each [`Checkpoint`], which `tables` computes.
 //!
 //! The digest is the sum of one hash per row. Replacing a row subtracts the old hash and adds the new one, so a batch costs two hashes per
 //! record and reads no other rows. A full scan must produce the same sum, which is how a member detects corrupted rows.
@@ -7,6 +7,8 @@
 //! A record contributes only its header, which includes the hash of a separately stored value. Neither the sum nor the scan reads large
 //! values, yet members with different values have different digests. A value is verified against its header when it is read (`View::get`, a
 //! scan, a snapshot). The hash is not cryptographic and does not protect against deliberate forgery.
+
+use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128, xxh3_128_with_seed};
@@ -108,6 +110,38 @@ fn hash(keyspace: Keyspace, key: &[u8], value: &[u8]) -> u128 {
         return 0;
     }
     xxh3_128_with_seed(value, xxh3_64_with_seed(key, keyspace.code().into()))
+}
+
+/// A checkpoint is taken at every multiple of this index: often enough to detect corruption early, at negligible cost.
+pub(super) const CHECKPOINT_INTERVAL: u64 = 4096;
+/// Members are at different log indexes when they compare, so several checkpoints are kept. These cover a few seconds at peak load.
+const MAX_CHECKPOINTS: usize = 16;
+
+/// A digest of the state after one entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Checkpoint {
+    pub index: u64,
+    pub revision: u64,
+    /// Covers the row digest, the revision, the clock, the index, the settings revision and the next tenant id.
+    pub digest: Digest,
+}
+
+/// The most recent checkpoints, oldest first.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Checkpoints(Arc<VecDeque<Checkpoint>>);
+
+impl Checkpoints {
+    pub(super) fn push(&mut self, checkpoint: Checkpoint) {
+        let recent = Arc::make_mut(&mut self.0);
+        if recent.len() == MAX_CHECKPOINTS {
+            recent.pop_front();
+        }
+        recent.push_back(checkpoint);
+    }
+
+    pub(super) fn to_vec(&self) -> Vec<Checkpoint> {
+        self.0.iter().copied().collect()
+    }
 }
 
 #[cfg(test)]

@@ -10,9 +10,8 @@ use kvfleet_api::admin::{Settings, SettingsStatus};
 use super::{
     accounts::table::AccountTable,
     change::ChangeCounts,
-    checkpoint::{CHECKPOINT_INTERVAL, Checkpoint, Checkpoints},
     codec::fields,
-    digest::Digest,
+    digest::{CHECKPOINT_INTERVAL, Checkpoint, Checkpoints, Digest},
     keys::{self, TenantRow},
     level::Level,
     meta::{load, load_level, load_number},

@@ -8,7 +8,6 @@ mod accounts;
 pub(super) mod copy;
 pub(super) mod eviction;
 pub(super) mod expired;
-mod get_many;
 pub(super) mod ranges;
 mod requests;
 pub(super) mod scan;
@@ -27,8 +26,7 @@ use kvfleet_api::{
 
 use super::{
     change::ChangeCounts,
-    checkpoint::Checkpoint,
-    digest::Digest,
+    digest::{Checkpoint, Digest},
     keys,
     level::Level,
     list::List,

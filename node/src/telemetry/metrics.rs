@@ -10,7 +10,6 @@
 pub(crate) mod components;
 mod member;
 mod observation;
-mod ports;
 mod requests;
 mod sample;
 mod server;

@@ -6,11 +6,15 @@
 use std::{
     cell::RefCell,
     pin::Pin,
-    sync::Arc,
-    task::{Context, Poll, Waker, ready},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll, Wake, Waker, ready},
     time::{Duration, Instant},
 };
 
+use futures::task::AtomicWaker;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
@@ -20,7 +24,6 @@ use tokio::{
 use super::{
     account::Account,
     gate::{Reservation, RunningSlice, SLICE},
-    wakeup::Wakeup,
 };
 
 /// Parsing this many bytes may take longer than a slice.
@@ -193,4 +196,37 @@ fn cpu_time() -> Duration {
 
 fn can_block_in_place() -> bool {
     Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
+}
+
+/// A waker that records its use, so that a poll after a wake-up can be told from a spurious one.
+#[derive(Default)]
+struct Wakeup {
+    is_woken: AtomicBool,
+    task: AtomicWaker,
+}
+
+impl Wakeup {
+    /// Creates a waker that also wakes the task of `context`.
+    fn new(context: &Context<'_>) -> Arc<Self> {
+        let wakeup = Wakeup::default();
+        wakeup.task.register(context.waker());
+        Arc::new(wakeup)
+    }
+
+    /// Completes once the waker has been used.
+    fn poll(&self, context: &Context<'_>) -> Poll<()> {
+        self.task.register(context.waker());
+        if self.is_woken.load(Ordering::Acquire) {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
+    }
+}
+
+impl Wake for Wakeup {
+    fn wake(self: Arc<Self>) {
+        self.is_woken.store(true, Ordering::Release);
+        self.task.wake();
+    }
 }

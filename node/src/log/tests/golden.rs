@@ -5,8 +5,7 @@ use super::*;
 use crate::{
     fixtures::hex,
     log::{
-        group::WriteGroup,
-        record::{Frame, Record, Salt},
+        record::{Frame, Record, Salt, WriteGroup},
         segment::{Mark, SegmentHeader},
     },
 };

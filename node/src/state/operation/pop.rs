@@ -7,15 +7,13 @@ use super::{
     key_slot::{Attrs, KeySlot},
     list_result::ListResult,
 };
-use crate::state::{
-    batch::Batch,
-    codec::numbered::message,
-    list::ListEnd,
-    op_time::OpTime,
-    record::{Header, ValueLocation},
-    refusal::{ApplyError, Refusal},
-    tenants::Tenant,
-};
+use crate::state::batch::Batch;
+use crate::state::codec::numbered::message;
+use crate::state::list::ListEnd;
+use crate::state::op_time::OpTime;
+use crate::state::record::{Header, ValueLocation};
+use crate::state::refusal::{ApplyError, Refusal};
+use crate::state::tenants::Tenant;
 
 /// Removes up to `count` elements from one end of a list. The list still exists when it is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]

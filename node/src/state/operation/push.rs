@@ -7,15 +7,13 @@ use super::{
     key_slot::{Attrs, KeySlot},
     list_result::ListResult,
 };
-use crate::state::{
-    batch::Batch,
-    codec::numbered::message,
-    list::{self, List, ListEnd},
-    op_time::OpTime,
-    record::{Header, Kind, ValueLocation},
-    refusal::{ApplyError, Refusal},
-    tenants::Tenant,
-};
+use crate::state::batch::Batch;
+use crate::state::codec::numbered::message;
+use crate::state::list::{self, List, ListEnd};
+use crate::state::op_time::OpTime;
+use crate::state::record::{Header, Kind, ValueLocation};
+use crate::state::refusal::{ApplyError, Refusal};
+use crate::state::tenants::Tenant;
 
 /// Adds elements to one end of a list in order, creating the list if absent.
 #[derive(Clone, Debug, PartialEq, Eq)]

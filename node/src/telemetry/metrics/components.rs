@@ -1,12 +1,15 @@
 //! The metrics of each component of a member. Add new metrics here.
 
+use std::sync::Arc;
+
 use kvfleet_api::admin::Role;
 
 use super::sample::MetricSample;
 use crate::{
     changefeed,
     limits::scheduler::SchedulerStats,
-    log,
+    log, logging,
+    net::connections::{ConnectionLimiter, ConnectionStats},
     peer::Traffic,
     raft::{GroupStatus, SnapshotCounters},
     state::{ChangeKind, View},
@@ -185,6 +188,38 @@ pub(crate) fn peers(traffic: Traffic, hellos_refused: u64) -> Vec<MetricSample> 
             "peer_hellos_refused",
             "Peer connections rejected because there was no common wire format or no hello was received",
             hellos_refused,
+        ),
+    ]
+}
+
+/// Metrics of each port's connections, and of dropped log lines.
+pub(super) fn ports(ports: &[Arc<ConnectionLimiter>]) -> Vec<MetricSample> {
+    let ports: Vec<ConnectionStats> = ports.iter().map(|limiter| limiter.stats()).collect();
+    let per_port = |read: fn(&ConnectionStats) -> u64| ports.iter().map(|port| (port.port, read(port))).collect::<Vec<_>>();
+    vec![
+        MetricSample::gauges("connections", "Open connections of a port", "port", per_port(|port| port.open)),
+        MetricSample::gauges(
+            "connections_limit",
+            "Maximum concurrent connections of a port",
+            "port",
+            per_port(|port| port.limit),
+        ),
+        MetricSample::counters(
+            "connections_shed",
+            "Connections closed to admit new ones on a full port",
+            "port",
+            per_port(|port| port.shed),
+        ),
+        MetricSample::counters(
+            "connections_delayed",
+            "Times that a connection was delayed because its requests keep being refused",
+            "port",
+            per_port(|port| port.delayed),
+        ),
+        MetricSample::counter(
+            "logging_lost_lines",
+            "Log lines dropped because standard error was not read fast enough",
+            logging::lost_lines(),
         ),
     ]
 }

@@ -20,7 +20,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use super::{member::MemberMetrics, ports, requests::RequestMetrics};
+use super::{components, member::MemberMetrics, requests::RequestMetrics};
 use crate::{
     net::connections::ConnectionLimiter,
     protocol::{
@@ -32,7 +32,7 @@ use crate::{
 /// Builds the registry. Names start with `kvfleet_`, except for the standard `process_*` metrics.
 pub fn registry(requests: &RequestMetrics, ports: Vec<Arc<ConnectionLimiter>>, member: &MemberMetrics) -> Registry {
     let connections = MemberMetrics::default();
-    connections.set_source(move || ports::metrics(&ports));
+    connections.set_source(move || components::ports(&ports));
     let mut registry = Registry::default();
     registry.register_collector(Box::new(ProcessMetrics));
     let prefixed = registry.sub_registry_with_prefix("kvfleet");

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{member::MemberMetrics, ports, sample::MetricSample};
+use super::{components, member::MemberMetrics, sample::MetricSample};
 use crate::net::connections::ConnectionLimiter;
 
 /// The sources of the `kvfleet_*` metrics, except those of requests.
@@ -16,6 +16,6 @@ pub struct MetricSources {
 impl MetricSources {
     /// Reads the current values.
     pub fn read(&self) -> Vec<MetricSample> {
-        [ports::metrics(&self.ports), self.member.read()].concat()
+        [components::ports(&self.ports), self.member.read()].concat()
     }
 }

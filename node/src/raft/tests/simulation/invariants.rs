@@ -1,22 +1,16 @@
-//! The simulation's invariants, one per file. [`Observer`] checks some on every observation of a member. [`verify`] checks those that need
+//! The simulation's invariants. [`Observer`] checks some on every observation of a member. [`verify`] checks those that need
 //! the whole committed log, at the end.
 
-mod converged;
+mod agreement;
 pub(super) mod durability;
-mod election_safety;
 mod expired_stays_absent;
 mod expires_in_time;
 mod linearizable;
-mod local_reads_monotonic;
-mod log_matching;
-mod no_lost_writes;
-mod reads_match_log;
-mod rejected_not_applied;
-mod state_digests;
+mod responses;
 
 use std::collections::BTreeMap;
 
-use self::{election_safety::ElectionSafety, log_matching::LogMatching, state_digests::StateDigests};
+use self::agreement::{ElectionSafety, LogMatching, StateDigests};
 use super::{history::History, store::MemoryStore, world::MemberStatus};
 use crate::{
     log::Entry,
@@ -130,12 +124,12 @@ pub(super) type FinalStatus = BTreeMap<usize, MemberStatus>;
 /// Checks the invariants that need the complete run.
 pub(super) fn verify(observer: &Observer, history: &History, crashes: &[u64], final_status: &FinalStatus) -> Result<(), String> {
     let replay = Replay::new(&observer.logs)?;
-    converged::check(&replay, final_status)?;
-    no_lost_writes::check(&replay, history)?;
-    rejected_not_applied::check(&replay, history)?;
+    agreement::converged(&replay, final_status)?;
+    responses::no_lost_writes(&replay, history)?;
+    responses::rejected_not_applied(&replay, history)?;
     linearizable::check(history)?;
-    reads_match_log::check(&replay, history)?;
-    local_reads_monotonic::check(history)?;
+    responses::reads_match_log(&replay, history)?;
+    responses::local_reads_monotonic(history)?;
     expired_stays_absent::check(history, crashes)?;
     // A member that has rejected its log does not count.
     expires_in_time::check(&replay, history, final_status.len())

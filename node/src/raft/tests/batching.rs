@@ -1,4 +1,4 @@
-//! Tests batching several writes into one log entry.
+//! Tests batching entries into append messages, and writes into log entries.
 
 use futures::future::join_all;
 
@@ -10,6 +10,36 @@ use crate::{
     raft::Group,
     state::{Condition, Level, OpResponse, PutResult, Response, Ttl},
 };
+
+/// A follower that catches up flushes each message before it responds, so its flushes count the messages.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn max_batch_limits_entries_per_message() {
+    const ENTRIES: u64 = 200;
+    let (mut cluster, leader, [other, lagging]) = TestCluster::with_leader().await;
+    let mut groups = Vec::new();
+    for max_batch in [4, 4_096] {
+        for idx in [leader, other] {
+            cluster.stop(idx).await;
+            cluster.members[idx].max_batch = max_batch;
+            cluster.start_ready(idx).await;
+        }
+        cluster.stop(lagging).await;
+        let via = cluster.leader().await;
+        for number in 0..ENTRIES {
+            cluster.put(via, &format!("{max_batch}/{number}"), "v").await;
+        }
+        let last = cluster.group(via).status().last_log_index;
+        cluster.start_ready(lagging).await;
+        cluster
+            .wait_for(lagging, "caught up", |group| group.status().last_log_index >= last)
+            .await;
+        let written = cluster.log_metrics(lagging);
+        assert!(written.entries >= ENTRIES, "{written:?}");
+        groups.push(written.groups);
+    }
+    assert!(groups[0] >= ENTRIES / 4, "four entries per message: {groups:?}");
+    assert!(groups[1] < ENTRIES / 8, "all pending entries in one message: {groups:?}");
+}
 
 /// Each write gets its own response, whichever entry holds it and whichever member received it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,4 +1,4 @@
-//! A stream wrapper that reports write progress to a [`ConnectionActivity`].
+//! Wrappers that report the progress of a response to its connection.
 
 use std::{
     io::{self, IoSlice},
@@ -7,10 +7,15 @@ use std::{
     task::{Context, Poll},
 };
 
+use axum::body::Body;
+use bytes::Bytes;
+use hyper::body::{Frame, SizeHint};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::activity::ConnectionActivity;
 
+/// A stream wrapper that reports write progress to a [`ConnectionActivity`].
+///
 /// Delegates every call to the inner stream, without buffering.
 pub(crate) struct TrackedStream<S> {
     stream: S,
@@ -66,5 +71,42 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TrackedStream<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+/// Wraps a response body of unknown length. Its request counts as in flight until the last chunk has been passed to hyper.
+///
+/// Reports the end of the response to `activity` when dropped.
+pub(crate) struct StreamedBody {
+    body: Body,
+    activity: Arc<ConnectionActivity>,
+}
+
+impl StreamedBody {
+    pub(crate) fn new(body: Body, activity: Arc<ConnectionActivity>) -> Self {
+        StreamedBody { body, activity }
+    }
+}
+
+impl Drop for StreamedBody {
+    fn drop(&mut self) {
+        self.activity.response_ready();
+    }
+}
+
+impl hyper::body::Body for StreamedBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        Pin::new(&mut self.body).poll_frame(context)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
     }
 }

@@ -1,4 +1,4 @@
-//! Stores tenants, and the tombstones of deleted tenants, in their rows and in the tables.
+//! Stores tenants, the tombstones of deleted tenants, pending range deletes and transfers in their rows, the digest and the tables.
 
 use std::sync::Arc;
 
@@ -7,9 +7,12 @@ use bytes::Bytes;
 use super::Batch;
 use crate::{
     state::{
+        codec::fields,
         keys,
         meta::encode_number,
+        ranges::RangeDelete,
         tenants::{Tenant, TenantId},
+        transfers::table::{CommittedTransfer, MAX_COMMITTED, StagedTransfer},
         usage::Usage,
     },
     storage::Keyspace,
@@ -71,5 +74,44 @@ impl Batch {
                 ..Usage::default()
             };
         });
+    }
+
+    /// Inserts or updates a range delete.
+    pub(crate) fn put_range(&mut self, tenant: TenantId, range: RangeDelete) {
+        self.replace_range_row(tenant, range.revision, Some(&range));
+        Arc::make_mut(&mut self.tables.ranges).insert(tenant, range);
+    }
+
+    /// Removes a range delete that hides no more records.
+    pub(crate) fn remove_range(&mut self, tenant: TenantId, revision: u64) {
+        self.replace_range_row(tenant, revision, None);
+        Arc::make_mut(&mut self.tables.ranges).remove(tenant, revision);
+    }
+
+    fn replace_range_row(&mut self, tenant: TenantId, revision: u64, new: Option<&RangeDelete>) {
+        let old = self.tables.ranges.get(tenant, revision).map(RangeDelete::encode);
+        self.replace_tenant_row(keys::range_delete(tenant, revision), old, new.map(RangeDelete::encode));
+    }
+
+    /// Stores a staged transfer, or removes it if `new` is `None`. Its loaded rows are not affected.
+    pub(crate) fn set_staged(&mut self, storage_id: TenantId, new: Option<StagedTransfer>) {
+        let (row, staged) = (new.as_ref().map(fields::encode), Arc::make_mut(&mut self.tables.transfers.staged));
+        let old = match new {
+            Some(new) => staged.insert(storage_id, new),
+            None => staged.remove(&storage_id),
+        };
+        self.replace_tenant_row(keys::staged_transfer(storage_id), old.as_ref().map(fields::encode), row);
+    }
+
+    /// Stores the transfer that was committed at `revision`. A full table drops its oldest.
+    pub(crate) fn remember_commit(&mut self, revision: u64, new: CommittedTransfer) {
+        self.replace_tenant_row(keys::committed_transfer(revision), None, Some(fields::encode(&new)));
+        let committed = Arc::make_mut(&mut self.tables.transfers.committed);
+        committed.insert(revision, Arc::new(new));
+        if committed.len() > MAX_COMMITTED
+            && let Some((revision, oldest)) = committed.pop_first()
+        {
+            self.replace_tenant_row(keys::committed_transfer(revision), Some(fields::encode(oldest.as_ref())), None);
+        }
     }
 }

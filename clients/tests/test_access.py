@@ -13,11 +13,11 @@ import time
 import httpx
 import pytest
 import schemathesis
+from harness import member as members
+from harness.programs import TIMEOUT, wait_for
 
-import member as members
 from kvfleet import Client, Refused, Rule, Unreachable
 from kvfleet.trust import trusting
-from member import PATIENCE
 
 PASSWORD = "correct horse battery"
 ISSUER = {"name": "kubernetes", "url": "https://kubernetes.default.svc", "audience": "kvfleet/storage/prod"}
@@ -38,13 +38,8 @@ def replace(file, text):
 
 
 def eventually(call):
-    """Returns the result of `call` once it raises no error of the client."""
-    deadline = time.monotonic() + PATIENCE
-    while time.monotonic() < deadline:
-        with contextlib.suppress(Refused, Unreachable):
-            return call()
-        time.sleep(0.05)
-    return call()
+    """Returns the result of `call`, true or not, once it raises no error of the client."""
+    return wait_for(call.__name__, lambda: [call()], retry_on=(Refused, Unreachable))[0]
 
 
 @pytest.fixture(scope="module")
@@ -151,7 +146,7 @@ def follow(client, since):
             seen.put(error.code)
 
     threading.Thread(target=run, daemon=True).start()
-    return lambda: seen.get(timeout=PATIENCE)
+    return lambda: seen.get(timeout=TIMEOUT)
 
 
 def test_feeds_lose_and_repeat_nothing_across_20_renewals(member, admin, tmp_path):
@@ -167,7 +162,7 @@ def test_feeds_lose_and_repeat_nothing_across_20_renewals(member, admin, tmp_pat
     token = rotate()
     admin.register_user("follower", PASSWORD, rules=[Rule.read("feed/")])
     with Client(tls_endpoint(member), token_file=tmp_path / "token", ca=member.certs / "data-ca.crt") as from_file:
-        session = from_file.repeating(PATIENCE).login("follower", PASSWORD)
+        session = from_file.repeating(TIMEOUT).login("follower", PASSWORD)
         since = write("start")
         feeds = [follow(from_file, since), follow(session, since)]
         for round in range(20):
@@ -231,8 +226,8 @@ def test_every_account_response_matches_the_openapi_document(member):
             codes.add(response.json()["code"])
             assert f"`{response.json()['code']}`" in documented["description"]
 
-    http = httpx.Client(event_hooks={"response": [check]}, timeout=PATIENCE)
-    with Client(member.endpoint("team"), member.tokens["team.admin"], http=http).repeating(PATIENCE) as admin:
+    http = httpx.Client(event_hooks={"response": [check]}, timeout=TIMEOUT)
+    with Client(member.endpoint("team"), member.tokens["team.admin"], http=http).repeating(TIMEOUT) as admin:
         token = admin.create_token("a", rules=[Rule.read_write("a/")])
         admin.create_token("b", admin=True)
         admin.list_tokens(cursor=admin.list_tokens(limit=1).cursor)

@@ -12,7 +12,7 @@ import yaml
 
 import kvfleet
 from kvfleet import Check, Client, Operation, Rule
-from member import PATIENCE, ROOT, clear
+from harness.member import PATIENCE, ROOT, clear
 
 SCENARIOS = [
     pytest.param(scenario, id=f"{file.stem}: {scenario['scenario']}")

@@ -6,8 +6,8 @@ import time
 
 import httpx
 import pytest
+from harness import member as members
 
-import member as members
 from kvfleet import Client, Error, Operation, Refused, Unexpected, Unreachable
 from test_client import ENDPOINT, Broken, client_of, fed_by, item, problem
 

@@ -5,13 +5,14 @@ In: a member that is stopped and started again on its data while one client writ
 
 import threading
 
-import member as members
+from harness import member as members
+from harness.programs import free_ports
 
 WRITES = 40
 
 
 def test_no_change_is_lost_or_comes_twice_over_a_restart(tmp_path):
-    (port,) = members.free_ports(1)
+    (port,) = free_ports(1)
     arguments = ["--name=dev", f"--data-dir={tmp_path / 'data'}", f"--listen=127.0.0.1:{port}"]
     seen = []
 

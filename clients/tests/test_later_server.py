@@ -5,18 +5,11 @@ import threading
 
 import httpx
 import pytest
+from harness.member import Member, clear
 
 import kvfleet
 import later_server
 import test_conformance
-from member import Member, clear, with_tenants
-
-
-@pytest.fixture(scope="module")
-def member():
-    """A member of its own: the scenarios leave idempotency keys and tombstones, so they pass only once on each."""
-    with with_tenants() as started:
-        yield started
 
 
 @contextlib.contextmanager

@@ -1,13 +1,13 @@
-"""The timing and the failures of a session's refresh, which a real member cannot produce on demand."""
+"""The renewal of sessions and token files. A script produces the timing and the failures of a refresh, which a real member cannot."""
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import httpx
 import pytest
+from harness.programs import TIMEOUT
 
-from kvfleet import Client, Refused, Unexpected, Unreachable, session
-from member import PATIENCE
+from kvfleet import Client, Operation, Refused, Unexpected, Unreachable, session
 
 ENDPOINT = "http://kv.example/api/v1/tenants/acme"
 DELETED = httpx.Response(204, headers={"kv-existed": "true"})
@@ -46,7 +46,7 @@ class Scripted:
 def test_threads_share_one_refresh_of_an_expired_token():
     server = Scripted(pair(1, expires_in=0), pair(2), *[DELETED] * 8)
     with server.login() as client, ThreadPoolExecutor(8) as threads:
-        assert all(threads.map(lambda key: client.repeating(PATIENCE).delete(key), "abcdefgh"))
+        assert all(threads.map(lambda key: client.repeating(TIMEOUT).delete(key), "abcdefgh"))
     assert server.tokens == ["", "refresh-1", *["access-2"] * 8]
 
 
@@ -73,7 +73,7 @@ def test_lost_refresh_is_repeated_without_another_request():
         with pytest.raises(Unreachable) as raised:
             client.delete("a")
         assert raised.value.outcome == "not-applied"
-        assert server.exhausted.wait(PATIENCE)
+        assert server.exhausted.wait(TIMEOUT)
     assert server.tokens == ["", "refresh-1", "refresh-1"]
 
 
@@ -102,3 +102,38 @@ def test_errors_omit_secrets():
     with pytest.raises(ValueError, match="`token_file` is a token") as misplaced:
         Client(ENDPOINT, token_file="eyJhunter2")
     assert "hunter2" not in repr([unexpected.value, invalid.value, swapped.value, misplaced.value])
+
+
+CALLS = {
+    "put": lambda client: client.put("rotated", "1"),
+    "repeating": lambda client: client.repeating(10).add("rotated-counter", 1),
+    "changes": lambda client: next(client.changes(initial=True)),
+    "export": lambda client: list(client.export_records()),
+    "import": lambda client: client.import_records([Operation.put("rotated", "2")]),
+}
+
+
+@pytest.fixture
+def secret(member, tmp_path):
+    (tmp_path / "endpoint").write_text(member.endpoint("acme"))
+    (tmp_path / "token").write_text("revoked")
+    with member.client("acme") as client:
+        client.put("rotated", "0")
+    return tmp_path
+
+
+@pytest.mark.parametrize("call", CALLS)
+def test_a_rotated_token_is_used(member, secret, call):
+    with Client.from_secret(secret) as client:
+        with pytest.raises(Refused, match="token-invalid"):
+            CALLS[call](client)
+        (secret / "token").write_text(member.tokens["acme"] + "\n")
+        assert CALLS[call](client)
+
+
+@pytest.mark.parametrize("damage", [lambda file: file.unlink(), lambda file: file.write_text("")], ids=["missing", "empty"])
+def test_an_unusable_token_file_leaves_the_refusal(secret, damage):
+    with Client.from_secret(secret) as client:
+        damage(secret / "token")
+        with pytest.raises(Refused, match="token-invalid"):
+            client.get("rotated")

@@ -4,17 +4,16 @@ import base64
 import contextlib
 import json
 import secrets
-import ssl
 import subprocess
 import threading
 
-import httpx
 import yaml
+from harness.group import Kvnode, as_flags
 from harness.kubernetes import api_server, resource
-from harness.programs import ROOT, TIMEOUT, built, wait_for
+from harness.programs import ROOT, background, built, repeatedly, wait_for
 
 POD = "prod-s0-0"
-PORTS = {"listen": 8080, "health-listen": 8081, "metrics-listen": 9090, "admin-listen": 9443, "peer-listen": 7400}
+PORTS = (8080, 8081, 9090, 9443, 7400)
 
 
 def mount(link, files):
@@ -36,38 +35,25 @@ class Cluster(contextlib.ExitStack):
         self.directory, self.client_secret, self.paused = directory, directory / "client", threading.Lock()
         self.api = self.enter_context(api_server(directory / "api"))
         subprocess.run([ROOT / "dev/cluster/api-server", "control", directory / "api"], check=True)
-        config = yaml.safe_load(self.api.kubeconfig.read_text())
-        server, token = config["clusters"][0]["cluster"], config["users"][0]["user"]["token"]
-        tls = ssl.create_default_context(cadata=base64.b64decode(server["certificate-authority-data"]).decode())
-        options = {"verify": tls, "headers": {"authorization": f"Bearer {token}"}, "trust_env": False, "timeout": TIMEOUT}
-        self.http = self.enter_context(httpx.Client(base_url=server["server"], **options))
+        self.http = self.enter_context(self.api.http())
         flags = ["--node-image=kvnode:0.4.0", "--backup-image=kvbackup:0.4.0", "--watch-namespaces=default", "--namespace=default"]
         flags += ["--service-account=operator", "--pod-name=operator", "--health-listen=127.0.0.1:0", "--metrics-listen=127.0.0.1:0"]
-        self.run("kvfleet-operator", flags, {"KUBECONFIG": self.api.kubeconfig, **environment})
+        log, environment = self.enter_context((directory / "operator.log").open("w")), {"KUBECONFIG": self.api.kubeconfig, **environment}
+        self.enter_context(background([built("kvfleet-operator"), *flags], env=environment, stdout=log, stderr=log))
         self.api.apply(
             "default",
             resource("KvCluster", "prod", {"replicas": 1, "storage": {"size": "1Gi"}}),
             resource("Tenant", "acme", {"clusterRef": {"name": "prod"}}),
         )
         self.start_member(wait_for(f"the pod; see {directory}", lambda: self.get(f"pods/{POD}")))
-        stop = threading.Event()
 
         def sync():
-            while not stop.wait(0.2):
-                with self.paused:
-                    self.mount_secrets()
+            with self.paused:
+                self.mount_secrets()
 
-        kubelet = threading.Thread(target=sync)
-        kubelet.start()
-        self.callback(kubelet.join)
-        self.callback(stop.set)
+        self.enter_context(repeatedly(sync, 0.2))
         self.wait_until_ready()
         wait_for("the Tenant's Secret", self.client_secret.exists)
-
-    def run(self, program, flags, environment):
-        with (self.directory / f"{program}.log").open("w") as log:
-            process = self.enter_context(subprocess.Popen([built(program), *flags], env=environment, stdout=log, stderr=log))
-        self.callback(process.kill)
 
     def start_member(self, pod):
         wait_for("the members' Secret", lambda: self.secret("prod-peer-tls"))
@@ -77,7 +63,9 @@ class Cluster(contextlib.ExitStack):
         paths = {"data-dir": "data", "tls-dir": "prod-peer-tls", "token-keys": "prod-jwt/jwks.json"}
         flags = [f"--name={POD}", f"--cluster-id={cluster_id}", f"--peer-advertise={POD}.prod-peers.default.svc:7400", "--disk-reserve=16Mi"]
         flags += [f"--{flag}={self.directory / path}" for flag, path in paths.items()]
-        self.run("kvnode", [*flags, *(f"--{flag}={self.address}:{port}" for flag, port in PORTS.items())], {})
+        node = Kvnode(POD, self.directory / "kvnode.log", self.address, PORTS)
+        node.start([built("kvnode"), f"--peer-listen={self.address}:{node.peer}", *as_flags(node.listen_settings(), flags)], env={})
+        self.callback(node.kill)
         container = {"name": "kvnode", "image": "kvnode:0.4.0", "imageID": "", "ready": True, "restartCount": 0, "state": {"running": {}}}
         ready = {"type": "Ready", "status": "True", "lastTransitionTime": pod["metadata"]["creationTimestamp"]}
         self.patch(f"pods/{POD}/status", status={"phase": "Running", "podIP": self.address, "conditions": [ready], "containerStatuses": [container]})

@@ -1,19 +1,15 @@
-"""Issuers of certificates (OpenSSL) and of tokens (oidc-provider), and a proxy in front of the latter."""
+"""Issuers of certificates (OpenSSL) and of tokens (oidc-provider)."""
 
 import contextlib
 import json
 import secrets
-import select
-import socket
 import ssl
 import subprocess
-import threading
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import httpx
-from harness.programs import ROOT, TIMEOUT, free_ports
+from harness.programs import TIMEOUT, free_ports, tool
 
 
 class Certificate:
@@ -35,8 +31,7 @@ class Provider(contextlib.AbstractContextManager):
         (self.port,) = free_ports(1)
         self.url, self.ca = f"https://{host}:{self.port}", Certificate(directory)
         own = Certificate(directory, self.ca, "IP:127.0.0.1,DNS:id.localhost")
-        modules = subprocess.check_output([ROOT / "dev/oidc-provider"], text=True).strip()
-        command = ["node", Path(__file__).with_name("provider.mjs"), modules, self.url, own.file, own.key_file]
+        command = ["node", Path(__file__).with_name("provider.mjs"), tool("oidc-provider"), self.url, own.file, own.key_file]
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.call("rotate", "RS256")
 
@@ -65,23 +60,3 @@ class Provider(contextlib.AbstractContextManager):
                 response = http.get(http.post(response.headers["location"], data=form).headers["location"])
             form = {"grant_type": "authorization_code", "code": httpx.URL(response.headers["location"]).params["code"], **redirect}
             return http.post("/token", data=form, auth=("kvfleet", "secret")).json()["id_token"]
-
-
-@contextlib.contextmanager
-def proxy_to(port):
-    """Yields the URL of a proxy that tunnels only to this loopback port, and the target and credentials of each request."""
-    requests = []
-
-    class Handler(BaseHTTPRequestHandler):
-        def do_CONNECT(self):
-            requests.append((self.path, self.headers["proxy-authorization"]))
-            with socket.create_connection(("127.0.0.1", port)) as upstream, contextlib.suppress(ConnectionError):
-                self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n")
-                other = {upstream: self.connection, self.connection: upstream}
-                while (ready := select.select(list(other), [], [], TIMEOUT)[0]) and (data := ready[0].recv(65536)):
-                    other[ready[0]].sendall(data)
-
-    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        yield f"http://user:secret@127.0.0.1:{server.server_port}", requests
-        server.shutdown()

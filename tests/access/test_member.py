@@ -3,17 +3,15 @@
 import json
 import os
 import re
-import ssl
 import subprocess
 import time
 
-import httpx
 import pytest
 from access.cluster import mount
 from access.issuers import Certificate, Provider
 from access.load import both_clients
 from harness.group import Group
-from harness.programs import ROOT, TIMEOUT, wait_for
+from harness.programs import ROOT, wait_for
 
 PASSWORD = "correct horse battery"
 CLAIMS = {
@@ -36,13 +34,6 @@ GRANTS = [
 class Member(Group):
     def __init__(self, directory, grants=GRANTS, **options):
         super().__init__(directory, [{"name": "acme", "grants": [{**grant, "admin": True} for grant in grants]}], **options)
-
-    def admin(self, method, path, **options):
-        tls = ssl.create_default_context(cafile=self.certs / "ca.crt")
-        tls.check_hostname, tls.verify_flags = False, ssl.VERIFY_DEFAULT
-        tls.load_cert_chain(self.certs / "operator.crt", self.certs / "operator.key")
-        url = f"https://127.0.0.1:{self.members[0].admin}/admin/{path}"
-        return httpx.request(method, url, verify=tls, trust_env=False, timeout=TIMEOUT, **options)
 
     def reload(self):
         assert self.admin("GET", "access").json()["errors"] == []
@@ -205,21 +196,14 @@ def test_errors_of_password_routes_quote_nothing(member, body):
 def test_member_that_requires_tls_is_ready_only_with_a_certificate(tmp_path):
     with Member(tmp_path) as member:
         (process,), key = member.members, (member.certs / "data.key").read_text()
-
-        def readiness():
-            try:
-                return member.http.get(f"http://127.0.0.1:{process.health}/readyz").text
-            except httpx.TransportError:
-                return ""
-
         member.configure(tls="Required")
         process.kill()
         (member.certs / "data.key").write_text(Certificate(tmp_path).key)
         member.start(process)
-        wait_for("the start", lambda: re.search("^ok|TLS", readiness()))
-        assert "data.key is not the key" in readiness()
+        process.wait_for("the start", lambda: re.search("^ok|TLS", member.readiness(process).text))
+        assert "data.key is not the key" in member.readiness(process).text
         (member.certs / "data.key").write_text(key)
-        wait_for("readiness", lambda: readiness() == "ok\n")
+        process.wait_for("readiness", lambda: member.readiness(process).text == "ok\n")
 
 
 def test_clients_follow_a_ca_that_comes_and_goes(member, tmp_path, monkeypatch):

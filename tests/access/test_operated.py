@@ -8,10 +8,11 @@ import time
 
 import pytest
 from access.cluster import Cluster
-from access.issuers import Certificate, Provider, proxy_to
+from access.issuers import Certificate, Provider
 from access.load import both_clients
 from harness.kubernetes import resource
 from harness.programs import wait_for
+from harness.servers import Proxy, Server
 from kvfleet import Client, Refused
 
 
@@ -23,8 +24,8 @@ def provider(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory, provider):
-    with proxy_to(provider.port) as (proxy, requests), Cluster() as cluster:
-        cluster.proxied = requests
+    with Server(Proxy) as server, Cluster() as cluster:
+        proxy, cluster.proxied = f"http://user:secret@127.0.0.1:{server.port}", server.seen
         environment = {"HTTPS_PROXY": proxy, "NO_PROXY": "127.0.0.1", "KVFLEET_OIDC_ALLOWED_HOSTS": f"id.localhost:{provider.port}"}
         cluster.start(tmp_path_factory.mktemp("cluster"), environment)
         yield cluster
@@ -85,7 +86,7 @@ def test_login_works_across_key_rotations_and_bad_tokens_cause_few_fetches(clust
     cluster.wait_until_ready()
     tokens = [provider.login("ada")]
     assert accepts(tokens[0])
-    assert set(cluster.proxied) == {(f"id.localhost:{provider.port}", "Basic dXNlcjpzZWNyZXQ=")}
+    assert set(cluster.proxied) == {(b"user:secret", b"id.localhost", provider.port)}
 
     def rotate(algorithm):
         provider.call("rotate", algorithm)

@@ -1,12 +1,13 @@
 """A bucket in memory with the XML API of S3 and Google Cloud Storage, for the faults and policies that no emulator has."""
 
 import bisect
-import contextlib
 import threading
 import time
 from dataclasses import dataclass
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from urllib.parse import parse_qsl, unquote, urlsplit
+
+from harness.servers import Server
 
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "not-a-secret"}
 #: Results of a rule: close the connection before the response, or in the middle of its body.
@@ -27,27 +28,13 @@ def error(status, code, message=""):
     return status, f"<Error><Code>{code}</Code><Message>{message}</Message></Error>".encode()
 
 
-class Bucket(ThreadingHTTPServer):
-    request_queue_size = 128
-
-    def __init__(self):
-        super().__init__(("127.0.0.1", 0), Handler)
-        self.url, self.lock = f"http://127.0.0.1:{self.server_port}", threading.Lock()
+class Bucket(Server):
+    def __init__(self, tls=None):
+        super().__init__(Handler, tls)
+        self.lock = threading.Lock()
         self.objects, self.names, self.requests, self.transferred = {}, [], [], 0
         #: Returns a response instead of the normal one, or None.
         self.rule = lambda request: None
-
-    @contextlib.contextmanager
-    def serving(self):
-        threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
-        try:
-            yield self
-        finally:
-            self.shutdown()
-            self.server_close()
-
-    def handle_error(self, *_):
-        """Clients are killed, and reject certificates."""
 
     def load(self, objects, age=0):
         modified = time.strftime("%FT%T.000Z", time.gmtime(time.time() - age))

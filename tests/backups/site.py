@@ -6,8 +6,8 @@ import shutil
 import subprocess
 
 import httpx
-from harness.group import Group, Member
-from harness.programs import built, free_ports, wait_for
+from harness.group import Group
+from harness.programs import background, built, free_ports
 
 REFUSED = 3
 
@@ -24,8 +24,7 @@ class Site(Group):
             shutil.rmtree(self.directory / "a", ignore_errors=True)
 
     def line(self, command, *flags):
-        role = {"run": "backup", "restore": "transfer"}.get(command)
-        target = [f"--member=127.0.0.1:{self.members[0].admin}", f"--certs={self.certs / role}"] if role else []
+        target = self.backup_flags(command)
         extra = {"restore": [f"--overwrite={self.cluster_id}"], "drill": [f"--kvnode={built('kvnode')}", f"--temp-dir={self.directory}"]}
         return [built("kvbackup"), command, f"--repository={self.repository}", *self.store_flags, *target, *extra.get(command, []), *flags]
 
@@ -64,23 +63,19 @@ class Site(Group):
     def exported(self, *flags, tenant="acme", **variables):
         return parse(self.run("export", f"--tenant={tenant}", *flags, **variables).stdout)
 
-    def resume(self):
-        self.start(self.members[0])
-        wait_for("the member", lambda: self.serves(self.members[0]))
-
     def save_volume(self, name):
         self.members[0].kill()
         subprocess.run(["cp", "-a", "--sparse=always", self.directory, self.directory.with_name(name)], check=True)
-        self.resume()
+        self.resume(*self.members)
         return self.directory.with_name(name)
 
     @contextlib.contextmanager
     def copy(self, directory):
         """Runs a saved volume beside this cluster."""
         other = Site(directory, self.repository)
-        other.cluster_id, other.members = self.cluster_id, [Member("a", *free_ports(5))]
+        other.cluster_id = self.cluster_id
         try:
-            other.resume()
+            other.resume(*other.members)
             yield other
         finally:
             other.__exit__()
@@ -96,11 +91,8 @@ class Site(Group):
             except httpx.TransportError:
                 return {}
 
-        with subprocess.Popen(self.line(*arguments, f"--status-address={address}"), env=self.variables) as process:
-            try:
-                yield process, status
-            finally:
-                process.kill()
+        with background(self.line(*arguments, f"--status-address={address}"), env=self.variables) as process:
+            yield process, status
 
 
 def parse(export):

@@ -4,17 +4,15 @@ import re
 import shutil
 from datetime import datetime, timedelta
 
-import yaml
 from backups.site import Site
 from harness.programs import wait_for
 
 
 def add_tenant(site, name):
     site.tenants.append({**site.tenants[0], "name": name})
-    (site.directory / "tenants.yaml").write_text(yaml.safe_dump({"tenants": site.tenants}))
+    site.write_tenants()
     site.members[0].kill()
-    site.resume()
-    wait_for("the tenant", site.token_file(name, "admin").exists)
+    site.resume(*site.members)
 
 
 def test_copy_of_the_volumes_is_ambiguous_and_ends_no_tenant(site, shifted):

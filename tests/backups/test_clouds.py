@@ -3,7 +3,6 @@
 import base64
 import hmac
 import json
-import ssl
 import subprocess
 import time
 from urllib.parse import parse_qs, quote
@@ -11,16 +10,10 @@ from urllib.parse import parse_qs, quote
 import httpx
 import pytest
 from backups.bucket import CREDENTIALS, Bucket, error
-from harness.programs import ROOT, free_ports, wait_for
+from harness.programs import background, free_ports, tool, wait_for
+from harness.servers import server_tls
 
 ACCOUNT, KEY = "kvfleet", base64.b64encode(b"not-a-secret").decode()
-
-
-def with_tls(server, certificate, key):
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(certificate, key)
-    server.socket, server.url = context.wrap_socket(server.socket, server_side=True), server.url.replace("http:", "https:")
-    return server
 
 
 def life_cycle(site, shifted):
@@ -47,8 +40,8 @@ def entra_token():
 @pytest.fixture
 def azurite(site, monkeypatch):
     (port,), certs = free_ports(1), site.certs
-    line = subprocess.check_output([ROOT / "dev/azurite"], text=True).splitlines()
-    line += [
+    line = [
+        tool("azurite"),
         "--blobHost=127.0.0.1",
         f"--blobPort={port}",
         "--inMemoryPersistence",
@@ -60,19 +53,13 @@ def azurite(site, monkeypatch):
     endpoint, headers = f"https://127.0.0.1:{port}/{ACCOUNT}", {"Authorization": f"Bearer {entra_token()}", "x-ms-version": "2023-11-03"}
 
     def create_container():
-        try:
-            return httpx.put(f"{endpoint}/backups?restype=container", headers=headers, verify=False, trust_env=False).raise_for_status()
-        except httpx.TransportError:
-            return None
+        return httpx.put(f"{endpoint}/backups?restype=container", headers=headers, verify=False, trust_env=False).raise_for_status()
 
-    with subprocess.Popen([*line, "--oauth=basic", f"--cert={certs}/data.crt", f"--key={certs}/data.key"], cwd=site.directory) as server:
-        try:
-            wait_for("Azurite", create_container)
-            site.repository = "az://backups/prod"
-            site.store_flags = [f"--endpoint={endpoint}", f"--azure-account={ACCOUNT}", f"--ca-file={certs}/data-ca.crt"]
-            yield
-        finally:
-            server.kill()
+    with background([*line, "--oauth=basic", f"--cert={certs}/data.crt", f"--key={certs}/data.key"], cwd=site.directory):
+        wait_for("Azurite", create_container, retry_on=httpx.TransportError)
+        site.repository = "az://backups/prod"
+        site.store_flags = [f"--endpoint={endpoint}", f"--azure-account={ACCOUNT}", f"--ca-file={certs}/data-ca.crt"]
+        yield
 
 
 @pytest.mark.usefixtures("azurite")
@@ -88,7 +75,7 @@ def test_azure_with_a_key_a_signature_and_a_workload_identity(site, shifted):
     assert site.exported(AZURE_STORAGE_SAS_TOKEN=token + signature) == site.records()
     assert "forged" not in site.run("list", code=1, AZURE_STORAGE_SAS_TOKEN=token + "forged").stderr
     (site.directory / "token").write_text("pod-token")
-    with with_tls(Bucket(), site.certs / "data.crt", site.certs / "data.key").serving() as entra:
+    with Bucket(server_tls(site.certs, "data")) as entra:
         entra.rule = lambda _: (200, json.dumps({"access_token": entra_token(), "expires_in": 3600}).encode())
         site.variables = {"AZURE_CLIENT_ID": "c", "AZURE_TENANT_ID": "t", "AZURE_FEDERATED_TOKEN_FILE": str(site.directory / "token")}
         # The client's fallback stays on loopback too.
@@ -107,7 +94,7 @@ def test_google_cloud_storage_with_a_key_and_a_workload_identity(site, bucket, s
     life_cycle(site, shifted)
     claims = bucket.requests[-1].headers["Authorization"].split(".")[1]
     assert json.loads(base64.urlsafe_b64decode(claims + "=="))["iss"] == account["client_email"]
-    with Bucket().serving() as metadata:
+    with Bucket() as metadata:
         metadata.rule = lambda _: (200, b'{"access_token": "pod-token", "expires_in": 3600}')
         bucket.rule = lambda request: None if request.headers["Authorization"] == "Bearer pod-token" else error(403, "AccessDenied")
         site.variables = dict.fromkeys(["GCE_METADATA_HOST", "GCE_METADATA_IP"], metadata.url.removeprefix("http://"))
@@ -120,7 +107,7 @@ def test_error_for_a_self_signed_certificate_names_an_option_that_works(site):
     def list_with(*options, code):
         request = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=s3", "-addext", "subjectAltName=IP:127.0.0.1"]
         subprocess.run([*request, *options, "-out", certificate, "-keyout", key], check=True, capture_output=True)
-        with with_tls(Bucket(), certificate, key).serving() as server:
+        with Bucket(server_tls(site.directory, "self")) as server:
             return site.run("list", f"--s3-endpoint={server.url}", f"--s3-ca-file={certificate}", code=code, **CREDENTIALS).stderr
 
     site.repository = "s3://backups"

@@ -1,23 +1,21 @@
 """Writes the users, sessions and tokens of a release's stored data, and reads what a member makes of them."""
 
-import json
 from typing import Any
 
-from lone_member import JSON, Member, Response, succeeded
+from compat.lone_member import Member, succeeded
+from httpx import Response
 
 PASSWORD = "correct horse grüß"
 RULES = [{"scopes": ["read"], "prefix": "rows/"}]
 
 
 def as_admin(member: Member, method: str, path: str, body: object = None) -> Any:
-    return succeeded(f"{method} {path}", send(member, member.token("kinds.admin"), method, path, body))
+    return succeeded(send(member, member.token("kinds.admin"), method, path, body))
 
 
 def send(member: Member, token: str | None, method: str, path: str, body: object = None) -> Response:
     headers = {"Authorization": f"Bearer {token}"} if token else {}
-    if body is None:
-        return member.send(method, path, b"", headers)
-    return member.send(method, path, json.dumps(body).encode(), headers | JSON)
+    return member.http.request(method, f"{member.members[0].url}/api/v1/{path}", json=body, headers=headers)
 
 
 def login(member: Member, username: str, password: str = PASSWORD) -> Response:
@@ -29,9 +27,9 @@ def write(member: Member, prefix: str) -> dict[str, str]:
     for username in (prefix, f"{prefix}-deleted"):
         as_admin(member, "POST", "auth/register", {"username": username, "password": PASSWORD, "rules": RULES})
     users = {"live": prefix, "refreshed": prefix, "ended": prefix, "deleted": f"{prefix}-deleted"}
-    sessions = {name: succeeded("login", login(member, username)) for name, username in users.items()}
-    sessions["refreshed"] = succeeded("refresh", send(member, sessions["refreshed"]["refresh_token"], "POST", "auth/refresh"))
-    succeeded("logout", send(member, sessions["ended"]["access_token"], "POST", "auth/logout"))
+    sessions = {name: succeeded(login(member, username)) for name, username in users.items()}
+    sessions["refreshed"] = succeeded(send(member, sessions["refreshed"]["refresh_token"], "POST", "auth/refresh"))
+    succeeded(send(member, sessions["ended"]["access_token"], "POST", "auth/logout"))
     as_admin(member, "DELETE", f"tenants/kinds/users/{prefix}-deleted")
     tokens = {name: as_admin(member, "POST", "tenants/kinds/tokens", {"name": name, "rules": RULES}) for name in ("live", "revoked")}
     as_admin(member, "DELETE", f"tenants/kinds/tokens/{tokens['revoked']['id']}")
@@ -46,9 +44,9 @@ def read(member: Member, credentials: dict[str, str]) -> dict[str, Any]:
     found = {name: as_admin(member, "GET", f"tenants/kinds/{name}")["items"] for name in ("users", "tokens", "audit")}
     for name, token in credentials.items():
         if name.endswith("refresh_token"):
-            found[name] = send(member, token, "POST", "auth/refresh")[0]
+            found[name] = send(member, token, "POST", "auth/refresh").status_code
         else:
-            found[name] = [send(member, token, "GET", f"tenants/kinds/keys/{key}")[0] for key in ("rows/string", "log/string")]
+            found[name] = [send(member, token, "GET", f"tenants/kinds/keys/{key}").status_code for key in ("rows/string", "log/string")]
     for username in ("rows", "log", "rows-deleted"):
-        found[f"login of {username}"] = [login(member, username, password)[0] for password in (PASSWORD, "another password")]
+        found[f"login of {username}"] = [login(member, username, password).status_code for password in (PASSWORD, "another password")]
     return found

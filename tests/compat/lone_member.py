@@ -1,128 +1,75 @@
 """Runs the kvnode of any release as a one-member group, to record its data or to open what was recorded."""
 
 import hashlib
-import http.client
-import json
-import socket
-import ssl
 import subprocess
-import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-TIMEOUT_SECONDS = 60
-#: The tests issue certificates at the time of a recording.
-X509_V_FLAG_NO_CHECK_TIME = 0x200000
+import yaml
+from harness.group import Group, Kvnode
+from httpx import Response
+
 JSON = {"Content-Type": "application/json"}
+#: The settings with which a member forms its group, and those with which it creates its tenants.
+FORMATION, PROVISIONING = ("bootstrap", "members"), ("tenants", "signing-key", "credentials-dir")
 
 
-def wait_until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while time.monotonic() < deadline:
-        try:
-            if condition():
-                return
-        except OSError:
-            pass
-        time.sleep(0.05)
-    sys.exit(f"error: timed out waiting for {what}")
+class Member(Group):
+    """`tenants` is the text of a tenants file."""
 
-
-def reserve_port() -> socket.socket:
-    """Binds a free port without listening. The member can still listen on it, but the kernel gives it to no one else."""
-    reservation = socket.socket()
-    reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    reservation.bind(("127.0.0.1", 0))
-    return reservation
-
-
-class Member:
-    """A one-member group whose certificates and tokens are in `home`."""
-
-    def __init__(self, kvnode: Path, home: Path, *certs_flags: str) -> None:
-        self.kvnode, self.home = kvnode, home
-        self.cluster = subprocess.check_output([kvnode, "certs", "--out", home / "certs", *certs_flags], text=True).strip()
-        self.reserved = {name: reserve_port() for name in ("listen", "health-listen", "metrics-listen", "admin-listen", "peer-listen")}
-        self.ports = {name: reservation.getsockname()[1] for name, reservation in self.reserved.items()}
-        self.tls = ssl.create_default_context(cafile=home / "certs/ca.crt")
-        self.tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        self.tls.verify_flags |= X509_V_FLAG_NO_CHECK_TIME
-        self.tls.load_cert_chain(home / "certs/operator.crt", home / "certs/operator.key")
+    def __init__(self, kvnode: Path, home: Path, tenants: str, *certs_flags: str) -> None:
+        super().__init__(home, yaml.safe_load(tenants)["tenants"], flags=[f"--data-dir={home}/data"], grant=None, program=[kvnode])
+        self.write_files(*certs_flags)
 
     @contextmanager
-    def running(self, *flags: str) -> Iterator[subprocess.Popen[bytes]]:
-        """Starts the member, and kills it at the end of the block."""
-        command = [str(self.kvnode), f"--cluster-id={self.cluster}", "--name=a", "--data-dir=data", "--tls-dir=certs"]
-        command += ["--token-keys=certs/jwks.json", "--disk-reserve=1Mi", "--log-level=error", *flags]
-        command += [f"--{name}=127.0.0.1:{port}" for name, port in self.ports.items()]
-        with subprocess.Popen(command, cwd=self.home) as process:
-            try:
-                health = self.ports["health-listen"]
-                wait_until("readiness", lambda: exchange(http.client.HTTPConnection("127.0.0.1", health), "GET", "/readyz")[0] == 200)
-                yield process
-            finally:
-                process.kill()
+    def started(self, without: Sequence[str] = ()) -> Iterator[Kvnode]:
+        """Starts the member without these settings, and kills it at the end of the block."""
+        (node,) = self.members
+        node.start(self.command(node, without))
+        try:
+            node.wait_for("readiness", lambda: self.serves(node))
+            if "tenants" not in without:
+                self.wait_until_serving()
+            if "bootstrap" not in without:
+                node.wait_for("the highest feature level", self.has_highest_level)
+            yield node
+        finally:
+            node.kill()
 
-    def bootstrap_flags(self) -> list[str]:
-        return ["--bootstrap=true", f"--members=a=127.0.0.1:{self.ports['peer-listen']}"]
-
-    def tenant_flags(self) -> list[str]:
-        return ["--tenants=tenants.yaml", "--signing-key=certs/jwt.pem", "--credentials-dir=tokens"]
-
-    def wait_for_tokens(self) -> None:
-        expected = (self.home / "tenants.yaml").read_text().count("name:")
-        wait_until("the tokens", lambda: len(list(self.home.glob("tokens/*.token"))) == expected)
-
-    def wait_for_highest_level(self) -> None:
-        wait_until("the highest feature level", self.has_highest_level)
-
-    def kvbackup(self, command: str, role: str, *flags: str) -> None:
+    def kvbackup(self, command: str, *flags: str) -> None:
         """Runs the kvbackup that is beside kvnode."""
-        member = [f"--member=127.0.0.1:{self.ports['admin-listen']}", "--shards=1", f"--certs=certs/{role}"]
-        subprocess.run([self.kvnode.with_name("kvbackup"), command, *member, *flags], cwd=self.home, check=True)
-
-    def send(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> "Response":
-        return exchange(http.client.HTTPConnection("127.0.0.1", self.ports["listen"]), method, f"/api/v1/{path}", body, headers)
-
-    def token(self, tenant: str) -> str:
-        return (self.home / f"tokens/{tenant}.token").read_text().strip()
-
-    def request(self, tenant: str, method: str, path: str, body: bytes = b"", headers: dict[str, str] | None = None) -> "Response":
-        headers = {"Authorization": f"Bearer {self.token(tenant)}", **(headers or {})}
-        return self.send(method, f"tenants/{tenant}/{path}", body, headers)
+        program = self.program[0].with_name("kvbackup")
+        subprocess.run([program, command, *self.backup_flags(command), "--shards=1", *flags], cwd=self.directory, check=True)
 
     def call(self, tenant: str, method: str, path: str, body: bytes = b"", headers: dict[str, str] | None = None) -> Any:
-        return succeeded(f"{method} {tenant}/{path}", self.request(tenant, method, path, body, headers))
+        return succeeded(self.request(method, path, tenant, headers=headers, content=body))
 
     def put(self, tenant: str, key_and_query: str, value: bytes = b"value", headers: dict[str, str] | None = None) -> None:
         self.call(tenant, "PUT", f"keys/{key_and_query}", value, headers)
 
-    def admin(self, method: str, path: str, body: object = None) -> Any:
-        connection = http.client.HTTPSConnection("127.0.0.1", self.ports["admin-listen"], context=self.tls)
-        content = b"" if body is None else json.dumps(body).encode()
-        return succeeded(f"{method} {path}", exchange(connection, method, f"/admin/{path}", content, JSON))
+    def report(self, path: str) -> Any:
+        return succeeded(self.admin("GET", path))
 
     def set_limits(self, tenant: str, **limits: object) -> None:
-        report = self.admin("GET", f"tenants/{tenant}")
+        report = self.report(f"tenants/{tenant}")
         config = report["config"] | {name: report[name] for name in ("access", "weight") if name in report}
-        self.admin("PUT", f"tenants/{tenant}", {**config, "limits": {**config["limits"], **limits}})
+        succeeded(self.admin("PUT", f"tenants/{tenant}", json={**config, "limits": {**config["limits"], **limits}}))
 
     def set_settings(self, **settings: object) -> None:
-        self.admin("PUT", "settings", {**self.admin("GET", "settings")["settings"], **settings})
+        succeeded(self.admin("PUT", "settings", json={**self.report("settings")["settings"], **settings}))
 
     def delete_tenant(self, tenant: str, mode: str) -> None:
-        self.admin("DELETE", f"tenants/{tenant}?uid=standalone&mode={mode}")
+        succeeded(self.admin("DELETE", f"tenants/{tenant}?uid=standalone&mode={mode}"))
 
     def has_highest_level(self) -> bool:
-        stats = self.admin("GET", "stats")
+        stats = self.report("stats")
         return "level" not in stats or bool(stats["level"] == stats["supportedLevels"]["highest"])
 
     def usage(self, tenant: str) -> Any:
-        return self.admin("GET", f"tenants/{tenant}")["usage"]
+        return self.report(f"tenants/{tenant}")["usage"]
 
     def records(self, tenant: str) -> list[Any]:
         page = self.call(tenant, "GET", "keys?limit=1000")
@@ -130,28 +77,12 @@ class Member:
         found = []
         for envelope in page["items"]:
             del envelope["ttl_seconds"]
-            _, content_type, body = self.request(tenant, "GET", f"keys/{quote(envelope['key'])}")
-            found.append({"envelope": envelope, "contentType": content_type, "sha256": hashlib.sha256(body).hexdigest()})
+            value = self.request("GET", f"keys/{quote(envelope['key'])}", tenant)
+            digest = hashlib.sha256(value.content).hexdigest()
+            found.append({"envelope": envelope, "contentType": value.headers.get("Content-Type"), "sha256": digest})
         return found
 
 
-Response = tuple[int, str | None, bytes]
-"""Status, Content-Type and body."""
-
-
-def exchange(
-    connection: http.client.HTTPConnection, method: str, path: str, body: bytes = b"", headers: dict[str, str] | None = None
-) -> Response:
-    try:
-        connection.request(method, path, body, headers or {})
-        response = connection.getresponse()
-        return response.status, response.getheader("Content-Type"), response.read()
-    finally:
-        connection.close()
-
-
-def succeeded(what: str, response: Response) -> Any:
-    status, _, body = response
-    if status >= 300:
-        sys.exit(f"error: {what}: {status} {body.decode()}")
-    return json.loads(body) if body else None
+def succeeded(response: Response) -> Any:
+    assert response.is_success, f"{response.request.method} {response.url}: {response.status_code} {response.text}"
+    return response.json() if response.content else None

@@ -10,7 +10,7 @@ import time
 
 import pytest
 from harness.group import Group
-from harness.programs import built, wait_for
+from harness.programs import built
 from model import values
 from model.reads import Reader
 from model.store import Shard, Store
@@ -79,18 +79,10 @@ def each(runs, action):
             raise
 
 
-def kvbackup(group, command, role, *flags):
-    members = [f"--member=127.0.0.1:{member.admin}" for member in group.members]
-    line = [built("kvbackup"), command, "--repository", group.directory / "repository", "--certs", group.certs / role, *members, *flags]
+def kvbackup(group, command, *flags):
+    line = [built("kvbackup"), command, "--repository", group.directory / "repository", *group.backup_flags(command), *flags]
     done = subprocess.run(line, capture_output=True, text=True, timeout=900, check=False)
     assert done.returncode == 0, done.stderr
-
-
-def restart(group, members):
-    for member in members:
-        group.start(member)
-    for member in group.members:
-        wait_for(f"member {member.name}", lambda member=member: group.serves(member))
 
 
 def compact_log_and_tables(group, shard):
@@ -116,11 +108,11 @@ def check(group, seeds):
         each(runs, lambda run: run.seed % 2 or run.write_thresholds())
         each(runs, Run.write_randomly)
     with phase("full copy"):
-        kvbackup(group, "run", "backup", "--once")
+        kvbackup(group, "run", "--once")
     with phase("kill of all members"):
         for member in group.members:
             member.kill()
-        restart(group, group.members)
+        group.resume(*group.members)
     with phase("writes and feed"):
         each(runs, lambda run: run.seed % 2 and run.write_thresholds())
         runs[0].writer.expire()
@@ -128,7 +120,7 @@ def check(group, seeds):
     with phase("every way out"):
         each(runs, lambda run: [way() for way in run.reader.ways])
     with phase("increment"):
-        kvbackup(group, "run", "backup", "--once")
+        kvbackup(group, "run", "--once")
     with phase("compaction"):
         compact_log_and_tables(group, shard)
         leader = group.leader()
@@ -137,11 +129,11 @@ def check(group, seeds):
         follower = next(member for member in group.members[1:] if member is not leader)
         follower.kill()
         shutil.rmtree(group.directory / follower.name)
-        restart(group, [follower])
-        assert "receiving a snapshot" in (group.directory / f"{follower.name}.log").read_text()
+        group.resume(follower)
+        assert "receiving a snapshot" in follower.log.read_text()
         each(runs, lambda run: run.reader.local(follower))
     with phase("restore"):
-        kvbackup(group, "restore", "transfer", *(f"--tenant={run.name}={run.name}-copy" for run in runs))
+        kvbackup(group, "restore", *(f"--tenant={run.name}={run.name}-copy" for run in runs))
         for run in runs:
             run.reader.target.name += "-copy"
         each(runs, lambda run: [run.reader.export(), run.reader.usage()])

@@ -4,10 +4,8 @@ import base64
 import json
 import random
 
-import httpx
 import pytest
-
-from member import clear
+from harness.member import clear
 
 #: Sizes around a base64 block and a chunk, before and after encoding, and the default limit of a value.
 BORDERS = [size + step for size in (3 << 10, 48 << 10, 64 << 10) for step in (-1, 0, 1)] + [1 << 20]
@@ -16,8 +14,7 @@ WHOLE = {"max_bytes": 8 << 20}
 
 @pytest.fixture(scope="module")
 def http(member):
-    headers = {"authorization": f"Bearer {member.tokens['acme']}"}
-    with httpx.Client(base_url=member.endpoint("acme"), headers=headers, timeout=60) as client:
+    with member.http("acme") as client:
         yield client
 
 

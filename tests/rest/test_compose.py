@@ -7,7 +7,8 @@ Absent: a compose program, which would only repeat this.
 import httpx
 import yaml
 
-import member as members
+from harness import member as members
+from harness.programs import free_ports
 
 #: Where a container has its volume and its ports.
 INSIDE = "/var/lib/kvnode"
@@ -19,7 +20,7 @@ def test_the_member_keeps_its_data_over_a_restart(tmp_path):
     assert service["volumes"] == [f"data:{INSIDE}"]
     command = [argument.replace(INSIDE, str(tmp_path / "data")) for argument in service["command"]]
     assert any(str(tmp_path) in argument for argument in command)
-    data, health = members.free_ports(2)
+    data, health = free_ports(2)
     command = [argument.replace("11200", str(data)).replace("11201", str(health)) for argument in command]
 
     with members.alone(tmp_path, *command) as first:

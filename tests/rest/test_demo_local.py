@@ -4,7 +4,7 @@ import os
 import re
 import subprocess
 
-from member import ROOT
+from harness.programs import ROOT
 
 
 def demo(tmp_path, **variables):

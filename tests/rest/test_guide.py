@@ -23,8 +23,8 @@ from typing import Any
 import httpx
 import pytest
 
-import member as members
-from member import ROOT, clear
+from harness import member as members
+from harness.member import ROOT, clear
 
 GUIDE = ROOT / "docs/api"
 VARIES = {

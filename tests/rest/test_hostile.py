@@ -21,7 +21,8 @@ from typing import NamedTuple
 import httpx
 import pytest
 
-import member as members
+from harness import member as members
+from harness.programs import free_ports
 
 MIB = 1 << 20
 #: Connections that say nothing: more than the data port has room for.
@@ -75,7 +76,7 @@ class Target(NamedTuple):
 @pytest.fixture(scope="module")
 def target(tmp_path_factory):
     directory = tmp_path_factory.mktemp("hostile")
-    (metrics,) = members.free_ports(1)
+    (metrics,) = free_ports(1)
     with members.alone(directory, "--dev", "--memory-limit=512Mi", f"--metrics-listen=127.0.0.1:{metrics}") as member:
         url = httpx.URL(member.url)
         yield Target((url.host, url.port), member.tokens["demo"], f"http://127.0.0.1:{metrics}/metrics")
@@ -223,7 +224,7 @@ def test_a_body_that_does_not_come_is_given_up(target):
             connection.sendall(target.head("PUT", "keys/slow", "content-length: 1000") + b"x")
         begun = time.monotonic()
         _used(target)
-        assert os.environ.get("KVFLEET_BARS", "0") in ("", "0") or time.monotonic() - begun < 5
+        assert os.environ.get("KVFLEET_ENFORCE_LIMITS", "0") in ("", "0") or time.monotonic() - begun < 5
         assert not select.select(slow, [], [], 0)[0], "the other request was served only after the slow ones timed out"
         answers = [connection.recv(65_536) for connection in slow]
     finally:

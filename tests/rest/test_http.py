@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 import httpx
 import pytest
 
-from member import ROOT, clear
+from harness.member import ROOT, clear
 
 JSON = {"content-type": "application/json"}
 TEXT = {"content-type": "text/plain"}
@@ -215,7 +215,7 @@ def test_every_refusal_of_the_guide_is_tried():
     codes = {code for row in rows for code in re.findall(r"errors/([a-z-]+)\.md", row)}
     assert len(codes) > 20
     untried = codes - {refusal.code for refusal in REFUSALS} - ELSEWHERE.keys()
-    assert not untried, f"{untried}: give each a row in REFUSALS of clients/tests/test_http.py, or a reason in ELSEWHERE"
+    assert not untried, f"{untried}: give each a row in REFUSALS of tests/rest/test_http.py, or a reason in ELSEWHERE"
 
 
 def test_a_tenant_that_sends_too_much_is_told_when_to_come_back(http):

@@ -9,7 +9,8 @@ import shlex
 
 import pytest
 
-import member as members
+from harness import member as members
+from harness.programs import free_ports
 
 IMAGE = os.environ.get("KVNODE_IMAGE")
 
@@ -19,7 +20,7 @@ def test_the_image_answers_at_the_port_that_the_guide_publishes(tmp_path):
     page = (members.ROOT / "docs/getting-started/install.md").read_text()
     (printed,) = re.findall(r"^docker run .*$", page, re.MULTILINE)
     # Port 8080 of this machine may be taken.
-    (port,) = members.free_ports(1)
+    (port,) = free_ports(1)
     changes = {"docker": members.engine(), "run": "run --rm", "8080:8080": f"127.0.0.1:{port}:8080", "localhost/kvfleet-node:dev": IMAGE}
     words = shlex.split(printed)
     assert changes.keys() <= set(words), words

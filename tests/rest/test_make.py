@@ -7,7 +7,7 @@ import os
 
 import pytest
 
-import member as members
+from harness import member as members
 
 
 @pytest.mark.skipif("KVNODE_IMAGE" in os.environ or "KVNODE_BIN" in os.environ, reason="make starts the program of this checkout")

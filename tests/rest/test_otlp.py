@@ -14,7 +14,8 @@ from google.protobuf import json_format
 from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2 import ExportMetricsServiceRequest
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
-import member as members
+from harness import member as members
+from harness.programs import free_ports
 
 TRACE, PARENT = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 MESSAGES = {"/v1/traces": ExportTraceServiceRequest, "/v1/metrics": ExportMetricsServiceRequest}
@@ -93,6 +94,6 @@ def _hexadecimal(id_: bytes) -> str:
 
 
 def test_a_member_serves_without_its_collector(tmp_path):
-    (port,) = members.free_ports(1)
+    (port,) = free_ports(1)
     with members.alone(tmp_path, "--dev", f"--otlp-endpoint=http://127.0.0.1:{port}") as member, member.client("demo") as client:
         assert client.put("a", "1").revision > 0

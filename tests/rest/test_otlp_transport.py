@@ -1,18 +1,15 @@
 """The connection to an OpenTelemetry collector: retries, TLS and headers."""
 
 import contextlib
-import http.server
 import json
 import queue
-import ssl
 import subprocess
-import threading
-import time
 
 import httpx
 import pytest
-
-import member as members
+from harness import member as members
+from harness.programs import TIMEOUT, wait_for
+from harness.servers import Handler, Server, server_tls
 
 TRACEPARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
@@ -23,25 +20,14 @@ def collector(statuses=(), certificates=None):
     received = {"traces": queue.Queue(), "metrics": queue.Queue()}
     statuses = iter(statuses)
 
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
+    class Collector(Handler):
+        def respond(self):
             signal = self.path.removeprefix("/otlp/v1/")
-            received[signal].put((self.headers, json.loads(self.rfile.read(int(self.headers["Content-Length"])))))
-            self.send_response(next(statuses, 200) if signal == "traces" else 200)
-            self.send_header("Content-Length", "0")
-            self.end_headers()
+            received[signal].put((self.headers, json.loads(self.body)))
+            return next(statuses, 200) if signal == "traces" else 200, b""
 
-        def log_message(self, *_):
-            pass
-
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        if certificates:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.load_cert_chain(certificates / "tls.crt", certificates / "tls.key")
-            server.socket = context.wrap_socket(server.socket, server_side=True)
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        yield f"{'https' if certificates else 'http'}://127.0.0.1:{server.server_port}/otlp", received
-        server.shutdown()
+    with Server(Collector, certificates and server_tls(certificates, "tls")) as server:
+        yield f"{server.url}/otlp", received
 
 
 def traced_request(member):
@@ -52,15 +38,12 @@ def traced_request(member):
 
 def next_span(received):
     """Returns the headers of the next request with spans, and the id of its last span."""
-    headers, message = received["traces"].get(timeout=members.PATIENCE)
+    headers, message = received["traces"].get(timeout=TIMEOUT)
     return headers, message["resourceSpans"][0]["scopeSpans"][0]["spans"][-1]["spanId"]
 
 
 def await_log(directory, text):
-    deadline = time.monotonic() + members.PATIENCE
-    while text not in (directory / "log").read_text():
-        assert time.monotonic() < deadline, f"the log lacks {text}"
-        time.sleep(0.02)
+    wait_for(f"{text} in the log", lambda: text in (directory / "log").read_text())
 
 
 @pytest.mark.parametrize("statuses", [(429, 502), (503, 504)])

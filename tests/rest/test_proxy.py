@@ -1,22 +1,52 @@
 """The manual and the Python client work behind a real nginx."""
 
+import contextlib
 import json
 import random
+import tempfile
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
 
 import httpx
 import pytest
-
-import member as members
-import proxy
 import test_conformance
-import test_guide
+from harness import member as members
+from harness.member import Member
+from harness.programs import ROOT, background, free_ports, tool, wait_for
 from kvfleet import Operation, Refused, Unexpected
+from rest import test_guide
+
+
+@dataclass(frozen=True)
+class Proxied:
+    """One member, by three addresses."""
+
+    direct: Member
+    #: nginx with its defaults and `gzip on`.
+    default: Member
+    #: nginx that compresses every response and normalizes paths.
+    rewriting: Member
+
+
+@contextlib.contextmanager
+def nginx(member: Member) -> Iterator[Proxied]:
+    """Runs nginx on loopback in front of a member."""
+    default, rewriting = free_ports(2)
+    upstream = httpx.URL(member.url)
+    config = (ROOT / "clients/conformance/nginx.conf").read_text().replace("127.0.0.1:MEMBER_PORT", f"{upstream.host}:{upstream.port}")
+    with tempfile.TemporaryDirectory(prefix="kvfleet-nginx-") as directory:
+        file = Path(directory, "nginx.conf")
+        file.write_text(config.replace("DEFAULT_PORT", str(default)).replace("REWRITING_PORT", str(rewriting)))
+        proxied = Proxied(member, *(Member(f"http://127.0.0.1:{port}", member.tokens) for port in (default, rewriting)))
+        with background([tool("nginx"), "-p", directory, "-c", file]):
+            wait_for("nginx", lambda: httpx.get(proxied.rewriting.url, trust_env=False), retry_on=httpx.TransportError)
+            yield proxied
 
 
 @pytest.fixture(scope="module")
-def proxied():
-    # The scenarios leave tombstones and idempotency keys behind, so they cannot run twice on one member.
-    with members.with_tenants() as member, proxy.nginx(member) as addresses:
+def proxied(member):
+    with nginx(member) as addresses:
         yield addresses
 
 
@@ -29,8 +59,7 @@ def client(proxied, request):
 
 @pytest.fixture
 def http(proxied):
-    headers = {"authorization": f"Bearer {proxied.direct.tokens['acme']}"}
-    with httpx.Client(base_url=proxied.default.endpoint("acme"), headers=headers, timeout=members.PATIENCE) as http:
+    with proxied.default.http("acme") as http:
         yield http
 
 
@@ -40,7 +69,7 @@ def test_scenario(proxied, scenario):
 
 
 def test_every_example_of_the_manual_works(tmp_path):
-    with members.alone(tmp_path, "--dev") as member, proxy.nginx(member) as proxied:
+    with members.alone(tmp_path, "--dev") as member, nginx(member) as proxied:
         test_guide.test_every_line_works_as_printed(test_guide.run(proxied.default, tmp_path))
 
 

@@ -8,7 +8,7 @@ import random
 import subprocess
 import sys
 
-import member as members
+from harness import member as members
 
 #: Another tenant would be 403 at once, and a revision that is yet to come is 503 by design (test_http.py asks for both). One `key=` alone is
 #: a call of its own, whose answer is a value and no JSON. A feed waits for a change, and as a stream has no end.

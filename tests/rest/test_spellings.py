@@ -1,24 +1,22 @@
 """Durations, quantities, times, booleans and file encodings, as people and their tools write them."""
 
+import re
 import subprocess
 from datetime import datetime, timedelta, timezone
 from email.utils import parsedate_to_datetime
-from pathlib import Path
 
-import httpx
 import pytest
-
-import member as members
+from harness import member as members
+from harness.group import Group
+from harness.programs import TIMEOUT
 from kvfleet import Client
 
 
 @pytest.fixture(scope="module")
 def http(tmp_path_factory):
     flags = ("--dev=True", "--history-retention=0.5d", "--disk-reserve=15.5Mi")
-    with members.alone(tmp_path_factory.mktemp("spellings"), *flags) as member:
-        headers = {"Authorization": f"Bearer {member.tokens['demo']}"}
-        with httpx.Client(base_url=member.endpoint("demo"), headers=headers, timeout=members.PATIENCE) as client:
-            yield client
+    with members.alone(tmp_path_factory.mktemp("spellings"), *flags) as member, member.http("demo") as client:
+        yield client
 
 
 def expiry(http, key):
@@ -56,20 +54,16 @@ def test_an_empty_boolean_deletes_nothing(http):
     assert http.delete("/keys?all=").status_code == 400
 
 
-def member_files(directory: Path) -> tuple[list[str], list[Path]]:
-    """The command of a member of a cluster, and every file that it reads."""
-    kvnode = members.program(directory)
-    made = subprocess.run([*kvnode, "certs", "--out", directory], check=True, stdout=subprocess.PIPE, text=True)
-    peer, *ports = members.free_ports(1 + len(members.PORTS))
+def configured_by_file(directory):
+    """Returns a group of one member that is not started, and the command that starts it from node.yaml."""
+    group = Group(directory, grant=None, program=members.program(directory))
+    group.certs = directory
+    group.write_files()
     (directory / "tenants.yaml").write_text("# Zoë's\ntenants:\n- {name: acme, quota: {storage: 1.5Mi}, ttl: {default: 7d}}\n")
-    (directory / "node.yaml").write_text(
-        f"clusterId: {made.stdout.strip()}\nname: a\nbootstrap: yes\ndrainDelay: 0s\ndiskReserve: 16Mi\n"
-        f"peerListen: 127.0.0.1:{peer}\nmembers: a=127.0.0.1:{peer}\ndataDir: {directory}/data\ntlsDir: {directory}\n"
-        f"tokenKeys: {directory}/jwks.json\nsigningKey: {directory}/jwt.pem\ntenants: {directory}/tenants.yaml\n"
-        f"credentialsDir: {directory}/tokens\n"
-    )
-    listen = [f"--{name}=127.0.0.1:{port}" for name, port in zip(members.PORTS, ports, strict=True)]
-    return [*kvnode, f"--config={directory}/node.yaml", *listen], [directory / name for name in FILES]
+    settings = group.settings(group.members[0]) | {"bootstrap": "yes"}
+    fields = {re.sub("-(.)", lambda found: found[1].upper(), flag): value for flag, value in settings.items()}
+    (directory / "node.yaml").write_text("".join(f"{field}: {value}\n" for field, value in fields.items()))
+    return group, [*group.program, f"--config={directory}/node.yaml"]
 
 
 FILES = ("node.yaml", "tenants.yaml", "jwks.json", "jwt.pem", "ca.crt", "tls.crt", "tls.key")
@@ -77,23 +71,22 @@ FILES = ("node.yaml", "tenants.yaml", "jwks.json", "jwt.pem", "ca.crt", "tls.crt
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_a_member_starts_from_files_saved_on_windows(tmp_path, encoding):
-    command, files = member_files(tmp_path)
-    for file in files:
-        file.write_text(file.read_text(), encoding=encoding, newline="\r\n")
-    with members._running(command, tmp_path / "log") as process:
-        token = members._until(process, tmp_path / "log", lambda: members._tokens(tmp_path / "tokens").get("acme"))
-        endpoint = command[-len(members.PORTS)].replace("--listen=", "http://") + "/api/v1/tenants/acme"
-        for name, text in (("endpoint", endpoint), ("token", token)):
+    group, command = configured_by_file(tmp_path)
+    for name in FILES:
+        (tmp_path / name).write_text((tmp_path / name).read_text(), encoding=encoding, newline="\r\n")
+    with group.members[0].running(command):
+        group.wait_until_serving()
+        for name, text in (("endpoint", group.endpoint()), ("token", group.token())):
             (tmp_path / "tokens" / name).write_text(f"{text}\r\n", encoding=encoding)
-        with Client.from_secret(tmp_path / "tokens").repeating(members.PATIENCE) as client:
+        with Client.from_secret(tmp_path / "tokens").repeating(TIMEOUT) as client:
             assert client.put("a", "1").revision > 0
 
 
 @pytest.mark.parametrize(("name", "encoding", "named"), [*((name, "utf-32", "UTF-32") for name in FILES), (FILES[1], "cp1252", "1252")])
 def test_another_encoding_is_named_with_its_file(tmp_path, name, encoding, named):
-    command, _ = member_files(tmp_path)
+    _, command = configured_by_file(tmp_path)
     (tmp_path / name).write_text((tmp_path / name).read_text(), encoding=encoding)
-    ended = subprocess.run(command, check=False, capture_output=True, text=True, timeout=members.PATIENCE)
+    ended = subprocess.run(command, check=False, capture_output=True, text=True, timeout=TIMEOUT)
     message = ended.stderr.splitlines()[-1]
     assert ended.returncode != 0
     assert name in message

@@ -1,26 +1,21 @@
 """`backups` shows the status of KvBackups. `restore` shows its targets, asks, and exits with the result of its KvRestore."""
 
 import json
-from datetime import UTC, datetime, timedelta
 
 import pytest
 import yaml
+from harness.cli.operated import CLUSTER_ID, OperatedCluster, condition, finish
+from harness.cli.statuses import ago, kv_backup
 from harness.kubernetes import VIEW, resource
-from harness.operated import CLUSTER_ID, OperatedCluster, condition, finish
 from harness.programs import wait_for
 
 EARLIEST = "2026-01-02T03:04:05Z"
 
 
-def ago(**age):
-    return f"{datetime.now(UTC) - timedelta(**age):%FT%TZ}"
-
-
 def backup(name="nightly", cluster="prod", **status):
     conditions = [condition("Current", True, "UpToDate"), condition("Verified", True, "DrillPassed"), condition("Ready", True, "Ready")]
     healthy = {"observedGeneration": 1, "conditions": conditions, "earliestPoint": EARLIEST, "lastFull": ago(hours=5)}
-    spec = {"clusterRef": {"name": cluster}, "repository": {"volume": {"claimName": "backups"}}}
-    return resource("KvBackup", name, spec, {**healthy, "lastDrill": {"time": ago(hours=3), "records": 1200}, **status})
+    return kv_backup(name, cluster, {**healthy, "lastDrill": {"time": ago(hours=3), "records": 1200}, **status})
 
 
 def tenant(name, keys, **spec):
@@ -29,13 +24,8 @@ def tenant(name, keys, **spec):
 
 
 @pytest.fixture
-def kv(command, api, namespace, tmp_path):
-    return command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
-
-
-@pytest.fixture
-def viewer(command, api, namespace, tmp_path):
-    return command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, VIEW))
+def viewer(kv_as):
+    return kv_as(VIEW)
 
 
 @pytest.fixture

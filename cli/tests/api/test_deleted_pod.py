@@ -4,16 +4,17 @@ import json
 import time
 
 import pytest
-from harness.group import Group
-from harness.kubelet import Kubelet
-from harness.kubernetes import resource
+from harness.cli.imports import load
+from harness.cli.kubelet import Kubelet
+from harness.cli.statuses import reachable_tenant
+from harness.cli.streams import Lines
+from harness.group import STABLE_LEADER, Group
 from harness.programs import TIMEOUT, wait_for
-from harness.streams import Lines, load
 
 
 @pytest.fixture(scope="module")
 def group(tmp_path_factory):
-    with Group(tmp_path_factory.mktemp("group"), size=3, flags=["--drain-delay=20s"]) as started:
+    with Group(tmp_path_factory.mktemp("group"), size=3, flags=["--drain-delay=20s", STABLE_LEADER]) as started:
         yield started
 
 
@@ -24,11 +25,9 @@ def kubelet(api, namespace, group):
 
 
 @pytest.fixture
-def kv(api, namespace, group, command):
-    status = {"tenantName": "acme", "endpoint": "http://demo.invalid:8080/api/v1/tenants/acme", "credentialsSecret": "acme"}
-    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "acme"}, "stringData": {"token": group.token()}}
-    api.apply(namespace, resource("Tenant", "acme", {"clusterRef": {"name": "demo"}}, status), secret)
-    return command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, command.home))
+def kv(kv_as, api, namespace, group):
+    api.apply(namespace, *reachable_tenant("http://demo.invalid:8080/api/v1/tenants/acme", group.token()))
+    return kv_as()
 
 
 def test_export_leaves_a_port_forward_that_outlives_its_pod(api, namespace, group, kubelet, kv):
@@ -57,7 +56,7 @@ def test_watch_leaves_a_member_that_still_drains(group, kubelet, kv):
         assert "Watching" in notes.next()
         start = time.monotonic()
         leaving.process.terminate()
-        wait_for("the drain", lambda: group.http.get(f"http://127.0.0.1:{leaving.health}/readyz").status_code != 200)
+        wait_for("the drain", lambda: group.readiness(leaving).status_code != 200)
         wait_for("the write", create)
         assert "moved/a" in Lines(watch.stdout).next()
         print(f"\nthe watch continued {time.monotonic() - start:.2f} s after SIGTERM, with {len(kubelet.seen)} port-forwards")

@@ -4,19 +4,9 @@ import json
 import signal
 
 import pytest
+from harness.cli.operated import await_note, finish, shard
 from harness.kubernetes import VIEW
-from harness.operated import OperatedCluster, await_note, finish, shard
 from harness.programs import wait_for
-
-
-@pytest.fixture
-def kv(command, api, namespace, tmp_path):
-    return command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
-
-
-@pytest.fixture
-def prod(api, namespace):
-    return OperatedCluster(api, namespace)
 
 
 def reported(request, phase, message):
@@ -52,8 +42,8 @@ def test_obstacles_in_status_are_named_before_any_write(kv, prod):
     assert "switchover" not in prod.maintenance()
 
 
-def test_view_only_account_is_told_the_missing_right(kv, prod, api, namespace, tmp_path):
-    viewer = kv.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, VIEW))
+def test_view_only_account_is_told_the_missing_right(kv_as, prod, namespace):
+    viewer = kv_as(VIEW)
     assert f'patch kvclusters.kvfleet.dev in namespace "{namespace}"' in viewer("failover", code=5).stderr
 
 

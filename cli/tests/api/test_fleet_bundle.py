@@ -7,10 +7,10 @@ import socket
 
 import pytest
 import yaml
-from harness.bundle import files_with, read_bundle
-from harness.kubernetes import VIEW
+from harness.cli.statuses import cluster, event, loopback_node, shard, tenant
+from harness.cli.streams import files_with, read_bundle
+from harness.kubernetes import VIEW, core
 from harness.programs import wait_for
-from harness.statuses import cluster, event, shard, tenant
 
 SECRET = "planted"
 LABELS = {"app.kubernetes.io/instance": "prod", "app.kubernetes.io/managed-by": "kvfleet-operator"}
@@ -34,7 +34,7 @@ def planted(api, namespace):
         cluster("other"),
         tenant("acme", {"name": "prod"}, grants=[grant]),
         tenant("stranger", {"name": "other"}),
-        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}},
+        core("ServiceAccount", "default"),
         {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": containers}},
         {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {"token": SECRET}},
         {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "unrelated"}, "data": {"token": SECRET}},
@@ -44,8 +44,7 @@ def planted(api, namespace):
 
 
 @pytest.mark.usefixtures("planted")
-def test_bundle_has_the_resources_and_no_planted_secret(command, api, namespace, tmp_path):
-    kv = command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
+def test_bundle_has_the_resources_and_no_planted_secret(kv, tmp_path):
     result = kv("support-bundle", "prod", "-o", "json").json()
     path = tmp_path / result["file"]
     files = read_bundle(path)
@@ -64,8 +63,8 @@ def test_bundle_has_the_resources_and_no_planted_secret(command, api, namespace,
 
 
 @pytest.mark.usefixtures("planted")
-def test_viewer_is_told_what_is_missing_and_no_file_is_overwritten(command, api, namespace, tmp_path):
-    kv = command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, VIEW))
+def test_viewer_is_told_what_is_missing_and_no_file_is_overwritten(kv_as, tmp_path):
+    kv = kv_as(VIEW)
     text = kv("support-bundle", "prod", "-f", "my bundle.tgz").text
     for part in ("incomplete", "pods/portforward", 'list pods in namespace "kvfleet-system"', "list tenants.kvfleet.dev in all namespaces"):
         assert part in text
@@ -81,15 +80,13 @@ def test_viewer_is_told_what_is_missing_and_no_file_is_overwritten(command, api,
 def pod_on_silent_node(api, namespace):
     """The node's kubelet accepts connections and never responds."""
     with socket.create_server(("127.0.0.1", 0), backlog=64) as kubelet:
-        endpoints = {"kubeletEndpoint": {"Port": kubelet.getsockname()[1]}}
-        status = {"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}], "daemonEndpoints": endpoints}
         container = {"name": "kvnode", "image": "kvnode", "ports": [{"name": "metrics", "containerPort": 9090}]}
         spec = {"nodeName": namespace, "containers": [container]}
         api.apply(
             namespace,
             cluster("prod"),
-            {"apiVersion": "v1", "kind": "Node", "metadata": {"name": namespace}, "status": status},
-            {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}},
+            loopback_node(namespace, kubelet.getsockname()[1]),
+            core("ServiceAccount", "default"),
             {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "prod-s0-0", "labels": LABELS}, "spec": spec},
         )
         yield
@@ -97,8 +94,7 @@ def pod_on_silent_node(api, namespace):
 
 
 @pytest.mark.usefixtures("pod_on_silent_node")
-def test_silent_node_ends_in_a_whole_bundle_or_in_none(command, api, namespace, tmp_path):
-    kv = command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
+def test_silent_node_ends_in_a_whole_bundle_or_in_none(kv, namespace, tmp_path):
     with kv.background("support-bundle", "-f", "bundle.tgz") as process:
         wait_for("the unfinished file", lambda: list(tmp_path.glob(".kvfleet-bundle-*")))
         process.send_signal(signal.SIGINT)

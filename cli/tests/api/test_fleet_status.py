@@ -4,16 +4,10 @@ import json
 import re
 
 import pexpect
-import pytest
+from harness.cli.statuses import DEGRADED, TIME, UNAVAILABLE, cluster, conditions, event, kv_backup, shard, tenant
 from harness.kubernetes import VIEW, resource
-from harness.statuses import DEGRADED, TIME, UNAVAILABLE, cluster, conditions, event, shard, tenant
 
 HOSTILE = "disk\x1b[2J\nHealth: Healthy"
-
-
-@pytest.fixture
-def kv(command, api, namespace, tmp_path):
-    return command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
 
 
 def fact(text, label):
@@ -24,13 +18,12 @@ def fact(text, label):
 def test_status_shows_every_subject_of_a_degraded_cluster(kv, api, namespace):
     stuck = {"generation": 1, "hash": "1", "pod": "prod-s0-2", "cause": "ImagePullBackOff", "since": TIME}
     trust = {"authorityExpiresAt": "2099-01-01T00:00:00Z", "certificatesExpireAt": "2020-01-01T00:00:00Z"}
-    backup = {"clusterRef": {"name": "prod"}, "repository": {"volume": {"claimName": "backups"}}}
     api.apply(
         namespace,
         cluster("prod", conditions=conditions(*DEGRADED, message=HOSTILE), shards=[shard("prod", ready=2, rollout={"stuck": stuck})], trust=trust),
         tenant("acme", {"name": "prod"}),
         tenant("elsewhere", {"name": "prod", "namespace": "another"}),
-        resource("KvBackup", "nightly", backup, {"conditions": conditions("Ready False Behind"), "behindSince": TIME}),
+        kv_backup("nightly", "prod", {"conditions": conditions("Ready False Behind"), "behindSince": TIME}),
         event("own", "Pod", "prod-s0-2", "cannot pull", namespace=namespace),
         event("foreign", "Pod", "prod-s0-s0-2", "of another cluster", namespace=namespace),
     )
@@ -105,9 +98,9 @@ def test_several_shards_have_a_table(kv, api, namespace):
     assert re.search(r"^1 +wide-s1-0 +7 +6 +QuorumLost", text, re.MULTILINE)
 
 
-def test_forbidden_part_is_named_and_the_rest_is_shown(command, api, namespace, tmp_path):
+def test_forbidden_part_is_named_and_the_rest_is_shown(kv_as, api, namespace):
     api.apply(namespace, cluster("prod", tenants=2), tenant("acme", {"name": "prod"}))
-    viewer = command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, VIEW))
+    viewer = kv_as(VIEW)
     status = viewer("status", "-o", "json").json()
     assert ([one["name"] for one in status["tenants"]], list(status["missing"])) == (["acme"], ["tenants"])
     assert re.match("1 of 2 listed: .*list tenants.kvfleet.dev in all namespaces", fact(viewer("status").text, "Tenants"))
@@ -116,7 +109,7 @@ def test_forbidden_part_is_named_and_the_rest_is_shown(command, api, namespace, 
     assert f'pods/portforward in namespace "{namespace}"' in viewer("top", code=5).stderr
 
     rules = [{"apiGroups": ["kvfleet.dev"], "resources": ["kvclusters"], "verbs": ["get"]}]
-    text = command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, rules))("status", "prod").text
+    text = kv_as(rules)("status", "prod").text
     assert fact(text, "Health").startswith("Healthy")
     assert f'list events in namespace "{namespace}"' in fact(text, "Events")
     assert "list kvbackups" in fact(text, "Backups")
@@ -133,3 +126,43 @@ def test_top_fails_if_no_member_responds(kv, api, namespace):
     top = kv("top", "--interval=200ms", "-o", "json", code=6).json()
     assert [(bool(member["error"]), member["rates"]) for member in top["members"]] == [(True, None)] * 3
     assert [(one["name"], one["keys"], one["rates"]) for one in top["tenants"]] == [("acme", 1200, None)]
+
+
+def backup(name, *states, suspend=False, **status):
+    return kv_backup(name, name, {"conditions": conditions(*states), **status}, maxLag="5m", suspend=suspend)
+
+
+def test_failing_backup_needs_attention(kv, kv_as, api, namespace):
+    api.apply(
+        namespace,
+        *map(cluster, ["fine", "first", "silent", "suspended", "unverified"]),
+        cluster("asleep", ["Available False Hibernated", "Ready False Hibernated"]),
+        cluster("down", UNAVAILABLE),
+        backup("fine", "Current True UpToDate", "Ready True Ready", lastDrill={"time": TIME}),
+        backup("first", "Ready False FirstFull", behindSince=TIME),
+        backup("silent", "Ready False AgentSilent", behindSince=TIME, lastFull=TIME),
+        backup("suspended", "Ready False Suspended", "Verified False DrillOverdue", suspend=True),
+        backup("unverified", "Ready False FirstFull", "Verified False DrillFailed"),
+        *(backup(name, "Ready False ClusterUnavailable") for name in ("asleep", "down", "mistyped")),
+    )
+    with api.namespace() as other:
+        api.apply(other, backup("fine", "Ready False AgentSilent"))
+        listed = {one["name"]: one for one in kv("status", "-A", "-o", "json").json()["items"] if one["namespace"] == namespace}
+    assert [(name, one["health"], len(one["warnings"])) for name, one in listed.items()] == [
+        ("down", "Unavailable", 1),
+        ("silent", "Degraded", 0),
+        ("unverified", "Degraded", 0),
+        ("asleep", "Hibernated", 1),
+        ("fine", "Healthy", 0),
+        ("first", "Healthy", 1),
+        ("suspended", "Healthy", 1),
+    ]
+    assert [(one["reason"], one["lag"], one["lastDrill"]) for one in listed["fine"]["backups"]] == [("Ready", "<5m", TIME)]
+    assert listed["first"]["backups"][0]["lag"] is None
+    table = kv("status")
+    assert re.search("silent +Degraded .*BackupFailing.*AgentSilent", table.text)
+    assert "KvCluster mistyped does not exist" in table.stderr
+    assert re.search("Health: +Degraded .*backup silent is failing", kv("status", "silent").text)
+
+    rules = [{"apiGroups": ["kvfleet.dev"], "resources": ["kvclusters"], "verbs": ["list"]}]
+    assert "list kvbackups" in kv_as(rules)("status").stderr

@@ -7,16 +7,43 @@ import re
 import ssl
 import subprocess
 import time
-from urllib.parse import parse_qs
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 import yaml
-from harness.gateway import Gateway, Handler, Proxy, Server, issue, server_tls
-from harness.kubeconfigs import CASES, PLUGIN, SECRET, Case, config, credential, plugin
+from harness.cli.kubeconfigs import CASES, PLUGIN, SECRET, Case, config, credential, plugin
+from harness.cli.operated import OperatedCluster
+from harness.cli.statuses import reachable_tenant
+from harness.cli.streams import finish
 from harness.kubernetes import resource
-from harness.operated import OperatedCluster
 from harness.programs import CACHE, TIMEOUT, free_ports
-from harness.streams import finish
+from harness.servers import Handler, Proxy, Server, issue, server_tls
+
+
+class Gateway(Server):
+    """Forwards requests as the administrator, unless their token is `revoked`. `intercept` may replace `forward`."""
+
+    def __init__(self, api, tls=None):
+        super().__init__(_GatewayHandler, tls)
+        self.http, self.intercept = api.http(), self.forward
+
+    def forward(self, request):
+        headers = {name: request.headers[name] for name in ["Accept", "Content-Type"] if name in request.headers}
+        if request.headers["Authorization"] == "Bearer revoked":
+            headers["Authorization"] = "Bearer revoked"
+        url = urlsplit(request.path)
+        target = f"{url.path.removeprefix('/prefix')}?{url.query}"
+        response = self.http.request(request.command, target, headers=headers, content=request.body)
+        return response.status_code, response.json(), response.headers["Content-Type"]
+
+
+class _GatewayHandler(Handler):
+    def respond(self):
+        peer = self.server.tls and self.connection.getpeercert()
+        headers = [(name.lower(), value) for name, value in self.headers.items()]
+        identity = sorted(header for header in headers if header[0].startswith(("authorization", "proxy-auth", "impersonate")))
+        self.server.seen.append({"url": self.path.split("?")[0], "headers": identity, "certificate": peer and peer["subject"]})
+        return self.server.intercept(self)
 
 
 class Network:
@@ -82,9 +109,7 @@ def network(api, tmp_path_factory):
 @pytest.fixture
 def tenant_flags(api, namespace, group):
     """The flags with which a command reads a Secret from the API server, and then connects to a local member."""
-    status = {"tenantName": "acme", "endpoint": group.endpoint(), "credentialsSecret": "acme"}
-    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "acme"}, "stringData": {"token": group.token()}}
-    api.apply(namespace, resource("Tenant", "acme", {"clusterRef": {"name": "demo"}}, status), secret)
+    api.apply(namespace, *reachable_tenant(group.endpoint(), group.token()))
     return ("-n", namespace, "-t", "acme", "--endpoint", group.endpoint())
 
 
@@ -157,7 +182,7 @@ def test_refreshed_oidc_tokens_are_stored(network, command):
             return 200, {"access_token": "unused", "id_token": id_token(1 << 33), "refresh_token": "second"}
 
     with Server(Issuer, server_tls(network.pki, "server")) as issuer:
-        url = f"https://127.0.0.1:{issuer.port}"
+        url = issuer.url
         settings = {"idp-issuer-url": url, "idp-certificate-authority-data": "@ca_crt", "client-id": "kubectl"}
         provider = {"name": "oidc", "config": {**settings, "id-token": id_token(1), "refresh-token": "first"}}
         kv = network.prepare(command, Case(config(user={"auth-provider": provider})))
@@ -168,11 +193,11 @@ def test_refreshed_oidc_tokens_are_stored(network, command):
     assert "refresh-token: second" in (kv.home / ".kube/config").read_text()
 
 
-def test_impersonation_changes_the_permissions(api, namespace, command):
+def test_impersonation_changes_the_permissions(kv_as, api, namespace, command):
     admin, flags = command.with_env(KUBECONFIG=api.kubeconfig), ("-n", namespace, "--as", "ada")
     assert "permission to list kvclusters" in admin("status", *flags, code=5).stderr
     admin("status", "-A", *flags, "--as-group", "system:masters", "--as-uid", "7")
-    limited = command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, command.home, []))
+    limited = kv_as([])
     assert "cannot impersonate" in limited("status", *flags, code=5).stderr
 
 

@@ -1,13 +1,7 @@
 """`plan` prints the operator's preview."""
 
-import pytest
 import yaml
 from harness.kubernetes import VIEW, resource
-
-
-@pytest.fixture
-def kv(command, api, namespace, tmp_path):
-    return command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
 
 
 def manifest(**spec):
@@ -49,11 +43,11 @@ def test_bad_input_is_a_usage_error_that_names_the_cause(kv):
     assert "--node-image" in kv("plan", "-f", "-", "--node-image=kvnode", stdin=manifest(), code=2).stderr
 
 
-def test_missing_right_is_named(kv, api, namespace, tmp_path):
+def test_missing_right_is_named(kv_as, api, namespace):
     api.apply(namespace, yaml.safe_load(manifest()))
     editor = [{"apiGroups": ["kvfleet.dev"], "resources": ["kvclusters"], "verbs": ["get", "patch"]}]
     for rules, right in [(VIEW, "patch kvclusters.kvfleet.dev"), (editor, "get statefulsets.apps")]:
-        limited = kv.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, rules))
+        limited = kv_as(rules)
         assert f'permission to {right} in namespace "{namespace}"' in limited("plan", "-f", "-", stdin=manifest(), code=5).stderr
 
 

@@ -1,42 +1,24 @@
 """`restart` asks, sets `restartedAt`, and reports only what the pods and a current status show."""
 
 import pytest
-from harness.kubernetes import VIEW
-from harness.operated import AVAILABLE, OperatedCluster, await_note, condition, finish
-
-LABELS = {"app.kubernetes.io/name": "kvnode", "app.kubernetes.io/instance": "prod", "app.kubernetes.io/managed-by": "kvfleet-operator"}
-
-
-@pytest.fixture
-def kv(command, api, namespace, tmp_path):
-    return command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
-
-
-@pytest.fixture
-def prod(api, namespace):
-    return OperatedCluster(api, namespace)
+from harness.cli.operated import AVAILABLE, OperatedCluster, await_note, condition, finish
+from harness.cli.statuses import ready_pod
+from harness.kubernetes import VIEW, core
 
 
 def recreate_pods(prod, *ordinals):
     names = [f"prod-s0-{ordinal}" for ordinal in ordinals]
     prod.api.kubectl("delete", "pod", "-n", prod.namespace, "--ignore-not-found", *names)
-    pod = {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "spec": {"containers": [{"name": "kvnode", "image": "kvnode"}]},
-        "status": {"conditions": [{"type": "Ready", "status": "True"}]},
-    }
-    account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}}
-    prod.api.apply(prod.namespace, account, *({**pod, "metadata": {"name": name, "labels": LABELS}} for name in names))
+    prod.api.apply(prod.namespace, core("ServiceAccount", "default"), *(ready_pod(name, "prod") for name in names))
 
 
-def test_nothing_restarts_without_consent_or_the_right(kv, prod, api, namespace, tmp_path):
+def test_nothing_restarts_without_consent_or_the_right(kv_as, kv, prod, namespace):
     assert f"restart 3 members of KvCluster {namespace}/prod" in kv("restart", code=2).stderr
     with kv.on_terminal("restart") as terminal:
         terminal.expect_exact("[y/N]")
         terminal.sendline("")
         terminal.expect("nothing was changed")
-    viewer = kv.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, VIEW))
+    viewer = kv_as(VIEW)
     assert f'patch kvclusters.kvfleet.dev in namespace "{namespace}"' in viewer("restart", code=5).stderr
     for fields, message in [({"fencedMembers": ["prod-s0-1"]}, "fenced prod-s0-1"), ({"paused": True}, "is paused")]:
         prod.maintain(**fields)

@@ -1,7 +1,8 @@
 """`-t` with `--endpoint`: the Tenant and its Secrets are on a real API server, and the member is a local process."""
 
 import pytest
-from harness.kubernetes import resource
+from harness.cli.statuses import ready_pod
+from harness.kubernetes import core, resource
 
 PASSWORD = "correct horse battery"
 
@@ -22,43 +23,37 @@ def rule(verb, plural, *names):
 
 
 @pytest.fixture
-def account(api, namespace, command, group):
+def account(kv_as, api, namespace, group):
     """Returns kubectl-kv as an account with the given rules, or as the administrator."""
     secrets = [
-        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": {"token": group.token(grant=grant)}}
+        core("Secret", name, stringData={"token": group.token(grant=grant)})
         for name, grant in [("acme-token", None), ("acme-admin", "admin")]
     ]
     api.apply(namespace, tenant("shop"), *secrets)
-    return lambda rules=None: command.with_env(
-        KUBECONFIG=api.kubeconfig_for(namespace, command.home, rules), KVFLEET_ENDPOINT=group.members[0].url
-    )
-
-
-def subject(command, *arguments):
-    return command("whoami", "-o", "json", *arguments).json()["subject"]
+    return lambda rules=None: kv_as(rules).with_env(KVFLEET_ENDPOINT=group.members[0].url)
 
 
 def test_credential_is_the_grant_then_a_token_then_the_session_then_the_secret(account, group):
     kv = account()
     kv("put", "a", "x", "-t", "shop")
     assert group.request("GET", "keys/a").text == "x"
-    assert subject(kv, "-t", "tenant.kvfleet.dev/shop") == "tenant"
+    assert kv.subject("-t", "tenant.kvfleet.dev/shop") == "tenant"
     for arguments in [("whoami",), ("get", "a"), ("del", "a", "--dry-run", "--ignore-not-found")]:
         assert "the only one is admin" in kv(*arguments, "--grant", "absent", code=3).stderr
     kv("user", "add", "ada", "--allow", "r", "--password-stdin", "--grant", "admin", stdin=PASSWORD)
     kv("login", "ada", "--password-stdin", "-t", "shop", stdin=PASSWORD)
-    assert subject(kv, "-t", "shop") == "user:ada"
-    assert subject(account([rule("get", "tenants")]), "-t", "shop") == "user:ada"
-    assert subject(kv.with_env(KVFLEET_TOKEN=group.token()), "--grant", "admin") == "grant:admin"
+    assert kv.subject("-t", "shop") == "user:ada"
+    assert account([rule("get", "tenants")]).subject("-t", "shop") == "user:ada"
+    assert kv.with_env(KVFLEET_TOKEN=group.token()).subject("--grant", "admin") == "grant:admin"
     kv("user", "rm", "ada", "--yes", "--grant", "admin")
     assert "session has ended" in kv("put", "a", "y", "-t", "shop", code=5).stderr
     kv("logout", "-t", "shop")
-    assert subject(kv, "-t", "shop") == "tenant"
+    assert kv.subject("-t", "shop") == "tenant"
 
 
 def test_only_tenant_is_the_default(api, namespace, account):
     kv = account()
-    assert subject(kv, "--grant", "admin") == "grant:admin"
+    assert kv.subject("--grant", "admin") == "grant:admin"
     forwarded = kv.with_env(KVFLEET_ENDPOINT=None)
     assert "KvCluster demo has no ready member" in forwarded("get", "a", code=6).stderr
     api.apply(namespace, resource("Tenant", "new", {"clusterRef": {"name": "demo"}}))
@@ -70,11 +65,7 @@ def test_only_tenant_is_the_default(api, namespace, account):
 
 
 def test_each_missing_right_is_named(api, namespace, account):
-    labels = {"app.kubernetes.io/name": "kvnode", "app.kubernetes.io/instance": "demo"}
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "demo-s0-0", "labels": labels}}
-    status = {"conditions": [{"type": "Ready", "status": "True"}]}
-    api.apply(namespace, {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}})
-    api.apply(namespace, {**pod, "spec": {"containers": [{"name": "kvnode", "image": "kvnode"}]}, "status": status})
+    api.apply(namespace, core("ServiceAccount", "default"), ready_pod("demo-s0-0", "demo"))
     get_tenant, get_secret = rule("get", "tenants", "shop"), rule("get", "secrets", "acme-token")
     kv = account([get_tenant, get_secret])
     kv("put", "a", "x", "-t", "shop")

@@ -1,23 +1,17 @@
 """Prints the time until the console shows a large folder, a large fleet and a change. Sizes: BENCH_KEYS and BENCH_CLUSTERS."""
 
-import json
 import os
 import statistics
 import time
 
-import pytest
-from harness.console import chromium, cluster, console, signed_in
+from harness.cli.console import console, signed_in
+from harness.cli.imports import load
+from harness.cli.statuses import DEGRADED, HEALTHY, cluster
 from harness.group import Group
 
 KEYS = int(os.environ.get("BENCH_KEYS", "1000000"))
 CLUSTERS = int(os.environ.get("BENCH_CLUSTERS", "500"))
 BATCH = 20_000
-
-
-@pytest.fixture(scope="module")
-def browser():
-    with chromium() as started:
-        yield started
 
 
 def wait_until(page, expression):
@@ -35,8 +29,7 @@ def seconds_to_open(page, url, selector, count):
 def test_large_folder(browser, command, tmp_path, capsys):
     with Group(tmp_path / "group", [{"name": "acme", "quota": {"keys": 2 * KEYS}}]) as group:
         for first in range(0, KEYS, BATCH):
-            lines = (json.dumps({"key": f"big/{index:08}", "value": "x"}) + "\n" for index in range(first, min(first + BATCH, KEYS)))
-            group.request("POST", "import", content="".join(lines), headers={"Content-Type": "application/x-ndjson"}).raise_for_status()
+            load(group, {f"big/{index:08}": "x" for index in range(first, min(first + BATCH, KEYS))})
         assert group.request("GET", "usage").json()["keys"]["used"] == KEYS
         with console(command.with_env(**group.env())) as running, signed_in(browser, running) as page:
             seconds = seconds_to_open(page, f"{running.origin}/tenant/keys?prefix=big/", ".list a.row", min(KEYS, 100))
@@ -44,9 +37,9 @@ def test_large_folder(browser, command, tmp_path, capsys):
         print(f"\na folder of {KEYS:,} keys opens in {seconds:.2f} s")
 
 
-def test_large_fleet(browser, api, namespace, command, tmp_path, capsys):
-    api.apply(namespace, *(cluster(f"c{index:03}", ready=2 if index == CLUSTERS - 1 else 3) for index in range(CLUSTERS)))
-    with console(command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))) as running:
+def test_large_fleet(kv_as, browser, api, namespace, capsys):
+    api.apply(namespace, *(cluster(f"c{index:03}", DEGRADED if index == CLUSTERS - 1 else HEALTHY) for index in range(CLUSTERS)))
+    with console(kv_as()) as running:
         # The console has no data of the fleet until this page asks for it.
         running.link = running.link.replace("/#", "/tenants#")
         with signed_in(browser, running) as page:

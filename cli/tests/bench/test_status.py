@@ -1,12 +1,14 @@
-"""Times status and support-bundle while the members' node does not respond. It stops a kubelet, so nothing else may use the cluster."""
+"""Times status and support-bundle while the members' node does not respond, and `status -A` with BENCH_CLUSTERS clusters."""
 
 import contextlib
 import os
 import subprocess
 import time
 
-from harness.bundle import read_bundle
-from kind.conftest import kind_demo  # noqa: F401
+from harness.cli.statuses import DEGRADED, cluster
+from harness.cli.streams import read_bundle
+
+CLUSTERS = int(os.environ.get("BENCH_CLUSTERS", "500"))
 
 
 @contextlib.contextmanager
@@ -32,7 +34,8 @@ def timed(kv, *arguments, code=0):
     return document
 
 
-def test_dead_node(command, kind_demo, tmp_path):  # noqa: F811
+def test_dead_node(command, kind_demo, tmp_path):
+    """Stops a kubelet, so nothing else may use the cluster."""
     kv = command.with_env(KUBECONFIG=kind_demo.kubeconfig)
     node = kind_demo.kind.get(kind_demo.namespace, "pod", "demo-s0-0")["spec"]["nodeName"]
     with frozen_kubelet(node):
@@ -44,3 +47,13 @@ def test_dead_node(command, kind_demo, tmp_path):  # noqa: F811
     assert "demo-s0-0" in read_bundle(tmp_path / bundle["file"])["resources/pods.yaml"]
     assert top["members"][0]["error"]
     kind_demo.wait_until_ready()
+
+
+def test_many_clusters(kv_as, api, namespace):
+    api.apply(namespace, *(cluster(f"fine-{index}") for index in range(CLUSTERS - 1)), cluster("last", DEGRADED))
+    kv = kv_as()
+    started = time.monotonic()
+    text = kv("status", "-A").text
+    print(f"\nstatus -A with {CLUSTERS} clusters: {time.monotonic() - started:.2f} s")
+    names = [line.split()[1] for line in text.splitlines() if line.startswith(namespace)]
+    assert (len(names), names[0]) == (CLUSTERS, "last")

@@ -9,9 +9,9 @@ import time
 from pathlib import Path
 
 import pytest
+from harness.cli.imports import load
 from harness.group import Group
 from harness.programs import wait_for
-from harness.streams import load
 
 RECORDS = int(os.environ.get("KVFLEET_RECORDS", "1000000"))
 #: The limit of one command.
@@ -79,7 +79,7 @@ def test_records_are_copied_across_a_killed_member(command, tmp_path, killed):
             print(f"\n{arguments[0]} of {RECORDS:,} records, {killed} killed: {seconds:.1f} s, peak RSS {mebibytes:.1f} MiB, {result}")
             if victim is leader:
                 group.start(victim)
-            wait_for("the restarted member", lambda: group.serves(victim))
+            group.wait_until_serving()
             return result
 
         summary = run("source", ("export", "-f", file), lambda: any(path.stat().st_size for path in file.parent.iterdir()))

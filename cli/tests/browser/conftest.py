@@ -1,13 +1,7 @@
 import contextlib
 
 import pytest
-from harness.console import chromium, console, signed_in
-
-
-@pytest.fixture(scope="module")
-def browser():
-    with chromium() as started:
-        yield started
+from harness.cli.console import console, signed_in
 
 
 @pytest.fixture(params=[390, 1440])

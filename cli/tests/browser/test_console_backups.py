@@ -1,43 +1,34 @@
 """The pages of backups, against a real API server. The tests write the status that the operator would."""
 
 import shlex
-from datetime import UTC, datetime, timedelta
 
 import yaml
-from harness.console import button, check_layout, condition
-from harness.kubernetes import VIEW, resource
-from harness.operated import CLUSTER_ID
-from harness.statuses import cluster, tenant
+from harness.cli.console import button, check_layout
+from harness.cli.operated import CLUSTER_ID
+from harness.cli.statuses import ago, cluster, conditions, kv_backup, tenant
+from harness.kubernetes import VIEW
 from playwright.sync_api import expect
 
 CONTEXT = "arn:aws:eks:eu-west-1:000000000000:cluster/shop's <b> $prod"
 LOST_ID = "00000000-0000-4000-8000-00000000000a"
 
 
-def ago(**age):
-    return f"{datetime.now(UTC) - timedelta(**age):%FT%TZ}"
-
-
 def backup(name, failure=None, **status):
     message = 'persistentvolumeclaim "backups" not found' if failure else "the backup is current"
-    conditions = [
-        condition("Current", str(not failure), failure or "UpToDate", message),
-        condition("Verified", "True", "DrillPassed"),
-        condition("Ready", str(not failure), failure or "Ready", message),
-    ]
+    current, ready = (f"False {failure}" if failure else f"True {reason}" for reason in ("UpToDate", "Ready"))
+    states = conditions(f"Current {current}", "Verified True DrillPassed", f"Ready {ready}", message=message)
     points = {"earliestPoint": ago(days=6), "lastFull": ago(hours=19), "lastDrill": {"time": ago(hours=30), "records": 1200}}
-    status = {"observedGeneration": 1, "conditions": conditions, **points, **status}
-    spec = {"clusterRef": {"name": "prod"}, "repository": {"volume": {"claimName": "backups"}}}
-    return resource("KvBackup", name, spec, {field: value for field, value in status.items() if value})
+    status = {"observedGeneration": 1, "conditions": states, **points, **status}
+    return kv_backup(name, "prod", {field: value for field, value in status.items() if value})
 
 
-def test_failing_backup_needs_attention(api, namespace, command, tmp_path, open_console, viewport):
+def test_failing_backup_needs_attention(kv_as, api, namespace, open_console, viewport):
     api.apply(namespace, cluster("prod"), backup("local"))
-    page = open_console(command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, VIEW)), viewport=viewport)
+    page = open_console(kv_as(VIEW), viewport=viewport)
     attention = page.locator(".tile", has_text="Need attention").locator(".value")
     expect(attention).to_have_text("0")
     silent = backup("offsite", "AgentSilent", behindSince=ago(hours=1), earliestPoint=None, lastFull=None, lastDrill=None)
-    silent["status"]["conditions"][1] = condition("Verified", "Unknown", "NotYet")
+    silent["status"]["conditions"][1] = conditions("Verified Unknown NotYet")[0]
     api.apply(namespace, silent)
     expect(attention).to_have_text("1")
     expect(page.locator("#context")).to_have_text("Context test")
@@ -55,9 +46,9 @@ def test_failing_backup_needs_attention(api, namespace, command, tmp_path, open_
     expect(page.locator("#command")).to_have_count(0)
 
 
-def test_fleet_says_that_backups_cannot_be_listed(api, namespace, command, tmp_path, open_console):
+def test_fleet_says_that_backups_cannot_be_listed(kv_as, api, namespace, open_console):
     api.apply(namespace, cluster("prod"))
-    page = open_console(command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, [{**VIEW[0], "resources": ["kvclusters"]}])))
+    page = open_console(kv_as([{**VIEW[0], "resources": ["kvclusters"]}]))
     expect(page.locator("#clusters")).to_contain_text("may omit failing backups: you need the permission to list kvbackups")
 
 

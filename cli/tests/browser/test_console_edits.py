@@ -1,7 +1,7 @@
 """Edits of TTLs and JSON, and dialogs whose response arrives late."""
 
 import pytest
-from harness.console import button, check_layout, get, names, path_of, put
+from harness.cli.console import button, check_layout, get, names, path_of, put
 from playwright.sync_api import expect
 
 DOCUMENT = '{"z":12345678901234567890.10,"é":[1E+2,-0.0,{}],"a":"\\u00e9\\/ , :"}\n'

@@ -2,8 +2,9 @@
 
 import re
 
-from harness.console import check_layout, cluster, condition
-from harness.kubernetes import VIEW, resource
+from harness.cli.console import check_layout
+from harness.cli.statuses import DEGRADED, UNAVAILABLE, cluster, conditions, event, ready_pod, shard
+from harness.kubernetes import VIEW, core, resource
 from playwright.sync_api import expect
 
 MARKUP = "<img src=x onerror=alert(1)><script>alert(2)</script>"
@@ -12,7 +13,7 @@ MARKUP = "<img src=x onerror=alert(1)><script>alert(2)</script>"
 def tenant(name, cluster_name):
     grants = [{"name": "reader", "secretName": "reader", "rules": [{"scopes": ["read"], "prefix": MARKUP}]}]
     status = {
-        "conditions": [condition("Ready", "True", "Ready")],
+        "conditions": conditions("Ready True Ready"),
         "tenantName": name,
         "shard": 0,
         "endpoint": f"http://{cluster_name}.invalid:8080/api/v1/tenants/{name}",
@@ -23,15 +24,8 @@ def tenant(name, cluster_name):
     return resource("Tenant", name, {"clusterRef": {"name": cluster_name}, "grants": grants}, status)
 
 
-def ready_pod(name, cluster_name):
-    labels = {"app.kubernetes.io/name": "kvnode", "app.kubernetes.io/instance": cluster_name}
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": labels}}
-    pod["spec"] = {"containers": [{"name": "kvnode", "image": "kvnode"}]}
-    return pod | {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
-
-
 def test_fleet_lists_unhealthy_clusters_first_and_follows_changes(api, namespace, command, tmp_path, open_console):
-    api.apply(namespace, cluster("alpha"), cluster("beta", ready=2), cluster("gamma", ready=1))
+    api.apply(namespace, cluster("alpha"), cluster("beta", DEGRADED, shards=[shard("beta", ready=2)]), cluster("gamma", UNAVAILABLE))
     kv = command.with_env(KUBECONFIG=api.kubeconfig_for("default", tmp_path))
     page = open_console(kv, path=f"/?q={namespace}")
     names, states = page.locator("#clusters a.row"), page.locator("#clusters td:nth-child(2)")
@@ -54,12 +48,11 @@ def test_fleet_lists_unhealthy_clusters_first_and_follows_changes(api, namespace
     expect(page.locator("main")).to_contain_text("has no KvCluster beta")
 
 
-def test_view_only_account_sees_status_and_the_names_of_missing_permissions(api, namespace, command, tmp_path, open_console):
-    event = {"apiVersion": "v1", "kind": "Event", "metadata": {"name": "one"}, "type": "Warning", "reason": "<b>", "message": MARKUP}
-    event["involvedObject"] = {"kind": "KvCluster", "name": "prod", "namespace": namespace}
-    account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}}
-    api.apply(namespace, account, cluster("prod", ready=2, message=MARKUP), ready_pod("prod-s0-0", "prod"), tenant("acme", "prod"), event)
-    page = open_console(command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path, VIEW)))
+def test_view_only_account_sees_status_and_the_names_of_missing_permissions(kv_as, api, namespace, open_console):
+    warning = event("one", "KvCluster", "prod", MARKUP, namespace=namespace) | {"reason": "<b>"}
+    prod = cluster("prod", conditions=conditions(*DEGRADED, message=MARKUP), shards=[shard("prod", ready=2)], tenants=1)
+    api.apply(namespace, core("ServiceAccount", "default"), prod, ready_pod("prod-s0-0", "prod"), tenant("acme", "prod"), warning)
+    page = open_console(kv_as(VIEW))
     expect(page.locator("#clusters")).to_contain_text(f"Only namespace {namespace} is shown")
     expect(page.locator("#clusters")).to_contain_text(MARKUP)
     page.get_by_role("link", name="prod").click()
@@ -75,7 +68,7 @@ def test_view_only_account_sees_status_and_the_names_of_missing_permissions(api,
     expect(page.locator("#keys")).to_contain_text(re.compile(f'Permission needed.*get secrets in namespace "{namespace}"'))
 
 
-def test_rules_of_grants_stay_on_one_line(api, namespace, command, tmp_path, open_console, viewport):
+def test_rules_of_grants_stay_on_one_line(kv_as, api, namespace, open_console, viewport):
     acme = tenant("acme", "prod")
     rules = [{"scopes": ["read"], "prefix": "config/"}, {"scopes": ["read", "write"], "prefix": "carts/"}]
     acme["spec"]["grants"] = [
@@ -84,8 +77,7 @@ def test_rules_of_grants_stay_on_one_line(api, namespace, command, tmp_path, ope
         {"name": "ops", "secretName": "ops", "admin": True},
     ]
     api.apply(namespace, acme)
-    kv = command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
-    page = open_console(kv, path=f"/tenants/{namespace}/acme/access", viewport=viewport)
+    page = open_console(kv_as(), path=f"/tenants/{namespace}/acme/access", viewport=viewport)
     tags = page.locator("#grants .tag")
     expect(tags).to_have_count(4)
     assert max(tag.bounding_box()["height"] for tag in tags.all()) < 30
@@ -93,12 +85,11 @@ def test_rules_of_grants_stay_on_one_line(api, namespace, command, tmp_path, ope
     check_layout(page, "grants")
 
 
-def test_endpoint_with_a_tenants_secret_serves_only_that_tenant(api, namespace, command, group, tmp_path, open_console):
-    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "acme-credentials"}, "stringData": {"token": group.token()}}
+def test_endpoint_with_a_tenants_secret_serves_only_that_tenant(kv_as, api, namespace, group, open_console):
+    secret = core("Secret", "acme-credentials", stringData={"token": group.token()})
     api.apply(namespace, cluster("prod"), tenant("acme", "prod"), secret)
     group.request("PUT", "keys/greeting", content="hello")
-    kv = command.with_env(KUBECONFIG=api.kubeconfig_for(namespace, tmp_path))
-    page = open_console(kv, "-t", "acme", "--endpoint", group.members[0].url, path="/tenant/keys?key=greeting")
+    page = open_console(kv_as(), "-t", "acme", "--endpoint", group.members[0].url, path="/tenant/keys?key=greeting")
     expect(page.locator("#value")).to_have_text("hello")
     page.get_by_role("link", name="Access").click()
     expect(page.locator("#accounts")).to_contain_text("lacks admin rights")

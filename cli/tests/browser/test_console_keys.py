@@ -5,7 +5,7 @@ import re
 import signal
 
 import pytest
-from harness.console import button, get, names, path_of, put
+from harness.cli.console import button, check_layout, get, names, path_of, put
 from playwright.sync_api import expect
 
 MARKUP = "<img src=x onerror=alert(1)></textarea><script>alert(2)</script>\"'&amp;"
@@ -131,7 +131,7 @@ def test_folder_is_paged_by_cursor(group, kv, open_console):
 def test_edit_keeps_expiry_metadata_media_type_and_line_endings(group, kv, open_console):
     key = "a/../line\r\nbreak"
     put(group, key, b"\nfirst\r\nsecond\nthird\r\nlast\r\n", "text/x-ini", {"KV-Meta-Owner": "ops"}, ttl="1h")
-    before = get(group, key, view="item").json()
+    before = group.item(key)
     page = open_console(kv, "--write", path=path_of(key))
     button(page, "Edit").click()
     editor = page.locator("textarea")
@@ -140,10 +140,10 @@ def test_edit_keeps_expiry_metadata_media_type_and_line_endings(group, kv, open_
     expect(page.get_by_role("alert")).to_contain_text("unsaved draft")
     button(page, "Review changes").click()
     expect(page.locator(".diff .removed .text, .diff .added .text")).to_have_text(["third", "3rd"])
-    assert get(group, key, view="item").json()["revision"] == before["revision"]
+    assert group.item(key)["revision"] == before["revision"]
     button(page, "Save").click()
     expect(page.locator("#value")).to_contain_text("3rd")
-    after, raw = get(group, key, view="item").json(), get(group, key)
+    after, raw = group.item(key), get(group, key)
     assert (raw.content, raw.headers["content-type"]) == (b"\nfirst\r\nsecond\n3rd\r\nlast\r\n", "text/x-ini")
     assert (after["expires_at"], after["meta"]) == (before["expires_at"], {"owner": "ops"})
 
@@ -229,3 +229,47 @@ def test_hidden_tab_releases_its_stream(group, kv, open_console):
     put(group, "written", "meanwhile")
     page.evaluate(set_hidden, False)
     expect(names(page)).to_have_text(["written"])
+
+
+def test_readable_prefixes_are_listed_as_folders(group, kv, open_console, viewport):
+    put(group, "carts/7", "x")
+    rules = [{"scopes": ["read"], "prefix": prefix} for prefix in ("carts/eu/", "config/shop/v")]
+    rules += [{"scopes": ["read", "write"], "prefix": "carts/"}, {"scopes": ["write"]}]
+    token = group.request("POST", "tokens", json={"name": "shop", "rules": rules}).json()["token"]
+    page = open_console(kv.with_env(KVFLEET_TOKEN=token), path="/tenant/keys", viewport=viewport)
+    expect(names(page)).to_have_text(["carts/", "config/shop/v"])
+    expect(page.locator("main")).not_to_contain_text("Permission needed")
+    expect(page.locator("#context")).to_have_text(f"Endpoint 127.0.0.1:{group.members[0].data}")
+    check_layout(page, "prefixes")
+    page.get_by_role("searchbox").fill("config/")
+    expect(names(page)).to_have_text(["config/shop/v"])
+    page.get_by_role("searchbox").fill("orders/")
+    expect(page.locator("#keys")).to_contain_text("You may not read orders/")
+    names(page).first.click()
+    expect(names(page)).to_have_text(["7"])
+    expect(page.locator("#changes")).to_contain_text("Watching")
+    page.goto("/tenant/access")
+    expect(page.locator("#heading")).to_contain_text("write all keys")
+    check_layout(page, "caller")
+
+
+def test_keys_that_look_alike_are_drawn_differently(group, kv, open_console, viewport):
+    endings = ["", " ", "  ", "\u200b", "\\u{200b}", "\xa0", "\xad", "\ufe0f", "\u3164", "\n", "\\n", "\xe9", "e\u0301"]
+    keys = [" port", "日本 語", *(f"port{ending}" for ending in endings)]
+    for key in keys:
+        put(group, key, "x")
+    page = open_console(kv, "--write", path="/tenant/keys", viewport=viewport)
+    expect(names(page)).to_have_count(len(keys))
+    assert len({name.screenshot() for name in names(page).all()}) == len(keys)
+    unmarked = names(page).filter(has_not=page.locator(".invisible"))
+    expect(unmarked).to_have_text(["port", "port\\n", "port\\u{200b}", "port\xe9", "日本 語"])
+    check_layout(page, "names")
+
+    page.get_by_role("searchbox").fill("port\u200b")
+    expect(names(page)).to_have_count(1)
+    button(page, "Delete prefix").click()
+    expect(page.locator("dialog header .invisible")).to_have_text("\\u{200b}")
+    page.locator("dialog input").fill("port\\u{200b}")
+    button(page, "Delete keys").click()
+    expect(names(page)).to_have_count(len(keys) - 1)
+    assert get(group, "port\u200b").status_code == 404

@@ -2,7 +2,7 @@
 
 import re
 
-from harness.console import chromium, console, signed_in
+from harness.cli.console import chromium, console, signed_in
 from harness.programs import wait_for
 from playwright.sync_api import expect
 

@@ -3,8 +3,8 @@
 import base64
 import json
 
-from harness.bundle import files_with, read_bundle
-from harness.kubernetes import VIEW, resource
+from harness.cli.streams import files_with, read_bundle
+from harness.kubernetes import VIEW, core, resource
 from harness.programs import wait_for
 
 PODS = ["demo-s0-0", "demo-s0-1", "demo-s0-2"]
@@ -74,7 +74,7 @@ def test_bundle_has_the_log_of_a_crashed_container(command, kind_demo, tmp_path)
         kind.apply(
             namespace,
             resource("KvCluster", "idle", {"storage": {"size": "1Gi"}, "maintenance": {"paused": True}}),
-            {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}},
+            core("ServiceAccount", "default"),
             {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "crashing", "labels": labels}, "spec": spec},
         )
         kind.kubectl("wait", "-n", namespace, "pod/crashing", "--timeout=3m", "--for=jsonpath={.status.containerStatuses[0].lastState.terminated}")

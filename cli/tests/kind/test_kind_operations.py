@@ -1,9 +1,11 @@
-"""`failover`, `restart`, `backups` and `restore` with the real operator."""
+"""`failover`, `restart`, `backups`, `restore` and the documented examples with the real operator."""
 
 import json
 import time
-from datetime import UTC, datetime
+from datetime import datetime, timezone
 
+import pytest
+from harness.cli.examples import run_page
 from harness.kubernetes import resource
 
 
@@ -18,6 +20,12 @@ def pods(demo):
 
 def uids(demo):
     return {pod["metadata"]["uid"] for pod in pods(demo)}
+
+
+@pytest.mark.parametrize("page", ["status.md", "operations.md"])
+def test_page_works_as_pasted(kv, kind_demo, page):
+    assert "demo" in run_page(page, kv)
+    kind_demo.wait_until_ready()
 
 
 def test_failover_moves_the_primary_without_a_restart(kv, kind_demo):
@@ -56,7 +64,7 @@ def test_restore_undoes_a_delete(kv, kind_demo):
         assert kv("backups").text.splitlines()[1].split()[:4] == ["demo", "demo", "Ready", "<2m"]
         # The first recovery point and the delete must be on either side of the time.
         time.sleep(1)
-        before = datetime.now(UTC).isoformat(" ")
+        before = datetime.now(timezone.utc).isoformat(" ")
         time.sleep(1)
         kv("del", "-t", "shop", "tea")
 

@@ -4,9 +4,10 @@ import json
 import os
 import time
 
+from harness.cli.imports import ndjson
+from harness.cli.streams import Lines
 from harness.kubernetes import resource
 from harness.programs import TIMEOUT, wait_for
-from harness.streams import Lines, ndjson
 
 RIGHTS = [("get", "tenants"), ("get", "secrets"), ("list", "pods"), ("get", "pods/portforward"), ("create", "pods/portforward")]
 
@@ -63,7 +64,7 @@ def test_watch_and_export_survive_the_deletion_of_their_pod(kv, kind_demo, capsy
     times = [time.monotonic()]
     # More than the buffers between the member and the pipe hold.
     keys, value = [f"bulk/{index:02}" for index in range(48)], "x" * (1 << 20)
-    settled(kv, "import", "-", "--on-conflict", "overwrite", stdin=ndjson(dict.fromkeys(keys, value)))
+    settled(kv, "import", "-", "--on-conflict", "overwrite", stdin=ndjson({"key": key, "value": value} for key in keys))
     # A port-forward prefers the primary.
     (pod,) = wait_for("a primary", primary)
     flags = ("-o", "json", "--request-timeout", "20s")

@@ -1,7 +1,7 @@
 """whoami, audit, token and user."""
 
 import pytest
-from harness.streams import finish
+from harness.cli.streams import finish
 
 PASSWORD = " correct horse é "
 

@@ -3,9 +3,8 @@
 import json
 import subprocess
 
-import httpx
-from harness.programs import TIMEOUT, built, free_ports, wait_for
-from harness.streams import Relay
+from harness.cli.streams import Relay
+from harness.programs import TIMEOUT, built, free_ports
 
 ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"]
 
@@ -33,14 +32,7 @@ def test_token_file_may_be_saved_by_windows(command, group, tmp_path):
 def test_tls_is_verified_against_the_ca_file(kv, group, tmp_path):
     access = group.certs / "access.json"
     access.write_text(json.dumps({**json.loads(access.read_text()), "tls": "Required"}))
-
-    def requires_tls():
-        try:
-            return group.request("GET", "usage").status_code == 403
-        except httpx.TransportError:
-            return False
-
-    wait_for("TLS", requires_tls)
+    group.members[0].wait_for("TLS", lambda: group.request("GET", "usage").status_code == 403)
     assert "tls-required" in kv("get", "a", code=5).stderr
     secure = kv.with_env(KVFLEET_ENDPOINT=group.endpoint().replace("http:", "https:"))
     for encoding in ENCODINGS:

@@ -8,7 +8,7 @@ import time
 
 import httpx
 import pytest
-from harness.console import console
+from harness.cli.console import console
 from harness.group import Group
 from harness.programs import TIMEOUT, wait_for
 

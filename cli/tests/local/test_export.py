@@ -7,9 +7,10 @@ import signal
 import stat
 
 import pytest
+from harness.cli.imports import compact_history, load
+from harness.cli.streams import Relay, finish
 from harness.group import Group
 from harness.programs import TIMEOUT, wait_for
-from harness.streams import Relay, compact_history, finish, load
 
 RECORDS = {f"k/{index:04}": "x" * 100 for index in range(3000)}
 

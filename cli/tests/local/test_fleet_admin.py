@@ -4,17 +4,12 @@ import contextlib
 import json
 import shutil
 import signal
-import threading
 
 import pytest
-from harness.group import Group
-from harness.programs import wait_for
+from harness.group import STABLE_LEADER, Group
+from harness.programs import repeatedly, wait_for
 
 FAST = ("--interval", "300ms")
-
-
-def admin(group, members=None):
-    return [*(f"--admin=127.0.0.1:{member.admin}" for member in members or group.members), "--tls-dir", group.certs]
 
 
 def await_json(command, arguments, condition):
@@ -52,39 +47,25 @@ def frozen(member):
         member.process.send_signal(signal.SIGCONT)
 
 
-@contextlib.contextmanager
 def reading(group, tenant, member):
-    """Reads a missing key in a loop."""
-    stop = threading.Event()
-
-    def read():
-        while not stop.wait(0.01):
-            group.request("GET", "keys/missing", tenant=tenant, member=member)
-
-    thread = threading.Thread(target=read)
-    thread.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        thread.join()
+    return repeatedly(lambda: group.request("GET", "keys/missing", tenant, member), 0.01)
 
 
 @pytest.fixture(scope="module")
 def trio(tmp_path_factory):
     tenants = [{"name": "acme"}, {"name": "busy"}]
-    with Group(tmp_path_factory.mktemp("trio"), tenants, size=3, flags=["--tenant-metrics=5"]) as group:
+    with Group(tmp_path_factory.mktemp("trio"), tenants, size=3, flags=["--tenant-metrics=5", STABLE_LEADER]) as group:
         yield group
 
 
 def test_status_and_members_describe_the_group(command, trio):
     trio.request("PUT", "keys/a", content=b"1").raise_for_status()
-    status = await_health(command, admin(trio), "Healthy")
+    status = await_health(command, trio.admin_flags(), "Healthy")
     assert (status["clusterId"], status["readyMembers"], status["warnings"]) == (trio.cluster_id, 3, [])
     assert status["shards"][0]["primary"] == trio.leader().name
     assert {tenant["name"]: tenant["keys"] for tenant in status["tenants"]} == {"acme": 1, "busy": 0}
-    assert "\x1b" not in await_text(command, ["status", *admin(trio)], "Healthy", "3 of 3 ready", "acme")
-    members = await_json(command, ["members", *admin(trio)], lambda members: not members["warnings"])["items"]
+    assert "\x1b" not in await_text(command, ["status", *trio.admin_flags()], "Healthy", "3 of 3 ready", "acme")
+    members = await_json(command, ["members", *trio.admin_flags()], lambda members: not members["warnings"])["items"]
     assert sorted(member["role"] for member in members) == ["Follower", "Follower", "Primary"]
 
 
@@ -93,20 +74,20 @@ def test_members_that_were_not_asked_are_not_called_ready(command, trio):
     status = await_health(command, [f"--admin=https://127.0.0.1:{leader.admin}/", "--tls-dir", trio.certs], "Healthy")
     assert (status["readyMembers"], status["desiredMembers"]) == (1, 3)
     assert "pass --admin for every member" in status["warnings"][0]
-    follower = next(member for member in trio.members if member is not leader)
-    assert await_health(command, admin(trio, [follower]), "Unknown")["reason"] == "PrimaryNotReached"
+    follower = trio.followers()[0]
+    assert await_health(command, trio.admin_flags([follower]), "Unknown")["reason"] == "PrimaryNotReached"
 
 
 def test_frozen_member_is_marked_and_the_rest_is_shown(command, trio):
     leader = trio.leader()
-    follower = next(member for member in trio.members if member is not leader)
+    follower = trio.followers()[0]
     with frozen(follower):
-        status = await_health(command, admin(trio), "Degraded")
+        status = await_health(command, trio.admin_flags(), "Degraded")
         assert any(warning.startswith(f"--admin 127.0.0.1:{follower.admin}: ") for warning in status["warnings"])
-        await_json(command, ["status", *admin(trio, [leader])], lambda status: "not replicating" in status["message"])
-        text = await_text(command, ["top", *admin(trio), *FAST], "at least")
+        await_json(command, ["status", *trio.admin_flags([leader])], lambda status: "not replicating" in status["message"])
+        text = await_text(command, ["top", *trio.admin_flags(), *FAST], "at least")
         assert row(text, follower.name)[1:] == ["unreachable", *"-" * 9]
-    await_health(command, admin(trio), "Healthy")
+    await_health(command, trio.admin_flags(), "Healthy")
 
 
 def test_group_without_quorum_is_unavailable(command, tmp_path):
@@ -115,11 +96,11 @@ def test_group_without_quorum_is_unavailable(command, tmp_path):
         for member in group.members:
             if member is not leader:
                 member.kill()
-        status = await_json(command, ["status", *admin(group)], lambda status: status["health"] == "Unavailable")
+        status = await_json(command, ["status", *group.admin_flags()], lambda status: status["health"] == "Unavailable")
         assert len(status["warnings"]) == 2
         leader.kill()
         for name in ("status", "members", "top"):
-            assert f"127.0.0.1:{leader.admin}" in command(name, *admin(group), code=6).stderr
+            assert f"127.0.0.1:{leader.admin}" in command(name, *group.admin_flags(), code=6).stderr
 
 
 def test_top_names_the_tenant_that_causes_the_load(command, trio):
@@ -127,7 +108,7 @@ def test_top_names_the_tenant_that_causes_the_load(command, trio):
         return top["complete"] and all(member["rates"]["requestsPerSecond"] > 0 for member in top["members"][:2])
 
     with reading(trio, "busy", trio.members[0]), reading(trio, "busy", trio.members[1]):
-        top = await_json(command, ["top", *admin(trio), "--interval=1s"], lambda top: is_loaded(top) and len(top["tenants"]) == 2)
+        top = await_json(command, ["top", *trio.admin_flags(), "--interval=1s"], lambda top: is_loaded(top) and len(top["tenants"]) == 2)
     busy, idle = top["tenants"]
     assert (busy["name"], idle["rates"]["requestsPerSecond"]) == ("busy", 0)
     assert busy["rates"]["clientErrorsPerSecond"] == pytest.approx(top["total"]["requestsPerSecond"], abs=6)
@@ -136,7 +117,7 @@ def test_top_names_the_tenant_that_causes_the_load(command, trio):
 
 
 def test_top_says_how_to_turn_on_tenant_metrics(command, group):
-    text = await_text(command, ["top", *admin(group), *FAST], "--tenant-metrics", "acme")
+    text = await_text(command, ["top", *group.admin_flags(), *FAST], "--tenant-metrics", "acme")
     assert row(text, "TENANT") == ["TENANT", "STORAGE", "KEYS"]
 
 
@@ -144,12 +125,11 @@ def test_stream_continues_across_a_restart(command, group):
     member = group.members[0]
     for _ in range(50):
         group.request("GET", "usage")
-    with command.background("top", *admin(group), *FAST, "--watch", "-o", "json") as top:
+    with command.background("top", *group.admin_flags(), *FAST, "--watch", "-o", "json") as top:
         assert json.loads(top.stdout.readline())["members"][0]["name"] == "a"
         member.kill()
         assert b"no sample" in top.stderr.readline()
-        group.start(member)
-        wait_for("the restart", lambda: group.serves(member))
+        group.resume(member)
         with reading(group, "acme", member):
             while not (rate := (json.loads(top.stdout.readline())["total"] or {}).get("requestsPerSecond")):
                 pass
@@ -159,7 +139,7 @@ def test_stream_continues_across_a_restart(command, group):
 
 
 def test_live_top_marks_an_old_sample_and_restores_the_terminal(command, group):
-    top = command.on_terminal("top", *admin(group), *FAST)
+    top = command.on_terminal("top", *group.admin_flags(), *FAST)
     top.expect_exact("\x1b[?1049h")
     top.expect("requests/s")
     group.members[0].kill()

@@ -1,9 +1,7 @@
 """The width and the keys of top, `-t` without Kubernetes, and the ids of members."""
 
 import signal
-import ssl
 
-import httpx
 import pexpect
 import pytest
 from harness.group import Group
@@ -22,7 +20,7 @@ def group(tmp_path_factory):
 
 @pytest.fixture
 def admin(group):
-    return [f"--admin=127.0.0.1:{group.members[0].admin}", "--tls-dir", group.certs]
+    return group.admin_flags()
 
 
 @pytest.mark.parametrize("columns", [60, 80])
@@ -52,10 +50,6 @@ def test_tenant_flag_selects_one_tenant(command, admin):
 
 
 def test_member_id_is_spelled_as_in_the_admin_api(command, group, admin):
-    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    tls.check_hostname = False
-    tls.load_verify_locations(group.certs / "ca.crt")
-    tls.load_cert_chain(group.certs / "operator.crt", group.certs / "operator.key")
-    reported = httpx.get(f"https://127.0.0.1:{group.members[0].admin}/admin/members", verify=tls, trust_env=False).json()["id"]
+    reported = group.admin("GET", "members").json()["id"]
     assert command("members", *admin, "-o", "json").json()["items"][0]["id"] == reported
     assert all(reported in command(name, *admin).text.split() for name in ("status", "members"))

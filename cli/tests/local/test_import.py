@@ -6,8 +6,8 @@ import subprocess
 
 import pexpect
 import pytest
+from harness.cli.imports import counts, ndjson, numbered, run_import, stored, ttl, values
 from harness.group import Group
-from harness.imports import counts, ndjson, numbered, run_import, stored, ttl, values
 from harness.programs import TIMEOUT, wait_for
 
 SMALL = {

@@ -4,9 +4,9 @@ import base64
 import json
 
 import pytest
-from harness.group import Group
-from harness.imports import ndjson, run_import, values
+from harness.cli.imports import ndjson, run_import, values
 
+pytestmark = pytest.mark.usefixtures("shared_group")
 HEADER = {"cluster_id": 1, "revision": 4}
 ITEM = {"id": {"S": "a"}}
 SCAN = {"Items": [ITEM], "Count": 1, "ScannedCount": 1}
@@ -52,13 +52,6 @@ REFUSED = {
     "Vault": {"lease_duration": 0, "renewable": False, "data": {"data": {"a": "1"}}},
     "Kubernetes": {"apiVersion": "v1", "data": {"a": "MQ=="}, "kind": "Secret"},
 }
-
-
-@pytest.fixture(scope="module")
-def group(tmp_path_factory):
-    """One member for all tests, each of which has its own prefix."""
-    with Group(tmp_path_factory.mktemp("group")) as started:
-        yield started
 
 
 @pytest.mark.parametrize("cause", REFUSED)

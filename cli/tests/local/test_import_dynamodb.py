@@ -5,9 +5,9 @@ import json
 import time
 
 import pytest
-from harness.group import Group
-from harness.imports import counts, ndjson, run_import, ttl, values
+from harness.cli.imports import counts, ndjson, run_import, ttl, values
 
+pytestmark = pytest.mark.usefixtures("shared_group")
 KEY = "--key-attribute=id"
 ITEMS = [{"id": {"S": "a"}, "Item": {"M": {"S": {"S": "Zürich"}}}}, {"id": {"S": "b"}, "Count": {"N": "2"}}]
 EXPECTED = {"a": {"id": "a", "Item": {"S": "Zürich"}}, "b": {"id": "b", "Count": 2}}
@@ -56,13 +56,6 @@ REJECTED = {
     "cut off": scan(ITEMS)[:-1],
     "is not read as DynamoDB": '[{"key": "a", "flags": 0, "value": ""}]',
 }
-
-
-@pytest.fixture(scope="module")
-def group(tmp_path_factory):
-    """One member for all tests, each of which has its own prefix."""
-    with Group(tmp_path_factory.mktemp("group")) as started:
-        yield started
 
 
 @pytest.mark.parametrize("layout", LAYOUTS)

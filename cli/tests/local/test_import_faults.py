@@ -3,14 +3,13 @@
 import contextlib
 import json
 import subprocess
-import threading
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
+from harness.cli.imports import counts, ndjson, numbered, run_import, values
 from harness.group import Group
-from harness.imports import counts, ndjson, numbered, run_import, values
 from harness.programs import TIMEOUT, wait_for
+from harness.servers import Handler, Server
 
 
 @contextlib.contextmanager
@@ -18,26 +17,17 @@ def losing_responses(kv, group, is_lost):
     """Returns `kv` behind a proxy that forwards every request, and drops the response to the nth batch if `is_lost(n)`."""
     batches = []
 
-    class Proxy(BaseHTTPRequestHandler):
-        def forward(self):
-            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-            response = group.http.request(self.command, group.members[0].url + self.path, headers=dict(self.headers), content=body)
+    class Forwarding(Handler):
+        def respond(self):
+            response = group.http.request(self.command, group.members[0].url + self.path, headers=dict(self.headers), content=self.body)
             if self.path.endswith("/batch"):
                 batches.append(self.path)
                 if is_lost(len(batches)):
-                    return
-            self.send_response(response.status_code)
-            self.end_headers()
-            self.wfile.write(response.content)
+                    return None
+            return response.status_code, response.content
 
-        do_GET = do_POST = forward
-
-    with ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as server:
-        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
-        try:
-            yield kv.with_env(KVFLEET_ENDPOINT=f"http://127.0.0.1:{server.server_port}/api/v1/tenants/acme")
-        finally:
-            server.shutdown()
+    with Server(Forwarding) as server:
+        yield kv.with_env(KVFLEET_ENDPOINT=f"{server.url}/api/v1/tenants/acme")
     assert any(map(is_lost, [len(batches) - 1, len(batches)]))
 
 
@@ -85,5 +75,5 @@ def test_import_survives_the_leader_and_its_own_member_being_killed(command, tmp
         assert process.returncode == 0, stderr
         summary = json.loads(stdout)
         assert (summary["written"], summary["skipped"], summary["unknown"]) == (9000, 0, 0)
-        wait_for("the first member", lambda: group.serves(group.members[0]))
+        group.wait_until_serving()
         assert values(group) == {f"k/{number:07}": f"value {number}" for number in range(9000)}

@@ -5,9 +5,9 @@ import io
 import zipfile
 
 import pytest
-from harness.group import Group
-from harness.imports import counts, run_import, stored, ttl, values
+from harness.cli.imports import counts, run_import, stored, ttl, values
 
+pytestmark = pytest.mark.usefixtures("shared_group")
 EXPECTED = {"city": "Zürich 🙂", "note": 'a, "b"; c', "zip": "007"}
 CSV = 'key,value\ncity,Zürich 🙂\nnote,"a, ""b""; c"\nzip,007\n'
 CLEAN = {
@@ -66,13 +66,6 @@ REJECTED = {
     "text follows the JSON document": '{\n"a":1}\n{"b":2}',
     "is ambiguous": '{\n"key":"a",\n"value":1\n}',
 }
-
-
-@pytest.fixture(scope="module")
-def group(tmp_path_factory):
-    """One member for all tests, each of which has its own prefix."""
-    with Group(tmp_path_factory.mktemp("group")) as started:
-        yield started
 
 
 @pytest.mark.parametrize("encoding", ENCODINGS)

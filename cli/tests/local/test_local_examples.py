@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from harness.examples import run_page
+from harness.cli.examples import run_page
 from harness.programs import ROOT
 
 

@@ -2,7 +2,7 @@
 
 import json
 
-from harness.streams import load
+from harness.cli.imports import load
 
 
 def add_user(kv, name, rule):

@@ -4,14 +4,11 @@ import json
 import subprocess
 
 import pytest
+from harness.cli.imports import load
+from harness.cli.streams import finish
 from harness.programs import TIMEOUT
-from harness.streams import finish, load
 
 KEYS = ["..", ".", "a/../b", "a//b", "/a/", "-x", "--all", " a b ", "a+b%2F?c#d&e=f", "ключ/日本🙂", "a\x1b[2J\n\t\x7f\u202e"]
-
-
-def stored(group, key):
-    return group.request("GET", "keys", params={"key": key, "view": "item"}).json()
 
 
 def keys(group):
@@ -21,7 +18,7 @@ def keys(group):
 def test_unusual_keys_stay_intact(kv, group):
     for key in KEYS:
         kv("put", "--", key, key)
-        assert kv("get", "--", key).text == stored(group, key)["value"] == key
+        assert kv("get", "--", key).text == group.item(key)["value"] == key
     assert [item["key"] for item in kv("ls", "-r", "-o", "json").json_lines()] == keys(group) == sorted(KEYS)
     listed = kv("ls", "-r").text.splitlines()
     assert len(listed) == len(KEYS)
@@ -37,13 +34,13 @@ def test_value_is_exact_in_a_pipe_and_escaped_on_a_terminal(kv, group, tmp_path)
     for arguments in [("-f", "value"), ("-",), ("-f", "-"), ()]:
         kv("put", "binary", *arguments, stdin=value)
         assert kv("get", "binary").stdout == value
-        assert stored(group, "binary")["kind"] == "bytes"
+        assert group.item("binary")["kind"] == "bytes"
         kv("del", "binary")
     kv("put", "mixed", b"a\x1b]0;title\x07\xff\xc2\x9b\nb")
     assert finish(kv.on_terminal("get", "mixed")) == (0, "a\\u{1b}]0;title\\u{7}\\xff\\u{9b}\r\nb\r\n")
     for text in ["", "-5", "-1.5", "line\n"]:
         kv("put", "text", text)
-        assert (kv("get", "text").text, stored(group, "text")["kind"]) == (text, "string")
+        assert (kv("get", "text").text, group.item("text")["kind"]) == (text, "string")
 
 
 def test_types_and_numbers_are_kept(kv, group):
@@ -62,21 +59,21 @@ def test_types_and_numbers_are_kept(kv, group):
     assert group.request("POST", "lists/list", json={"op": "push", "values": ["b"]}).status_code == 200
     assert kv("get", "list").json() == kv("get", "list", "-o", "json").json()["value"] == ["a", "b"]
     kv("put", "image", "x", "--type", "image/png")
-    assert stored(group, "image")["content_type"] == "image/png"
+    assert group.item("image")["content_type"] == "image/png"
 
 
 def test_ttl_metadata_and_conditions(kv, group):
     first = kv("put", "a", "1", "--if-absent", "--ttl", "1h", "--meta", "Owner=Zoë=1", "-o", "json").json()
-    record = stored(group, "a")
+    record = group.item("a")
     assert first == {"key": "a", "revision": record["revision"], "created": True}
     assert record["meta"] == {"owner": "Zoë=1"}
     assert 3000 < record["ttl_seconds"] <= 3600
     kv("put", "a", "2", "--if-absent", code=4)
     kv("put", "a", "2", "--if-revision", first["revision"] + 1, code=4)
     kv("del", "a", "--if-revision", first["revision"] + 1, code=4)
-    assert stored(group, "a")["value"] == "1"
+    assert group.item("a")["value"] == "1"
     assert "replaced" in kv("put", "a", "2", "--if-revision", first["revision"], "--ttl", "0", "--meta", "a_b=é").text
-    assert (stored(group, "a")["meta"], stored(group, "a")["expires_at"]) == ({"a_b": "é"}, None)
+    assert (group.item("a")["meta"], group.item("a")["expires_at"]) == ({"a_b": "é"}, None)
 
 
 def test_invalid_put_changes_nothing(kv, group):
@@ -100,7 +97,7 @@ def test_invalid_put_changes_nothing(kv, group):
         assert "value-too-large" in kv("put", "a", stdin=b"x" * size, code=2).stderr
     code, output = finish(kv.on_terminal("put", "a"))
     assert (code, "the value is missing" in output) == (2, True)
-    assert stored(group, "a")["value"] == "old"
+    assert group.item("a")["value"] == "old"
 
 
 def test_put_from_a_terminal_says_that_it_waits(kv):
@@ -150,7 +147,7 @@ def test_ls_merges_folders_and_follows_cursors(kv, group):
         result = kv("ls", "-r", "n/", "--limit", limit)
         assert (result.text.splitlines(), "more entries" in result.stderr) == (names[:limit], limit < 2500)
     header, record, folder = (line.split() for line in kv("ls", "-l").text.splitlines())
-    assert (header[0], record[:2], folder[::4]) == ("KIND", ["string", str(stored(group, "a:b")["revision"])], ["folder", "n/"])
+    assert (header[0], record[:2], folder[::4]) == ("KIND", ["string", str(group.item("a:b")["revision"])], ["folder", "n/"])
     with kv.background("ls", "-r", "-o", "json") as process:
         process.stdout.close()
         assert (process.wait(TIMEOUT), process.stderr.read()) == (0, b"")

@@ -3,8 +3,8 @@
 import time
 
 import pytest
-from harness.gateway import Handler, Server
 from harness.programs import free_ports
+from harness.servers import Handler, Server
 
 
 def slow_member(delay, outcome):
@@ -30,7 +30,7 @@ def slow_member(delay, outcome):
 )
 def test_rejected_write_keeps_its_outcome(command, timeout, delay, outcome, code):
     with slow_member(delay, outcome) as member:
-        kv = command.with_env(KVFLEET_ENDPOINT=f"http://127.0.0.1:{member.port}", KVFLEET_TOKEN="token")
+        kv = command.with_env(KVFLEET_ENDPOINT=member.url, KVFLEET_TOKEN="token")
         assert "(no-leader)" in kv("put", "a", "x", "--request-timeout", timeout, code=code).stderr
         assert member.seen == ["PUT"]
 

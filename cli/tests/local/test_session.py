@@ -5,8 +5,8 @@ import json
 import stat
 
 import pytest
+from harness.cli.streams import Lines
 from harness.programs import TIMEOUT, wait_for
-from harness.streams import Lines
 
 PASSWORD = "correct horse battery"
 
@@ -26,10 +26,6 @@ def file(ada):
     return path
 
 
-def subject(command, *arguments):
-    return command("whoami", "-o", "json", *arguments).json()["subject"]
-
-
 def make_due(file):
     """Makes the session due for a refresh, and returns it."""
     session = {**json.loads(file.read_text()), "refresh_at": 0}
@@ -47,7 +43,7 @@ def secret_files(file):
 
 
 def test_session_is_private_and_only_for_its_endpoint(ada, file, group):
-    assert subject(ada) == "user:ada"
+    assert ada.subject() == "user:ada"
     assert stat.S_IMODE(file.parent.stat().st_mode) == 0o700
     assert [stat.S_IMODE(path.stat().st_mode) for path in secret_files(file)] == [0o600, 0o600]
     assert not any(PASSWORD in path.read_text() for path in secret_files(file))
@@ -55,10 +51,10 @@ def test_session_is_private_and_only_for_its_endpoint(ada, file, group):
 
 
 def test_given_token_is_preferred_to_the_session(ada, kv, group):
-    assert subject(kv) == "grant:admin"
-    assert subject(kv, "--token-file", group.token_file()) == "tenant"
-    assert subject(ada.with_env(KVFLEET_TOKEN_FILE=group.token_file())) == "tenant"
-    assert subject(ada.with_env(KVFLEET_TOKEN="")) == "user:ada"
+    assert kv.subject() == "grant:admin"
+    assert kv.subject("--token-file", group.token_file()) == "tenant"
+    assert ada.with_env(KVFLEET_TOKEN_FILE=group.token_file()).subject() == "tenant"
+    assert ada.with_env(KVFLEET_TOKEN="").subject() == "user:ada"
     assert "KVFLEET_TOKEN instead of the session" in kv("login", "ada", "--password-stdin", stdin=PASSWORD).stderr
 
 
@@ -69,7 +65,7 @@ def test_login_replaces_the_session_only_if_it_succeeds(ada, file, group):
     server = ("--endpoint", group.members[0].url)
     assert "tenant's name" in ada("login", "ada", "--password-stdin", *server, stdin=PASSWORD, code=2).stderr
     ada("login", "ada", "--password-stdin", *server, "-t", "acme", stdin=PASSWORD)
-    assert (subject(ada), is_valid(group, first)) == ("user:ada", False)
+    assert (ada.subject(), is_valid(group, first)) == ("user:ada", False)
 
 
 def test_concurrent_processes_share_one_refresh(ada, file, group):
@@ -107,7 +103,7 @@ def test_revoked_session_asks_for_a_login_and_can_be_logged_out(ada, kv, file):
 def test_logout_ends_the_session_even_beside_a_given_token(kv, file, group):
     session = make_due(file)
     kv("logout")
-    assert (is_valid(group, session), secret_files(file), subject(kv)) == (False, [], "grant:admin")
+    assert (is_valid(group, session), secret_files(file), kv.subject()) == (False, [], "grant:admin")
 
 
 def test_logout_without_a_server_deletes_the_files_and_fails(ada, file, group):
@@ -120,7 +116,7 @@ def test_damaged_session_is_replaced_by_a_login(ada, file):
     file.write_text("{")
     assert "log in again" in ada("usage", code=1).stderr
     ada("login", "ada", "--password-stdin", stdin=PASSWORD)
-    assert subject(ada) == "user:ada"
+    assert ada.subject() == "user:ada"
 
 
 def test_user_changes_the_own_password_and_stays_logged_in(ada):
@@ -129,5 +125,5 @@ def test_user_changes_the_own_password_and_stays_logged_in(ada):
     ada("user", "passwd", "--password-stdin", stdin=f"a wrong password\n{new}\n", code=5)
     ada("user", "passwd", "bob", "--password-stdin", stdin=new, code=5)
     ada("user", "passwd", "--password-stdin", stdin=f"{PASSWORD}\r\n{new}\r\n")
-    assert subject(ada) == "user:ada"
+    assert ada.subject() == "user:ada"
     ada("login", "ada", "--password-stdin", stdin=new)

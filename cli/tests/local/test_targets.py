@@ -1,28 +1,22 @@
 """A command acts only on the target that the user named, and says what it replaces."""
 
-import itertools
 import os
 import shlex
-import subprocess
 import threading
 
 import pytest
+from harness.group import Kvnode, as_flags
 from harness.programs import built
 
 
 def test_variables_of_the_dev_banner_reach_the_tenant_and_the_member(command, tmp_path):
-    ports = [f"--{port}listen=127.0.0.1:0" for port in ("", "health-", "metrics-", "admin-")]
-    with subprocess.Popen(
-        [built("kvnode"), "--dev", "--data-dir", tmp_path / "ada's data", *ports], stdout=subprocess.PIPE, text=True
-    ) as node:
-        try:
-            banner = itertools.takewhile(lambda line: "Ctrl-C" not in line, node.stdout)
-            words = [word for line in banner if line.startswith("export ") for word in shlex.split(line)[1:]]
-            kv = command.with_env(**dict(word.split("=", 1) for word in words))
-            kv("put", "a", "b")
-            assert (kv("get", "a").text, kv("status", "-o", "json").json()["health"]) == ("b", "Healthy")
-        finally:
-            node.kill()
+    node = Kvnode("dev", tmp_path / "log", ports=[0] * 5)
+    with node.running([built("kvnode"), "--dev", "--data-dir", tmp_path / "ada's data", *as_flags(node.listen_settings())]):
+        node.wait_for("the banner", lambda: "Ctrl-C" in node.log.read_text())
+        words = [word for line in node.log.read_text().splitlines() if line.startswith("export ") for word in shlex.split(line)[1:]]
+        kv = command.with_env(**dict(word.split("=", 1) for word in words))
+        kv("put", "a", "b")
+        assert (kv("get", "a").text, kv("status", "-o", "json").json()["health"]) == ("b", "Healthy")
 
 
 @pytest.mark.parametrize("flag", ["--namespace", "--context", "--kubeconfig"])

@@ -6,19 +6,11 @@ import re
 import time
 
 import pytest
-from harness.group import Group
+from harness.cli.imports import load
+from harness.cli.streams import Lines, Relay
 from harness.programs import TIMEOUT
-from harness.streams import Lines, Relay, load
 
-
-@pytest.fixture(scope="module")
-def group(tmp_path_factory):
-    with Group(tmp_path_factory.mktemp("updates")) as started:
-        yield started
-
-
-def item(group, key):
-    return group.request("GET", "keys", params={"key": key, "view": "item"}).json()
+pytestmark = pytest.mark.usefixtures("shared_group")
 
 
 def test_ttl_is_set_shown_and_removed(kv, group):
@@ -29,9 +21,9 @@ def test_ttl_is_set_shown_and_removed(kv, group):
     kv("expire", "session", "--expires-at", tomorrow)
     for arguments in [(), ("",), (0,), (-1,), ("soon",), ("--expires-at", 0), ("--expires-at", ""), ("--expires-at", int(time.time()) + 99)]:
         kv("expire", "session", *arguments, code=2)
-    assert item(group, "session")["expires_at"] == tomorrow
+    assert group.item("session")["expires_at"] == tomorrow
     assert kv("persist", "session").text == "session does not expire\n"
-    assert [item(group, "session")[field] for field in ("value", "meta", "expires_at")] == ["ann", {"a": "b"}, None]
+    assert [group.item("session")[field] for field in ("value", "meta", "expires_at")] == ["ann", {"a": "b"}, None]
     for name in ("ttl", "persist", "pop"):
         assert '"absent" does not exist' in kv(name, "absent", code=3).stderr
 
@@ -42,7 +34,7 @@ def test_counter_keeps_its_bounds_digits_and_expiry(kv, group):
     for arguments, code in [((-1, "--min", -2), 4), (("--max", -2), 4), (("--if-revision", 0), 4), (("",), 2), ((1.5,), 2), ((2**63,), 2)]:
         kv("incr", key, *arguments, code=code)
     assert kv("incr", key, 2**63 - 1, "-o", "json").json()["value"] == str(2**63 - 3)
-    assert item(group, key)["expires_at"]
+    assert group.item(key)["expires_at"]
     kv("incr", "absent", "--if-exists", code=4)
     assert "put --type" in kv("push", key, "x", code=4).stderr
 
@@ -74,7 +66,7 @@ def test_patch_keeps_what_it_does_not_name(kv, group):
     assert kv("get", "order").text == '{"state":"paid","total":9.90}'
     revision = kv("patch", "order", "--meta", "b_c=", "--meta", "d=3", "-o", "json").json()["revision"]
     kv("patch", "order", "--type", "value", "[1]", "--if-revision", revision)
-    record = item(group, "order")
+    record = group.item("order")
     assert (record["kind"], record["value"], record["meta"], bool(record["expires_at"])) == ("json", [1], {"d": "3"}, True)
     kv("patch", "absent", "{}", code=3)
 
@@ -148,5 +140,5 @@ def test_options_reach_the_member(kv, group):
     kv("del", "--prefix", "n/", "--yes", "--wait")
     assert kv("usage", "-o", "json").json()["keys"]["used"] == used
     kv("put", "sensor", "later")
-    with kv.background("watch", "sensor", "--since-time", item(group, "sensor")["updated_at"]) as process:
+    with kv.background("watch", "sensor", "--since-time", group.item("sensor")["updated_at"]) as process:
         assert Lines(process.stdout).next().endswith("put\tsensor\tlater")

@@ -3,9 +3,10 @@
 import contextlib
 import json
 
+from harness.cli.imports import compact_history, load
+from harness.cli.streams import Lines, Relay
 from harness.group import Group
 from harness.programs import TIMEOUT, wait_for
-from harness.streams import Lines, Relay, compact_history, load
 
 
 @contextlib.contextmanager

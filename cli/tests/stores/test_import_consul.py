@@ -4,8 +4,8 @@ import subprocess
 
 import httpx
 import pytest
-from harness.imports import counts, run_import, stored, values
-from harness.programs import TIMEOUT, free_ports
+from harness.cli.imports import counts, run_import, stored, values
+from harness.programs import TIMEOUT, free_ports, tool
 
 RECORDS = {"app/": "", "app/binary": b"\xff\x00", "app/empty": "", "app/name": "Zürich"}
 FLAGS = str(2**64 - 1)
@@ -20,9 +20,9 @@ def address(serve):
     return f"http://127.0.0.1:{http}"
 
 
-def test_export_keeps_flags_folders_and_empty_values(kv, group, address, program, tmp_path):
+def test_export_keeps_flags_folders_and_empty_values(kv, group, address, tmp_path):
     def consul(*words, arguments=()):
-        command = [program("consul"), *words, f"-http-addr={address}", *arguments]
+        command = [tool("consul"), *words, f"-http-addr={address}", *arguments]
         return subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=TIMEOUT).stdout
 
     assert counts(run_import(kv, consul("kv", "export"), "-ojson")) == (0, 0, 0)

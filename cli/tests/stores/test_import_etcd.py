@@ -3,19 +3,19 @@
 import subprocess
 
 import pytest
-from harness.imports import counts, run_import, ttl, values
-from harness.programs import TIMEOUT, free_ports
+from harness.cli.imports import counts, run_import, ttl, values
+from harness.programs import TIMEOUT, free_ports, tool
 
 RECORDS = {"/a/empty": "", "/a/text": "Zürich\n", "/b/binary": b"\xff\x00\x01"}
 DUMP = ("get", "", "--prefix", "-w", "json")
 
 
 @pytest.fixture
-def etcdctl(serve, program, tmp_path):
+def etcdctl(serve, tmp_path):
     client, peer = (f"http://127.0.0.1:{port}" for port in free_ports(2))
     urls = [f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"]
     serve("etcd", *urls, f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=default={peer}", ready="ready to serve client")
-    command = [program("etcdctl"), f"--endpoints={client}", "--dial-timeout=60s", "--command-timeout=60s"]
+    command = [tool("etcdctl"), f"--endpoints={client}", "--dial-timeout=60s", "--command-timeout=60s"]
 
     def run(*arguments, stdin=b""):
         return subprocess.run([*command, *arguments], input=stdin, stdout=subprocess.PIPE, env={}, check=True, timeout=TIMEOUT).stdout

@@ -5,7 +5,7 @@ import re
 import shlex
 import subprocess
 
-from harness.imports import run_import, values
+from harness.cli.imports import run_import, values
 
 DOCUMENTS = [
     ({"action": "get", "node": {"dir": True, "nodes": [{"key": "d", "dir": True, "nodes": [{"key": "a", "value": "1"}]}]}}, 0, "1"),

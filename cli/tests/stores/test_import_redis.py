@@ -1,12 +1,11 @@
 """Imports from a redis-server."""
 
 import socket
-import subprocess
-import threading
 
 import pytest
-from harness.imports import counts, stored, ttl, values
-from harness.programs import TIMEOUT, free_ports
+from harness.cli.imports import counts, stored, ttl, values
+from harness.programs import TIMEOUT, free_ports, repeatedly
+from harness.servers import issue
 
 PASSWORD = "s3cret:p@ss"
 
@@ -92,21 +91,11 @@ def test_hash_field_does_not_lose_its_ttl(kv, group, start):
 
 
 def test_keys_that_come_and_go_cause_no_conflict(kv, group, start):
-    redis, stable, done = start(), {f"stable/{number}": "1" for number in range(1500)}, threading.Event()
+    redis, stable = start(), {f"stable/{number}": "1" for number in range(1500)}
     redis(("MSET", *(word for pair in stable.items() for word in pair)))
     passing = [f"passing/{number}" for number in range(6000)]
-
-    def churn():
-        while not done.is_set():
-            redis(("MSET", *(word for key in passing for word in (key, "1"))), ("DEL", *passing))
-
-    thread = threading.Thread(target=churn)
-    thread.start()
-    try:
+    with repeatedly(lambda: redis(("MSET", *(word for key in passing for word in (key, "1"))), ("DEL", *passing))):
         *listed, summary = kv("import", redis.url, "--on-conflict=fail", "-ojson").json_lines()
-    finally:
-        done.set()
-        thread.join()
     imported = values(group)
     assert stable.items() <= imported.items()
     assert (summary["written"], summary["skipped"]) == (len(imported), len(listed))
@@ -133,22 +122,15 @@ def test_password_comes_from_the_environment_and_is_never_shown(kv, group, start
 
 
 def test_tls_with_a_private_ca_and_a_client_certificate(kv, group, start, tmp_path):
-    def certificate(name, *options):
-        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{name}.key"]
-        command = ["openssl", "req", "-x509", *key, "-subj", f"/CN={name}", "-out", f"{name}.pem", *options]
-        subprocess.run(command, cwd=tmp_path, check=True, capture_output=True)
-
-    certificate("ca")
-    certificate(
-        "leaf", "-CA", "ca.pem", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:false", "-addext", "subjectAltName=IP:127.0.0.1"
-    )
+    issue(tmp_path, "ca")
+    issue(tmp_path, "leaf", ca="ca", extensions="subjectAltName=IP:127.0.0.1")
     (port,) = free_ports(1)
-    start("--tls-port", port, "--tls-cert-file", "leaf.pem", "--tls-key-file", "leaf.key", "--tls-ca-cert-file", "ca.pem")(("SET", "a", 1))
+    start("--tls-port", port, "--tls-cert-file", "leaf.crt", "--tls-key-file", "leaf.key", "--tls-ca-cert-file", "ca.crt")(("SET", "a", 1))
     url = f"rediss://127.0.0.1:{port}"
     assert "--redis-ca-file" in kv("import", url, code=1).stderr
-    assert "--redis-cert-file" in kv("import", url, "--redis-ca-file=ca.pem", code=None).stderr
+    assert "--redis-cert-file" in kv("import", url, "--redis-ca-file=ca.crt", code=None).stderr
     assert "rediss://" in kv("import", f"redis://127.0.0.1:{port}", code=6).stderr
-    kv("import", url, "--redis-ca-file=ca.pem", "--redis-cert-file=leaf.pem", "--redis-key-file=leaf.key")
+    kv("import", url, "--redis-ca-file=ca.crt", "--redis-cert-file=leaf.crt", "--redis-key-file=leaf.key")
     assert values(group) == {"a": "1"}
 
 

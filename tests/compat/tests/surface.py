@@ -5,19 +5,16 @@ Routes, the OpenAPI document and the node's metrics come from a running member. 
 
 import contextlib
 import re
-import ssl
 import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 import httpx
 import yaml
-from member import free_ports
+from harness.group import Group
 
 METHODS = ("GET", "PUT", "POST", "PATCH", "DELETE")
-START_TIMEOUT = 60.0
 
 
 def of(tree, kvnode):
@@ -133,30 +130,13 @@ def chart_values(tree):
 def running(kvnode):
     """Starts a cluster of one member, and yields a client for each of its HTTP ports."""
     with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
-        certs = f"{name}/certs"
-        cluster = subprocess.run([kvnode, "certs", "--out", certs], check=True, capture_output=True, text=True).stdout.strip()
-        Path(name, "tenants.yaml").write_text("tenants:\n- name: acme\n  quota: {storage: 1Mi}\n")
-        data, health, scrape, admin, peer = (f"127.0.0.1:{port}" for port in free_ports(5))
-        flags = (
-            f"--cluster-id={cluster} --name=a --data-dir={name}/data --members=a={peer} --bootstrap=true --tls-dir={certs} "
-            f"--listen={data} --health-listen={health} --metrics-listen={scrape} --admin-listen={admin} --peer-listen={peer} "
-            f"--token-keys={certs}/jwks.json --signing-key={certs}/jwt.pem --tenants={name}/tenants.yaml --credentials-dir={name} "
-            "--log-level=warn"
-        )
-        process = stack.enter_context(subprocess.Popen([kvnode, *flags.split()], stdout=sys.stderr))
-        stack.callback(process.kill)
-        token, deadline = Path(name, "acme.token"), time.monotonic() + START_TIMEOUT
-        while not token.exists():
-            assert process.poll() is None and time.monotonic() < deadline, f"{kvnode} did not start"
-            time.sleep(0.05)
-        tls = ssl.create_default_context(cafile=f"{certs}/ca.crt")
-        tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        tls.load_cert_chain(f"{certs}/operator.crt", f"{certs}/operator.key")
+        group = stack.enter_context(Group(Path(name), [{"name": "acme", "quota": {"storage": "1Mi"}}], grant=None, program=[kvnode]))
+        (member,) = group.members
         clients = {
-            "data": {"base_url": f"http://{data}", "headers": {"authorization": f"Bearer {token.read_text().strip()}"}},
-            "health": {"base_url": f"http://{health}"},
-            "metrics": {"base_url": f"http://{scrape}"},
-            "admin": {"base_url": f"https://{admin}", "verify": tls},
+            "data": {"base_url": member.url, "headers": {"authorization": f"Bearer {group.token()}"}},
+            "health": {"base_url": f"http://127.0.0.1:{member.health}"},
+            "metrics": {"base_url": f"http://127.0.0.1:{member.metrics}"},
+            "admin": {"base_url": f"https://127.0.0.1:{member.admin}", "verify": group.operator_tls()},
         }
         # A member may close a connection whose body it has not read, so none is reused.
         common = {"trust_env": False, "timeout": 60, "limits": httpx.Limits(max_keepalive_connections=0)}

@@ -2,31 +2,24 @@
 
 import json
 import subprocess
-import sys
 import time
-from pathlib import Path
 
 import pytest
-from member import ROOT, program
-from test_surface import RELEASES
-
-sys.path.append(str(ROOT / "tests/compat"))
-
-import accounts
-from lone_member import Member
+from compat import accounts
+from compat.lone_member import FORMATION, PROVISIONING, Member
+from harness.programs import RELEASES, ROOT, built
 
 # Earlier releases have neither.
-pytestmark = pytest.mark.parametrize("release", RELEASES[RELEASES.index("0.3.0") :])
+pytestmark = pytest.mark.parametrize("release", [version for version in RELEASES if version not in ("0.1.0", "0.2.0")])
 
 
 @pytest.fixture
-def unpack(release, tmp_path, monkeypatch):
+def unpack(release, tmp_path, monkeypatch, shifted):
     def unpack(name):
         recorded = json.loads((ROOT / "tests/compat" / release / f"{name}.json").read_text())
         subprocess.run(["tar", "-xzf", ROOT / "tests/compat" / release / f"{name}.tar.gz"], cwd=tmp_path, check=True)
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", tmp_path / "clock.so", Path(__file__).with_name("shifted_clock.c")], check=True)
-        monkeypatch.setenv("KVFLEET_CLOCK_SHIFT", str(recorded["recordedAt"] + 1 - int(time.time())))
-        monkeypatch.setenv("LD_PRELOAD", str(tmp_path / "clock.so"))
+        for variable, value in shifted(recorded["recordedAt"] + 1 - int(time.time())).items():
+            monkeypatch.setenv(variable, value)
         return recorded
 
     return unpack
@@ -43,12 +36,12 @@ def as_recorded(found, recorded):
 
 def test_users_tokens_and_sessions_keep_their_rights(unpack, tmp_path):
     recorded = unpack("data")
-    member = Member(Path(program(tmp_path)[0]), tmp_path, f"--cluster-id={recorded['cluster']}")
+    member = Member(built("kvnode"), tmp_path, "tenants: []", f"--cluster-id={recorded['cluster']}")
     (tmp_path / "certs/jwks.json").write_text(json.dumps(recorded["jwks"]))
     (tmp_path / "certs/token.key").write_text(recorded["tokenKey"])
     (tmp_path / "tokens").mkdir()
     (tmp_path / "tokens/kinds.admin.token").write_text(recorded["credentials"]["admin grant"])
-    with member.running():
+    with member.started(without=FORMATION + PROVISIONING):
         found = accounts.read(member, recorded["credentials"])
     assert as_recorded(found, recorded["accounts"]) == recorded["accounts"]
     assert (found["rows live access_token"], found["log refreshed refresh_token"], found["log revoked token"]) == ([200, 403], 200, [401, 401])
@@ -57,12 +50,10 @@ def test_users_tokens_and_sessions_keep_their_rights(unpack, tmp_path):
 @pytest.mark.parametrize(("repository", "point"), [("plain", 0), ("plain", 1), ("encrypted", 1)])
 def test_backup_is_restored_into_a_new_cluster(unpack, tmp_path, repository, point):
     recorded = unpack("backup")["points"][point]
-    member = Member(Path(program(tmp_path)[0]), tmp_path)
-    with member.running(*member.bootstrap_flags()):
-        member.wait_for_highest_level()
-        member.kvbackup("restore", "transfer", f"--repository={repository}", "--identity=identity.txt", f"--time={recorded['time']}")
-    with member.running(*member.tenant_flags()):
-        member.wait_for_tokens()
+    member = Member(built("kvnode"), tmp_path, (tmp_path / "tenants.yaml").read_text())
+    with member.started(without=PROVISIONING):
+        member.kvbackup("restore", f"--repository={repository}", "--identity=identity.txt", f"--time={recorded['time']}")
+    with member.started(without=FORMATION):
         for tenant, records in recorded["records"].items():
             assert records and as_recorded(member.records(tenant), records) == records
-        assert accounts.login(member, "rows")[0] == 200
+        assert accounts.login(member, "rows").status_code == 200

@@ -1,15 +1,13 @@
 """The public surface of this version contains that of every release."""
 
 import pytest
-import surface
-from member import ROOT, program
-
-RELEASES = [line.split()[0] for line in (ROOT / "tests/compat/releases").read_text().splitlines() if line and not line.startswith("#")]
+from compat.tests import surface
+from harness.programs import RELEASES, ROOT, built
 
 
 @pytest.fixture(scope="module")
-def current(tmp_path_factory):
-    return set(surface.of(ROOT, program(tmp_path_factory.mktemp("member"))[0]))
+def current():
+    return set(surface.of(ROOT, built("kvnode")))
 
 
 @pytest.mark.parametrize("release", RELEASES)

@@ -3,23 +3,19 @@
 Each test installs its CRD in its own API group, so no operator and no other test sees the objects.
 """
 
-import base64
 import copy
 import json
 import os
 import secrets
-import ssl
 import subprocess
-import time
 from pathlib import Path
 
-import httpx
-import manifests
 import pytest
 import yaml
-from member import ROOT
+from compat.tests.api import manifests
+from harness.kubernetes import Kubernetes
+from harness.programs import RELEASES, ROOT, wait_for
 
-RELEASES = dict(line.split() for line in (ROOT / "tests/compat/releases").read_text().splitlines() if not line.startswith("#"))
 #: An edit of another field, for each resource. The spec of a KvRestore is immutable.
 EDITS = {"kvclusters": {"logging": {"level": "debug"}}, "tenants": {"access": "ReadOnly"}, "kvbackups": {"suspend": True}, "kvrestores": {}}
 #: Values that a release accepted, but with which no pod ran (docs/operations/platform.md). Only new objects are rejected.
@@ -30,11 +26,7 @@ ALWAYS_REJECTED = {("spec", "containerSecurityContext", "capabilities", "add", 0
 
 @pytest.fixture(scope="module")
 def http():
-    config = yaml.safe_load(Path(os.environ["KVFLEET_TEST_KUBECONFIG"]).read_text())
-    cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
-    tls = ssl.create_default_context(cadata=base64.b64decode(cluster["certificate-authority-data"]).decode())
-    headers = {"authorization": f"Bearer {user['token']}"}
-    with httpx.Client(base_url=cluster["server"], verify=tls, headers=headers, timeout=60, trust_env=False) as client:
+    with Kubernetes(Path(os.environ["KVFLEET_TEST_KUBECONFIG"])).http() as client:
         yield client
 
 
@@ -61,10 +53,8 @@ class Resource:
         crd["spec"]["versions"][0]["additionalPrinterColumns"] = [{"name": column, "type": "string", "jsonPath": ".kind"}]
         url = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}?fieldManager=test"
         assert (error := self.send("PATCH", url, "apply-patch+yaml", crd)) is None, error
-        deadline, table = time.monotonic() + 60, {"accept": "application/json;as=Table;g=meta.k8s.io;v=v1"}
-        while column not in self.http.get(f"{self.url}?limit=1", headers=table).text:
-            assert time.monotonic() < deadline, f"{name} is not served"
-            time.sleep(0.05)
+        table = {"accept": "application/json;as=Table;g=meta.k8s.io;v=v1"}
+        wait_for(name, lambda: column in self.http.get(f"{self.url}?limit=1", headers=table).text)
 
     def send(self, method, url, media_type, body):
         """Returns the message of a rejection, or None."""

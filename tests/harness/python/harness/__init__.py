@@ -1,1 +1,1 @@
-"""Starts the real programs that the tests of kubectl-kv need."""
+"""Starts the real programs that the Python tests need. `harness.cli` has the parts that only cli/tests uses."""

@@ -1,6 +1,5 @@
 """Runs kubectl-kv in an environment of its own."""
 
-import contextlib
 import json
 import os
 import subprocess
@@ -8,7 +7,7 @@ from dataclasses import dataclass
 
 import pexpect
 
-from harness.programs import TIMEOUT, built
+from harness.programs import TIMEOUT, background, built
 
 
 @dataclass
@@ -52,15 +51,13 @@ class Command:
         assert code in (None, result.code), f"{arguments} exited with {result.code}, not {code}: {result.stderr}{result.stdout[:2000]!r}"
         return result
 
-    @contextlib.contextmanager
+    def subject(self, *arguments):
+        return self("whoami", "-o", "json", *arguments).json()["subject"]
+
     def background(self, *arguments, **options):
         """Starts the command with pipes, and kills it at the end of the block."""
         options = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **options}
-        with subprocess.Popen(self.line(arguments), env=self.environment, cwd=self.home, **options) as process:
-            try:
-                yield process
-            finally:
-                process.kill()
+        return background(self.line(arguments), env=self.environment, cwd=self.home, **options)
 
     def on_terminal(self, *arguments):
         """Starts the command on a pseudo-terminal."""

@@ -1,13 +1,16 @@
 """Sets up objects and accounts on a real API server."""
 
+import base64
 import contextlib
 import json
 import secrets
+import ssl
 import subprocess
 
+import httpx
 import yaml
 
-from harness.programs import CACHE, ROOT
+from harness.programs import CACHE, ROOT, TIMEOUT
 
 #: The rules that the built-in role `view` has for these resources, with the chart installed.
 VIEW = [
@@ -35,6 +38,14 @@ class Kubernetes:
         done = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
         assert done.returncode == 0, f"kubectl {arguments}: {done.stderr}"
         return done.stdout
+
+    def http(self):
+        """Returns a new HTTP client. The kubeconfig must have a token."""
+        config = yaml.safe_load(self.kubeconfig.read_text())
+        cluster, token = config["clusters"][0]["cluster"], config["users"][0]["user"]["token"]
+        tls = ssl.create_default_context(cadata=base64.b64decode(cluster["certificate-authority-data"]).decode())
+        headers = {"authorization": f"Bearer {token}"}
+        return httpx.Client(base_url=cluster["server"], verify=tls, headers=headers, trust_env=False, timeout=TIMEOUT)
 
     def apply(self, namespace, *objects):
         """Applies objects. A `status` is written too, for tests without the operator."""
@@ -71,7 +82,7 @@ class Kubernetes:
                 namespace,
                 {**rbac, "kind": "Role", "rules": rules},
                 {**rbac, "kind": "RoleBinding", "roleRef": role, "subjects": [{"kind": "ServiceAccount", "name": name}]},
-                {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": name}},
+                core("ServiceAccount", name),
             )
             config["users"][0]["user"] = {"token": self.kubectl("create", "token", name, "-n", namespace).strip()}
         path = directory / f"{name}.kubeconfig"
@@ -83,6 +94,11 @@ def resource(kind, name, spec, status=None):
     """Builds a custom resource of kvfleet."""
     built = {"apiVersion": "kvfleet.dev/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec}
     return built if status is None else {**built, "status": status}
+
+
+def core(kind, name, **fields):
+    """Builds an object of the core API group."""
+    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **fields}
 
 
 @contextlib.contextmanager

@@ -1,4 +1,4 @@
-"""Loopback servers between a client and the real API server: a gateway that records requests, and proxies."""
+"""Loopback servers that stand in for other systems, and their certificates."""
 
 import base64
 import contextlib
@@ -11,10 +11,6 @@ import socketserver
 import ssl
 import subprocess
 import threading
-from urllib.parse import urlsplit
-
-import httpx
-import yaml
 
 
 def issue(directory, name, *, ca=None, extensions=None, days=2):
@@ -47,11 +43,12 @@ class Server(socketserver.ThreadingTCPServer):
     """Serves within a `with` block. `tls` may be replaced between connections, and handlers append to `seen`."""
 
     daemon_threads = True
-    request_queue_size = 64
+    request_queue_size = 128
 
     def __init__(self, handler, tls=None):
         super().__init__(("127.0.0.1", 0), handler)
         self.tls, self.seen, self.port = tls, [], self.server_address[1]
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.port}"
 
     def __enter__(self):
         threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
@@ -68,13 +65,13 @@ class Server(socketserver.ThreadingTCPServer):
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """Responds with the status and the JSON that `respond` returns, or closes the connection if that is None."""
+    """Responds with the status and the bytes or JSON that `respond` returns, or closes the connection if that is None."""
 
     def do_GET(self):
         self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         if response := self.respond():
             status, document, *content_type = response
-            body = json.dumps(document).encode()
+            body = document if isinstance(document, bytes) else json.dumps(document).encode()
             self.send_response(status)
             self.send_header("Content-Type", content_type[0] if content_type else "application/json")
             self.send_header("Content-Length", len(body))
@@ -87,43 +84,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
-class Gateway(Server):
-    """Forwards requests as the administrator, unless their token is `revoked`. `intercept` may replace `forward`."""
-
-    def __init__(self, api, tls=None):
-        super().__init__(_GatewayHandler, tls)
-        config = yaml.safe_load(api.kubeconfig.read_text())
-        cluster, self.token = config["clusters"][0]["cluster"], config["users"][0]["user"]["token"]
-        trust = ssl.create_default_context(cadata=base64.b64decode(cluster["certificate-authority-data"]).decode())
-        self.http = httpx.Client(base_url=cluster["server"], verify=trust, trust_env=False, timeout=60)
-        self.intercept = self.forward
-
-    def forward(self, request):
-        headers = {name: request.headers[name] for name in ["Accept", "Content-Type"] if name in request.headers}
-        headers["Authorization"] = "Bearer " + ("revoked" if request.headers["Authorization"] == "Bearer revoked" else self.token)
-        url = urlsplit(request.path)
-        target = f"{url.path.removeprefix('/prefix')}?{url.query}"
-        response = self.http.request(request.command, target, headers=headers, content=request.body)
-        return response.status_code, response.json(), response.headers["Content-Type"]
-
-
-class _GatewayHandler(Handler):
-    def respond(self):
-        peer = self.server.tls and self.connection.getpeercert()
-        headers = [(name.lower(), value) for name, value in self.headers.items()]
-        identity = sorted(header for header in headers if header[0].startswith(("authorization", "proxy-auth", "impersonate")))
-        self.server.seen.append({"url": self.path.split("?")[0], "headers": identity, "certificate": peer and peer["subject"]})
-        return self.server.intercept(self)
-
-
 class Proxy(socketserver.StreamRequestHandler):
-    """Opens a tunnel to a loopback port by CONNECT or SOCKS5, and records the login. It rejects the user `wrong`."""
+    """Opens a tunnel to a loopback port by CONNECT or SOCKS5, and records the login and the target. It rejects the user `wrong`."""
 
     rbufsize = 0
 
     def handle(self):
-        login, port = self.socks() if self.rfile.read(1) == b"\5" else self.connect()
-        self.server.seen.append(login)
+        login, host, port = self.socks() if self.rfile.read(1) == b"\5" else self.connect()
+        self.server.seen.append((login, host, port))
         if port:
             with socket.create_connection(("127.0.0.1", port)) as target:
                 others = {self.connection: target, target: self.connection}
@@ -131,11 +99,11 @@ class Proxy(socketserver.StreamRequestHandler):
                     others[source].sendall(data)
 
     def connect(self):
-        target = self.rfile.readline().split()[1]
+        host, port = self.rfile.readline().split()[1].rsplit(b":", 1)
         login = base64.b64decode(http.client.parse_headers(self.rfile).get("Proxy-Authorization", "").removeprefix("Basic "))
         is_accepted = not login.startswith(b"wrong")
         self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n" if is_accepted else b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n")
-        return login, is_accepted and int(target.rsplit(b":", 1)[1])
+        return login, host.lower(), is_accepted and int(port)
 
     def socks(self):
         read, write, login = self.rfile.read, self.wfile.write, b""
@@ -149,9 +117,9 @@ class Proxy(socketserver.StreamRequestHandler):
             login = field() + b":" + field()
             if login.startswith(b"wrong"):
                 write(b"\1\1")
-                return login, None
+                return login, None, None
         write(b"\1\0" if login else b"\5\0")
         _host = field() if read(4)[3] == 3 else read(4)
         port = int.from_bytes(read(2), "big")
         write(b"\5\0\0\1" + bytes(6))
-        return login, port
+        return login, None, port

@@ -7,10 +7,8 @@ import shutil
 import subprocess
 from urllib.parse import quote, urlsplit
 
-from playwright.sync_api import expect, sync_playwright
-
-from harness.kubernetes import resource
 from harness.programs import TIMEOUT
+from playwright.sync_api import expect, sync_playwright
 
 CHROMIUM_FLAGS = [
     *("--disable-gpu", "--disable-quic", "--no-first-run"),
@@ -86,8 +84,8 @@ def put(group, key, value, media_type="text/plain", headers=None, **params):
     group.request("PUT", "keys", params={"key": key, **params}, content=value, headers=headers).raise_for_status()
 
 
-def get(group, key, **params):
-    return group.request("GET", "keys", params={"key": key, **params})
+def get(group, key):
+    return group.request("GET", "keys", params={"key": key})
 
 
 def path_of(key):
@@ -100,26 +98,3 @@ def button(page, name):
 
 def names(page):
     return page.locator(".list .name")
-
-
-def condition(kind, status, reason, message=""):
-    times = {"lastTransitionTime": "2026-01-01T00:00:00Z", "observedGeneration": 1}
-    return {"type": kind, "status": status, "reason": reason, "message": message, **times}
-
-
-def cluster(name, ready=3, message=""):
-    """Builds a KvCluster with the status that the operator reports if `ready` of its three members are ready."""
-    members = [
-        {"pod": f"{name}-s0-{index}", "ready": index < ready, "voter": True, "role": "Follower" if index else "Primary"}
-        | {"storageUsed": "200Mi", "storageRoom": "800Mi"}
-        for index in range(3)
-    ]
-    message = message or f"{ready} of 3 members are ready"
-    conditions = [
-        condition("Available", str(ready >= 2), "QuorumAvailable" if ready >= 2 else "QuorumLost", message),
-        condition("Degraded", str(ready < 3), "MemberMissing" if ready < 3 else "Healthy", message),
-        condition("Ready", str(ready == 3), "Ready" if ready == 3 else "MemberMissing", message),
-    ]
-    shard = {"index": 0, "formation": "Formed", "primary": members[0]["pod"], "term": 4, "members": members}
-    status = {"observedGeneration": 1, "conditions": conditions, "version": "0.3.0", "tenants": 1, "shards": [shard]}
-    return resource("KvCluster", name, {"replicas": 3, "storage": {"size": "1Gi"}}, status)

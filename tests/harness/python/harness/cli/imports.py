@@ -1,7 +1,9 @@
-"""Runs `kubectl kv import`, and reads its result independently of kubectl-kv."""
+"""Runs `kubectl kv import`, and reads and writes records independently of kubectl-kv."""
 
 import base64
 import json
+
+from harness.programs import wait_for
 
 
 def ndjson(records):
@@ -41,4 +43,21 @@ def values(group, tenant=None, prefix=""):
 
 
 def ttl(group, key, tenant=None):
-    return group.request("GET", "keys", tenant, params={"key": key, "view": "item"}).json()["ttl_seconds"]
+    return group.item(key, tenant)["ttl_seconds"]
+
+
+def load(group, records):
+    """Writes a dict of keys and values through the REST API."""
+    lines = ndjson({"key": key, "value": value} for key, value in records.items())
+    response = group.request("POST", "import", content=lines, headers={"Content-Type": "application/x-ndjson"})
+    assert response.json().get("imported") == len(records), response.text
+
+
+def compact_history(group, revision):
+    """Writes until a member with `--history-bytes=0` no longer has the changes after `revision`."""
+
+    def is_compacted():
+        load(group, {f"filler/{index}": "x" * 900 for index in range(4000)})
+        return group.request("GET", "changes", params={"since": revision}).status_code == 410
+
+    wait_for("a compacted history", is_compacted)

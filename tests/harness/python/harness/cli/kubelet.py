@@ -6,7 +6,8 @@ import select
 import socket
 import threading
 
-from harness.gateway import Handler, Server, issue, server_tls
+from harness.cli.statuses import loopback_node, ready_pod
+from harness.servers import Handler, Server, issue, server_tls
 
 #: From RFC 6455.
 WEBSOCKET_GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
@@ -21,25 +22,14 @@ class Kubelet(Server):
         self.api, self.namespace, self.members = api, namespace, {f"demo-{member.name}": member for member in group.members}
         #: The first port-forward stays open, but delivers nothing after this many bytes.
         self.limit, self.stalled = None, threading.Event()
-        status = {
-            "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
-            "daemonEndpoints": {"kubeletEndpoint": {"Port": self.port}},
-        }
-        node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": namespace}, "status": status}
-        api.apply(namespace, node, *map(self.pod, self.members))
+        api.apply(namespace, loopback_node(namespace, self.port), *map(self.pod, self.members))
 
     def __exit__(self, *_):
         self.api.kubectl("delete", "node", self.namespace, "--wait=false")
         super().__exit__()
 
     def pod(self, name):
-        return {
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {"name": name, "labels": {"app.kubernetes.io/name": "kvnode", "app.kubernetes.io/instance": "demo"}},
-            "spec": {"nodeName": self.namespace, "containers": [{"name": "kvnode", "image": "kvnode"}]},
-            "status": {"conditions": [{"type": "Ready", "status": "True"}]},
-        }
+        return ready_pod(name, "demo", nodeName=self.namespace)
 
 
 class _PortForward(Handler):

@@ -1,11 +1,17 @@
-"""Builds resources with the statuses that the operator would write."""
+"""Builds resources with the statuses that the operator and the kubelet would write."""
 
-from harness.kubernetes import resource
+from datetime import datetime, timedelta, timezone
+
+from harness.kubernetes import core, resource
 
 TIME = "2026-01-01T00:00:00Z"
 HEALTHY = ("Available True QuorumAvailable", "Progressing False Converged", "Degraded False Healthy", "Ready True Ready")
 DEGRADED = ("Available True QuorumAvailable", "Degraded True MemberMissing", "Ready False MemberMissing")
 UNAVAILABLE = ("Available False QuorumLost", "Degraded True MemberMissing", "Ready False QuorumLost")
+
+
+def ago(**age):
+    return f"{datetime.now(timezone.utc) - timedelta(**age):%FT%TZ}"
 
 
 def conditions(*texts, message="as reported"):
@@ -34,7 +40,30 @@ def tenant(name, cluster_ref, state="Ready True Ready", **spec):
     return resource("Tenant", name, {"clusterRef": cluster_ref, **spec}, {"conditions": conditions(state), "shard": 0, **usage})
 
 
+def reachable_tenant(endpoint, token):
+    """Returns the Tenant `acme` of the KvCluster `demo`, and its Secret."""
+    status = {"tenantName": "acme", "endpoint": endpoint, "credentialsSecret": "acme"}
+    return resource("Tenant", "acme", {"clusterRef": {"name": "demo"}}, status), core("Secret", "acme", stringData={"token": token})
+
+
+def kv_backup(name, cluster_name, status, **spec):
+    repository = {"volume": {"claimName": "backups"}}
+    return resource("KvBackup", name, {"clusterRef": {"name": cluster_name}, "repository": repository, **spec}, status)
+
+
+def ready_pod(name, cluster_name, **spec):
+    labels = {"name": "kvnode", "instance": cluster_name, "managed-by": "kvfleet-operator"}
+    metadata = {"name": name, "labels": {f"app.kubernetes.io/{label}": value for label, value in labels.items()}}
+    spec = {"containers": [{"name": "kvnode", "image": "kvnode"}], **spec}
+    return core("Pod", name, metadata=metadata, spec=spec, status={"conditions": [{"type": "Ready", "status": "True"}]})
+
+
+def loopback_node(name, kubelet_port):
+    addresses = [{"type": "InternalIP", "address": "127.0.0.1"}]
+    return core("Node", name, status={"addresses": addresses, "daemonEndpoints": {"kubeletEndpoint": {"Port": kubelet_port}}})
+
+
 def event(name, kind, about, message, type_="Warning", *, namespace):
     involved = {"kind": kind, "name": about, "namespace": namespace}
     fields = {"involvedObject": involved, "reason": "Happened", "message": message, "type": type_, "lastTimestamp": TIME}
-    return {"apiVersion": "v1", "kind": "Event", "metadata": {"name": name}, **fields}
+    return core("Event", name, **fields)

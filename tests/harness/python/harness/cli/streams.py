@@ -1,13 +1,14 @@
-"""Reads the output of a running command, and interrupts its connections."""
+"""Reads the output of a command, and interrupts its connections."""
 
 import contextlib
 import json
 import os
 import select
 import socket
+import tarfile
 import threading
 
-from harness.programs import TIMEOUT, wait_for
+from harness.programs import TIMEOUT
 
 
 class Lines:
@@ -81,28 +82,18 @@ class Relay:
             target.shutdown(socket.SHUT_WR)
 
 
-def ndjson(records):
-    return "".join(json.dumps({"key": key, "value": value}) + "\n" for key, value in records.items())
-
-
-def load(group, records):
-    """Writes a dict of keys and values through the REST API."""
-    response = group.request("POST", "import", content=ndjson(records), headers={"Content-Type": "application/x-ndjson"})
-    assert response.json().get("imported") == len(records), response.text
-
-
-def compact_history(group, revision):
-    """Writes until a member with `--history-bytes=0` no longer has the changes after `revision`."""
-
-    def is_compacted():
-        load(group, {f"filler/{index}": "x" * 900 for index in range(4000)})
-        return group.request("GET", "changes", params={"since": revision}).status_code == 410
-
-    wait_for("a compacted history", is_compacted)
-
-
 def finish(terminal):
     """Waits for a command on a terminal, and returns its exit code and its remaining output."""
     output = terminal.read()
     terminal.close()
     return terminal.exitstatus, output
+
+
+def read_bundle(path):
+    """Returns the text of each file of a support bundle, by its path below the bundle's folder."""
+    with tarfile.open(path) as archive:
+        return {entry.name.split("/", 1)[1]: archive.extractfile(entry).read().decode() for entry in archive}
+
+
+def files_with(files, text):
+    return [path for path, content in files.items() if text in content]

@@ -10,20 +10,20 @@ from pathlib import Path
 
 import httpx
 import pytest
+from harness import member as members
 
-import member as members
-
-REQUIREMENTS = Path(__file__).with_name("requirements-generator.txt")
+#: It has its own virtual environment, because it needs an older httpx than the tests.
+GENERATOR = "openapi-python-client==0.29.1" if sys.version_info >= (3, 11) else "openapi-python-client<0.29"
 
 
 def generator_environment():
     """Returns the `bin` directory of the generator's virtual environment, which is installed on first use."""
     venv = Path(os.environ["CARGO_TARGET_DIR"], "generator-venv")
     stamp = venv / "installed"
-    if not stamp.exists() or stamp.read_text() != REQUIREMENTS.read_text():
+    if not stamp.exists() or stamp.read_text() != GENERATOR:
         subprocess.run([sys.executable, "-m", "venv", "--clear", venv], check=True)
-        subprocess.run([venv / "bin/pip", "install", "--quiet", "--no-compile", "-r", REQUIREMENTS], check=True)
-        stamp.write_text(REQUIREMENTS.read_text())
+        subprocess.run([venv / "bin/pip", "install", "--quiet", "--no-compile", GENERATOR], check=True)
+        stamp.write_text(GENERATOR)
     return venv / "bin"
 
 

@@ -1,0 +1,25 @@
+"""Fixtures that several suites share. dev/pytest loads this module as a plugin."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from harness.member import with_tenants
+
+pytest.register_assert_rewrite("access", "backups", "model")
+
+
+@pytest.fixture(scope="module")
+def member():
+    """A member with the tenants of clients/conformance. Scenarios leave tombstones and idempotency keys, so each module gets its own."""
+    with with_tenants() as started:
+        yield started
+
+
+@pytest.fixture(scope="session")
+def shifted(tmp_path_factory):
+    """Returns the variables that shift a program's clock by some seconds."""
+    library = tmp_path_factory.mktemp("clock") / "shifted_clock.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("shifted_clock.c")], check=True)
+    return lambda seconds: {"LD_PRELOAD": str(library), "KVFLEET_CLOCK_SHIFT": str(seconds)}

@@ -175,6 +175,23 @@ fn api_message(error: &dyn std::error::Error) -> Option<&str> {
     })
 }
 
+/// Maps a 404 to `None`. Checks only the code, because the API server responds in plain text for an unknown kind.
+pub fn ignore_not_found<T>(result: kube::Result<T>) -> kube::Result<Option<T>> {
+    match result {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Whether the write succeeded. If the object has changed or was deleted since it was observed, the next reconcile decides again.
+pub fn was_written<T>(result: kube::Result<T>, what: String) -> Result<bool, Error> {
+    match result {
+        Ok(_) => Ok(true),
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
+        Err(error) => Err(Error::kubernetes(what)(error)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

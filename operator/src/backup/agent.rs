@@ -14,7 +14,7 @@ use super::{progress::Response, validate::Validated};
 use crate::{
     cluster::objects::metadata::matching,
     config::Config,
-    error::Error,
+    error::{Error, ignore_not_found},
     hash,
     kvbackup::{
         diagnose, network_policy, outcome, pod, poll,
@@ -144,12 +144,9 @@ pub async fn remove(context: &Context, backup: &KvBackup) -> Result<(), Error> {
         }
     }
     let api = Api::<Deployment>::namespaced(context.client.clone(), &namespace);
-    match api.delete(&name, &DeleteParams::background()).await {
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
-        result => result
-            .map(drop)
-            .map_err(Error::kubernetes(format!("delete Deployment {namespace}/{name}"))),
-    }
+    let deleted = ignore_not_found(api.delete(&name, &DeleteParams::background()).await);
+    deleted.map_err(Error::kubernetes(format!("delete Deployment {namespace}/{name}")))?;
+    Ok(())
 }
 
 fn deployment_name(backup: &KvBackup) -> String {

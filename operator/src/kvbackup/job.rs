@@ -20,7 +20,10 @@ use kvfleet_crds::{
 };
 
 use super::workload::{Component, Workload};
-use crate::{error::Error, runtime::context::Context};
+use crate::{
+    error::{Error, was_written},
+    runtime::context::Context,
+};
 
 /// The exit code of an invalid command line.
 pub const EXIT_USAGE: i32 = 2;
@@ -154,13 +157,9 @@ pub async fn delete(context: &Context, job: &Job) -> Result<(), Error> {
         uid: job.uid(),
         resource_version: None,
     });
-    match Api::<Job>::namespaced(context.client.clone(), &namespace)
-        .delete(&name, &parameters)
-        .await
-    {
-        Ok(_) => tracing::info!(namespace, name, "deleted a Job"),
-        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
-        Err(error) => return Err(Error::kubernetes(format!("delete Job {namespace}/{name}"))(error)),
+    let api = Api::<Job>::namespaced(context.client.clone(), &namespace);
+    if was_written(api.delete(&name, &parameters).await, format!("delete Job {namespace}/{name}"))? {
+        tracing::info!(namespace, name, "deleted a Job");
     }
     Ok(())
 }

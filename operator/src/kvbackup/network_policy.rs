@@ -11,7 +11,7 @@ use crate::{
         metadata::matching,
         network_policy::{dns, operator, pods, ports},
     },
-    error::Error,
+    error::{Error, ignore_not_found},
     runtime::{apply, context::Context},
 };
 
@@ -55,10 +55,7 @@ pub async fn apply(context: &Context, workload: &Workload<'_>) -> Result<(), Err
         return Ok(());
     }
     let api = Api::<NetworkPolicy>::namespaced(context.client.clone(), &namespace);
-    match api.delete(&name, &DeleteParams::default()).await {
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
-        result => result
-            .map(drop)
-            .map_err(Error::kubernetes(format!("delete NetworkPolicy {namespace}/{name}"))),
-    }
+    let deleted = ignore_not_found(api.delete(&name, &DeleteParams::default()).await);
+    deleted.map_err(Error::kubernetes(format!("delete NetworkPolicy {namespace}/{name}")))?;
+    Ok(())
 }

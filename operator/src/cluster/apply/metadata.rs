@@ -18,7 +18,7 @@ use crate::{
         observe::{Observed, claims},
         validate::Validated,
     },
-    error::Error,
+    error::{Error, was_written},
     runtime::{
         apply::{Object, adoption::controller},
         context::Context,
@@ -61,12 +61,7 @@ async fn add<K: Object>(context: &Context, live: &ObjectMeta, field: &str, entri
     let [namespace, name] = [&live.namespace, &live.name].map(|text| text.as_deref().unwrap_or_default());
     let patch = Patch::Merge(json!({ "metadata": { "resourceVersion": live.resource_version, field: entries } }));
     let api: Api<K> = Api::namespaced(context.client.clone(), namespace);
-    match api.patch_metadata(name, &PatchParams::default(), &patch).await {
-        Ok(_) => Ok(()),
-        // The change of the object triggers another reconcile.
-        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
-        Err(error) => Err(Error::kubernetes(format!("add {field} to {} {namespace}/{name}", K::kind(&())))(
-            error,
-        )),
-    }
+    let patched = api.patch_metadata(name, &PatchParams::default(), &patch).await;
+    // If the object has changed, that triggers another reconcile.
+    was_written(patched, format!("add {field} to {} {namespace}/{name}", K::kind(&()))).map(drop)
 }

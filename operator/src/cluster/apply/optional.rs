@@ -26,7 +26,7 @@ use crate::{
         observe::{Observed, claims},
         validate::Validated,
     },
-    error::Error,
+    error::{Error, ignore_not_found},
     runtime::{
         apply::{Object, adoption::is_orphan_of, apply, difference},
         context::Context,
@@ -238,14 +238,6 @@ impl Applier<'_> {
 fn is_owned(object: &ObjectMeta, validated: &Validated) -> bool {
     let mut owners = object.owner_references.iter().flatten();
     owners.any(|owner| owner.uid == validated.owner.uid && owner.controller == Some(true))
-}
-
-/// Maps a 404 to `None`. Checks only the code, because the API server responds in plain text for an unknown kind.
-fn ignore_not_found<T>(result: kube::Result<T>) -> kube::Result<Option<T>> {
-    match result {
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
-        result => result.map(Some),
-    }
 }
 
 #[cfg(test)]

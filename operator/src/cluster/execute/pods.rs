@@ -6,7 +6,11 @@ use kube::{
     api::{DeleteParams, EvictParams, Preconditions},
 };
 
-use crate::{cluster::observe::Member, error::Error, runtime::context::Context};
+use crate::{
+    cluster::observe::Member,
+    error::{Error, was_written},
+    runtime::context::Context,
+};
 
 /// Deletes a member's pod, unless it has changed since it was observed.
 pub async fn recreate(context: &Context, namespace: &str, member: &Member, reason: &str) -> Result<(), Error> {
@@ -25,11 +29,7 @@ pub async fn force_delete(context: &Context, namespace: &str, member: &Member) -
 
 async fn delete(context: &Context, namespace: &str, pod: &str, params: &DeleteParams) -> Result<bool, Error> {
     let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
-    match api.delete(pod, params).await {
-        Ok(_) => Ok(true),
-        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
-        Err(error) => Err(Error::kubernetes(format!("delete Pod {namespace}/{pod}"))(error)),
-    }
+    was_written(api.delete(pod, params).await, format!("delete Pod {namespace}/{pod}"))
 }
 
 /// Evicts a member's pod, unless it has been replaced since it was observed.

@@ -30,7 +30,7 @@ use crate::{
         },
         plan::volumes::{Action, growth},
     },
-    error::{Error, ErrorKind},
+    error::{Error, ErrorKind, was_written},
     runtime::context::Context,
 };
 
@@ -131,15 +131,6 @@ fn track_resize(observed: &Observed, tracker: &mut InfraTracker, result: Result<
     }
     tracker.resize = Some((Instant::now() + FAILED_RESIZE_DELAY, last_rejection));
     Err(error)
-}
-
-/// Whether the write succeeded. If the object has changed or was deleted since it was observed, the next reconcile decides again.
-fn was_written<T>(result: kube::Result<T>, what: String) -> Result<bool, Error> {
-    match result {
-        Ok(_) => Ok(true),
-        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
-        Err(error) => Err(Error::kubernetes(what)(error)),
-    }
 }
 
 /// The write is conditional on the resource version, because a user may have requested more in the meantime.

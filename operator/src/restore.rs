@@ -9,7 +9,6 @@ mod fixtures;
 mod job;
 mod observe;
 mod plan;
-mod progress;
 mod status;
 mod validate;
 
@@ -20,9 +19,8 @@ use tokio::sync::Mutex;
 
 use self::{
     apply::apply,
-    observe::observe,
+    observe::{ProgressPoller, observe},
     plan::{Step, plan},
-    progress::ProgressPoller,
     status::{Outcome, report},
     validate::validate,
 };

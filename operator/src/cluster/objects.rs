@@ -8,7 +8,6 @@ pub mod inherited;
 pub mod metadata;
 pub mod network_policy;
 mod otlp;
-mod paths;
 pub mod placement;
 mod pod;
 pub mod pod_monitor;

@@ -145,7 +145,7 @@ fn image(observed: &Observed, config: &Config) -> (String, String) {
         .pull_policy
         .as_ref()
         .map_or_else(|| config.node_image_pull_policy.clone(), variant_name);
-    let running = running_image(observed).or_else(|| super::observe::restored::image(observed));
+    let running = running_image(observed).or_else(|| super::observe::pods::restored_image(observed));
     let kept = running.filter(|image| {
         !requested.has_version()
             && requested

@@ -65,7 +65,7 @@ pub fn of(repository: &Repository) -> Option<Bucket<'_>> {
 
 pub fn proxy_variables(proxy: &Proxy) -> [EnvVar; 3] {
     let url = |name| match &proxy.url_secret {
-        Some(secret) => from_secret(name, secret, ("HTTPS_PROXY", None)),
+        Some(secret) => from_secret(name, secret, "HTTPS_PROXY", None),
         None => variable(name, proxy.url.as_deref().unwrap_or_default()),
     };
     let direct: Vec<_> = [NEVER_PROXIED].into_iter().chain(proxy.no_proxy.as_deref()).collect();
@@ -82,10 +82,12 @@ pub fn variable(name: &str, value: &str) -> EnvVar {
 }
 
 fn credentials(secret: Option<&str>, keys: &[SecretKey]) -> Vec<EnvVar> {
-    keys.iter().filter_map(|key| Some(from_secret(key.0, secret?, *key))).collect()
+    keys.iter()
+        .filter_map(|(key, optional)| Some(from_secret(key, secret?, key, *optional)))
+        .collect()
 }
 
-fn from_secret(name: &str, secret: &str, (key, optional): SecretKey) -> EnvVar {
+fn from_secret(name: &str, secret: &str, key: &str, optional: Option<bool>) -> EnvVar {
     EnvVar {
         name: name.to_owned(),
         value: None,

@@ -10,9 +10,8 @@ use tokio::sync::Mutex;
 
 use super::{
     job::build,
-    observe::{ANNOTATION_INPUTS, Observed, attempt, failed_attempts, is_own, job_name},
+    observe::{ANNOTATION_INPUTS, Observed, ProgressPoller, attempt, failed_attempts, is_own, job_name},
     plan::Step,
-    progress::ProgressPoller,
     status::Outcome,
     validate::{Blocker, Validated},
 };

@@ -6,21 +6,12 @@ use k8s_openapi::jiff::Timestamp;
 use kvfleet_crds::cluster::InitialRestoreStatus;
 
 use super::observe::Observed;
-use crate::{
-    config::Config,
-    kvbackup::fixtures::{BUCKET, backup, cluster},
-};
+pub(super) use crate::cluster::fixtures::config;
+use crate::kvbackup::fixtures::{BUCKET, backup, cluster};
 
 pub const ID: &str = "7b0c0000-0000-4000-8000-000000000001";
 pub const OTHER_ID: &str = "7b0c0000-0000-4000-8000-000000000002";
 pub const FROM_BACKUP: &str = "from: {backupRef: daily}";
-
-pub fn config() -> Config {
-    Config {
-        backup_image: Some("example.org/kvbackup:1.0.0".to_owned()),
-        ..crate::cluster::fixtures::config()
-    }
-}
 
 /// The new KvRestore `undo` of an available cluster that has a KvBackup. `spec` holds the fields other than `clusterRef`.
 pub fn observed(spec: &str) -> Observed {

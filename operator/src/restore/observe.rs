@@ -1,6 +1,9 @@
 //! Reads the inputs of a KvRestore's reconcile. Only the version of the identity Secret comes from the API server.
 
-use std::sync::Arc;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use k8s_openapi::{
     api::{
@@ -10,11 +13,15 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use kube::{Api, ResourceExt};
+use kvfleet_api::backup::RestoreReport;
 use kvfleet_crds::{KvBackup, KvCluster, KvRestore, backup::PodSettings, restore::KvRestoreStatus};
 
 use crate::{
     error::Error,
-    kvbackup::job::agent_node,
+    kvbackup::{
+        job::agent_node,
+        poll::{self, PollError},
+    },
     runtime::{apply::adoption::controller, context::Context, key::key},
 };
 
@@ -153,4 +160,24 @@ pub async fn observe(context: &Context, restore: &Arc<KvRestore>) -> Result<Opti
         observed.identity_version = secret.and_then(|secret| secret.resource_version());
     }
     Ok(Some(observed))
+}
+
+pub const POLL_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Polls the progress of a running restore at a bounded rate. Each status write triggers a reconcile, which must not poll again at once.
+#[derive(Default)]
+pub struct ProgressPoller {
+    last: Option<(Instant, Result<RestoreReport, PollError>)>,
+}
+
+impl ProgressPoller {
+    /// Returns the pod's report, which is at most [`POLL_INTERVAL`] old.
+    pub async fn get(&mut self, pod: &Pod) -> Result<RestoreReport, PollError> {
+        if let Some((_, result)) = self.last.as_ref().filter(|(time, _)| time.elapsed() < POLL_INTERVAL) {
+            return result.clone();
+        }
+        let result = poll::status(pod).await;
+        self.last = Some((Instant::now(), result.clone()));
+        result
+    }
 }

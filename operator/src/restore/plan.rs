@@ -11,8 +11,7 @@ use kvfleet_api::backup::FailureReason;
 use kvfleet_crds::{KvRestore, restore::RestoreFailure};
 
 use super::{
-    observe::{ANNOTATION_INPUTS, Observed},
-    progress::POLL_INTERVAL,
+    observe::{ANNOTATION_INPUTS, Observed, POLL_INTERVAL},
     validate::{Blocker, Validated},
 };
 use crate::kvbackup::{

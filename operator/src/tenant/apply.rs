@@ -11,7 +11,6 @@ pub mod placement;
 pub mod rotation;
 pub mod route;
 pub mod signers;
-pub mod unsupported;
 
 use k8s_openapi::jiff::Timestamp;
 use kvfleet_api::access::TenantReport;

@@ -10,12 +10,17 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kvfleet_crds::cluster::{LogFormat, Replication};
 use serde::Serialize;
 
-use super::{
-    metadata::metadata,
-    otlp::SecretFile,
-    paths::{CONFIG_FILE, DATA_DIR, JWKS, JWT_DIR, TLS_DIR},
-};
+use super::{metadata::metadata, otlp::SecretFile};
 use crate::{cluster::validate::Validated, hash};
+
+// Paths in a member's container, shared by the configuration file and the pod's mounts.
+pub(super) const CONFIG_DIR: &str = "/etc/kvnode";
+/// The name of the configuration file, and its key in the ConfigMap.
+pub(super) const CONFIG_FILE: &str = "node.yaml";
+pub(super) const DATA_DIR: &str = "/var/lib/kvnode";
+pub(super) const TLS_DIR: &str = "/etc/kvnode-tls";
+pub(super) const JWT_DIR: &str = "/etc/kvnode-jwt";
+pub(super) const JWKS: &str = "jwks.json";
 
 /// The member's configuration file. It is written as JSON, which is valid YAML.
 #[derive(Serialize)]

@@ -12,9 +12,8 @@ use k8s_openapi::{
 use kvfleet_crds::names::{ANNOTATION_SPEC_HASH, ClusterNames, PORT_ADMIN, PORT_DATA, PORT_HEALTH, PORT_METRICS, PORT_PEER};
 
 use super::{
-    inherited, otlp,
-    paths::{CONFIG_DIR, CONFIG_FILE, DATA_DIR, JWKS, JWT_DIR, TLS_DIR},
-    placement, security,
+    config_map::{CONFIG_DIR, CONFIG_FILE, DATA_DIR, JWKS, JWT_DIR, TLS_DIR},
+    inherited, otlp, placement, security,
 };
 use crate::cluster::{
     notation,

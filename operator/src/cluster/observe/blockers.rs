@@ -11,9 +11,9 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use kube::{Api, ResourceExt, api::ListParams};
-use kvfleet_crds::names::ClusterNames;
+use kvfleet_crds::names::{ClusterNames, Labels};
 
-use super::{Member, Observed, labels::command_to_restore, pod_state::PodState};
+use super::{Member, Observed, pod_state::PodState};
 use crate::{error::chain, runtime::context::Context};
 
 /// Delay before pods are diagnosed. Most pods have started by then.
@@ -166,6 +166,14 @@ fn latest(events: &[Event], now: Timestamp) -> Option<String> {
         .filter_map(|event| event.message.clone())
         .filter(|message| !message.is_empty())
         .min()
+}
+
+/// Returns the `kubectl` command that restores the missing labels of `object`, if any. `kind` is the kind as `kubectl` accepts it.
+/// The caches omit such an object and the operator may not write to it, so a user has to.
+pub fn command_to_restore(kind: &str, object: &impl ResourceExt, expected: &Labels) -> Option<String> {
+    let missing = expected.iter().filter(|(key, value)| object.labels().get(*key) != Some(value));
+    let missing: Vec<String> = missing.map(|(key, value)| format!("{key}={value}")).collect();
+    (!missing.is_empty()).then(|| format!("kubectl label --overwrite {kind} {} {}", object.name_any(), missing.join(" ")))
 }
 
 #[cfg(test)]

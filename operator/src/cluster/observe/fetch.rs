@@ -3,24 +3,26 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use k8s_openapi::jiff::Timestamp;
-use kube::ResourceExt;
+use k8s_openapi::{api::core::v1::ConfigMap, jiff::Timestamp};
+use kube::{Api, ResourceExt, api::ListParams, core::Selector};
 use kvfleet_crds::{KvCluster, cluster::Formation, names::ClusterNames};
+use serde_json::Value;
 
 use super::{
     InfraState, LoadedAccess, Member, Observed, claims, live_claims,
     members::{poll, poll_access},
     nodes,
     pods::pod_info,
-    previous_id, release_0_1, sizing, stateful_set,
+    release_0_1, sizing, stateful_set,
 };
 use crate::{
     cluster::{
         reconcile_state::ReconcileState,
         shard::{MAX_PODS, replicas, shard},
     },
-    error::chain,
-    runtime::{admin_clients::member_port, context::Context, key::key},
+    error::{Error, chain},
+    hash,
+    runtime::{admin_clients::member_port, apply::adoption::controller, context::Context, key::key},
 };
 
 /// Observes one shard. A failed read is returned in `Observed::fetch_error`.
@@ -102,7 +104,7 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut Reco
         sizing::fit_to_membership(&mut observed, &names);
     }
     if in_memory && state.shard == 0 && observed.status.cluster_id.is_none() {
-        match Box::pin(previous_id::read(context, namespace, &names)).await {
+        match Box::pin(read_previous_id(context, namespace, &names)).await {
             Ok(id) => observed.status.cluster_id = id,
             Err(error) => observed.fetch_error = Some(error),
         }
@@ -118,4 +120,23 @@ pub async fn fetch(context: &Context, cluster: &Arc<KvCluster>, state: &mut Reco
     observed.infra = nodes::inspect(context, &observed, &mut state.infra).await;
     state.track_responses(&mut observed);
     observed
+}
+
+/// Recovers the cluster id of an orphaned or restored cluster with `engine: memory`, which has no PVCs to carry it.
+///
+/// Reads the id from the newest member ConfigMap that has no controller. Bypasses the cache, because the id is decided only once.
+async fn read_previous_id(context: &Context, namespace: &str, names: &ClusterNames) -> Result<Option<String>, Error> {
+    let own = ListParams::default().labels_from(&Selector::from_iter(names.labels()));
+    let listed = Api::<ConfigMap>::namespaced(context.client.clone(), namespace).list(&own).await;
+    let listed = listed.map_err(Error::kubernetes(format!("list the ConfigMaps of {namespace}/{}", names.cluster())))?;
+    let orphans = listed.iter().filter(|map| controller(&map.metadata).is_none());
+    let ids = orphans.filter_map(|map| Some((map.creation_timestamp(), cluster_id_in(map, names)?)));
+    Ok(ids.max().map(|(_, id)| id))
+}
+
+/// The name must match the content, so a copy under another name does not count.
+fn cluster_id_in(map: &ConfigMap, names: &ClusterNames) -> Option<String> {
+    let mut files = map.data.as_ref()?.values();
+    let file = files.find(|file| names.config_map(&hash::short(file.as_bytes())) == map.name_any())?;
+    Some(serde_json::from_str::<Value>(file).ok()?.get("clusterId")?.as_str()?.to_owned())
 }

@@ -14,7 +14,7 @@ use kvfleet_crds::{
 
 use super::{
     InfraState, Member, Observed,
-    labels::command_to_restore,
+    blockers::command_to_restore,
     missing_nodes::{MissingNodes, is_missing},
     pod_state::PodState,
 };

@@ -5,7 +5,10 @@ use std::{fmt::Debug, sync::Arc};
 
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
-    core::v1::{ConfigMap, Container, PersistentVolumeClaim, Pod, PodCondition, PodSpec, PodStatus, Service, ServiceAccount},
+    core::v1::{
+        ConfigMap, Container, PersistentVolumeClaim, PersistentVolumeClaimSpec, PersistentVolumeClaimStatus, Pod, PodCondition, PodSpec,
+        PodStatus, Service, ServiceAccount,
+    },
     networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
 };
@@ -17,7 +20,6 @@ use kvfleet_crds::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    claims,
     nodes::CordonedNodes,
     optional::open_optional,
     packed::PackedCache,
@@ -76,7 +78,7 @@ impl Stores {
             stateful_sets: managed(scope.api(client), strip_managed_fields, triggers, &mut watches),
             disruption_budgets: managed(scope.api(client), keep_version_only, triggers, &mut watches),
             network_policies: managed(scope.api(client), keep_version_only, triggers, &mut watches),
-            claims: managed(scope.api(client), claims::trim, triggers, &mut watches),
+            claims: managed(scope.api(client), trim_claim, triggers, &mut watches),
             cordoned: CordonedNodes::open(client, &scope, &mut watches),
             scope,
         };
@@ -210,4 +212,21 @@ fn trim_pod(pod: &mut Pod) {
             ..PodStatus::default()
         };
     }
+}
+
+/// Keeps the metadata, sizes, volume name, phase and the conditions that report an expansion.
+fn trim_claim(claim: &mut PersistentVolumeClaim) {
+    claim.metadata.managed_fields = None;
+    claim.metadata.finalizers = None;
+    claim.spec = claim.spec.take().map(|spec| PersistentVolumeClaimSpec {
+        resources: spec.resources,
+        volume_name: spec.volume_name,
+        ..PersistentVolumeClaimSpec::default()
+    });
+    claim.status = claim.status.take().map(|status| PersistentVolumeClaimStatus {
+        phase: status.phase,
+        capacity: status.capacity,
+        conditions: status.conditions,
+        ..PersistentVolumeClaimStatus::default()
+    });
 }

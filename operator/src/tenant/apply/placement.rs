@@ -15,7 +15,7 @@ use kvfleet_crds::{KvCluster, Tenant, conditions::Reason};
 
 use super::{
     rotation::{self, ValidTokens},
-    route, unsupported,
+    route,
 };
 use crate::{
     error::{Error, ErrorKind, chain},
@@ -31,7 +31,11 @@ use crate::{
         },
         shared::SharedState,
         status::outcome::{Acceptance, ApplyOutcome, ConfigProgress},
-        validate::{ValidatedTenant, grants, rejection::TenantRejection, resolve, with_limits},
+        validate::{
+            ValidatedTenant, grants,
+            rejection::{self, TenantRejection},
+            resolve, with_limits,
+        },
     },
 };
 
@@ -131,7 +135,7 @@ pub async fn place(observed: &TenantObservation<'_>, verdict: Result<ValidatedTe
     let (rate_limit, weight) = (validated.limits.rate_limit, validated.weight);
     let desired = DesiredConfig { validated, tokens, access };
     match store_config(observed.input, &desired, members, stored).await {
-        Err(error) => match unsupported::rejection(&error, &desired.validated.limits) {
+        Err(error) => match rejection::unsupported_limits(&error, &desired.validated.limits) {
             Some(rejection) => {
                 let mut outcome = Box::pin(reject(observed, cluster, rejection)).await?;
                 outcome.report.requeue.get_or_insert(UPGRADE_RETRY);

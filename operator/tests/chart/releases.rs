@@ -7,10 +7,7 @@ use kube::{
     Api, ResourceExt,
     api::{ApiResource, DynamicObject, PostParams},
 };
-use kvfleet_crds::{
-    KvBackup, KvCluster, KvRestore, Tenant,
-    conditions::{ConditionType, find},
-};
+use kvfleet_crds::{KvBackup, KvCluster, KvRestore, Tenant, conditions::ConditionType};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -142,22 +139,16 @@ async fn apply(example: &Path) -> Result<()> {
             "{name} is stored as {stored}"
         );
         let read = match kind(&object) {
-            "KvCluster" => {
-                let is_forming = |cluster: &KvCluster| {
-                    let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
-                    find(conditions, ConditionType::READY).is_some_and(|ready| ready.reason == "Forming")
-                };
-                json!(env.wait_for(&name, "Forming", |cluster| cluster.is_some_and(is_forming)).await?)
-            }
+            "KvCluster" => json!(
+                env.wait_for_condition::<KvCluster>(&name, ConditionType::READY, "Forming", &[])
+                    .await?
+            ),
             "KvBackup" => json!(env.api::<KvBackup>().get(&name).await?),
             "KvRestore" => json!(env.api::<KvRestore>().get(&name).await?),
-            _ => {
-                let is_waiting = |tenant: &Tenant| {
-                    let conditions = tenant.status.as_ref().map_or(&[][..], |status| &status.conditions);
-                    find(conditions, ConditionType::READY).is_some_and(|ready| ready.reason == "ClusterUnavailable")
-                };
-                json!(env.wait_for(&name, "waiting", |tenant| tenant.is_some_and(is_waiting)).await?)
-            }
+            _ => json!(
+                env.wait_for_condition::<Tenant>(&name, ConditionType::READY, "ClusterUnavailable", &[])
+                    .await?
+            ),
         };
         // The operator's types omit defaults when they are serialized. A dry run makes the API server fill them in.
         let round_trip = json!({ "apiVersion": read["apiVersion"], "kind": read["kind"], "metadata": { "name": format!("{name}-read") }, "spec": read["spec"] });

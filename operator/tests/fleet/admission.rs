@@ -5,8 +5,10 @@ use serde_json::json;
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
-    harness::webhook::{self, MIRROR},
+    harness::{
+        Fleet,
+        webhook::{self, MIRROR},
+    },
     objects::{JsonExt, POD},
     run::TestRun,
 };
@@ -27,7 +29,7 @@ async fn assert_undisturbed(run: &TestRun<'_>) -> Result<()> {
 
 #[tokio::test]
 async fn mutating_webhook_restarts_no_member() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let runs = [TestRun::new(&fleet, 0).await?, TestRun::new(&fleet, 1).await?];
     webhook::start(&fleet.plane.rest, &runs[1].namespace).await?;
     for run in &runs {

@@ -8,15 +8,13 @@ use serde_json::{Value, json};
 use crate::{
     convergence::converged,
     fixed_point::FixedPoint,
-    fleet::{ApiRoute, Fleet},
-    harness::control_plane::client,
+    harness::{Fleet, control_plane::client},
     objects::{
         CLUSTER, CONFIG_MAP, JsonExt, KINDS, NETWORK_POLICY, ObjectKind, PDB, POD, PVC, ROLE_BINDING, RestClient, SECRET, SERVICE,
         SERVICE_ACCOUNT, STS, TENANT,
     },
     run::TestRun,
     simulator::state::{PROD, SimState},
-    tenants::{wait_for_reason, wait_for_stored},
 };
 
 const CREDENTIALS: &str = "acme-kv-credentials";
@@ -43,44 +41,21 @@ fn identity(run: &TestRun<'_>) -> Result<Value> {
     Ok(json!([state.cluster().at("/status/clusterId"), members, secrets, token_fields]))
 }
 
-pub async fn orphan(run: &TestRun<'_>, kind: ObjectKind, name: &str) -> Result<()> {
-    run.allow_deletion(kind);
-    let options = json!({ "propagationPolicy": "Orphan" });
-    run.fleet
-        .plane
-        .rest
-        .call("DELETE", &kind.path(&run.namespace, name), &options)
-        .await?;
-    run.wait_for("the object is deleted", &|state| state.get(kind, name).is_none())
-        .await
-}
-
-async fn wait_for_event(run: &TestRun<'_>, reason: &str) -> Result<()> {
-    let path = format!("/api/v1/namespaces/{}/events?fieldSelector=reason%3D{reason}", run.namespace);
-    for _ in 0..600 {
-        if run.fleet.plane.rest.call("GET", &path, &Value::Null).await?.items("/items").len() > 0 {
-            return Ok(());
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
-    anyhow::bail!("there is no event {reason}")
-}
-
 #[tokio::test]
 async fn orphans_are_adopted_without_restart_and_only_by_their_owner() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let (run, point) = start_cluster(&fleet, 0).await?;
     let before = identity(&run)?;
-    orphan(&run, CLUSTER, PROD).await?;
-    orphan(&run, TENANT, "acme").await?;
+    run.orphan(CLUSTER, PROD).await?;
+    run.orphan(TENANT, "acme").await?;
     run.create(CLUSTER, PROD, cluster_spec()).await?;
-    wait_for_stored(&run, "acme", "/state", json!("Released")).await?;
+    run.wait_for_stored("acme", "/state", json!("Released")).await?;
 
     let spec = json!({ "clusterRef": { "name": PROD }, "credentials": { "secretName": CREDENTIALS } });
     run.create(TENANT, "rival", spec).await?;
-    wait_for_reason(&run, "rival", "SecretNotOwned").await?;
+    run.wait_for_reason("rival", "SecretNotOwned").await?;
     run.delete(TENANT, "rival").await?;
-    wait_for_stored(&run, "rival", "/state", json!("Released")).await?;
+    run.wait_for_stored("rival", "/state", json!("Released")).await?;
     run.state
         .send_modify(|state| _ = state.groups.get_mut(&0).unwrap().tenants.remove("rival"));
 
@@ -88,21 +63,21 @@ async fn orphans_are_adopted_without_restart_and_only_by_their_owner() -> Result
     run.wait_for_fixed_point(converged, &point).await?;
     ensure!(identity(&run)? == before, "the ids, the keys or the token have changed");
     ensure!(run.state.borrow().starts == 3, "a member was restarted");
-    wait_for_event(&run, "TokenAdopted").await?;
+    run.wait_for_event("TokenAdopted", "").await?;
 
     // An adopted token can be revoked like any other.
     let revoke = json!({ "spec": { "credentials": { "minGeneration": 2 } } });
     run.edit(TENANT, "acme", &revoke).await?;
-    wait_for_stored(&run, "acme", "/config/credentialGeneration", json!(2)).await?;
-    wait_for_event(&run, "TokenRevoked").await?;
+    run.wait_for_stored("acme", "/config/credentialGeneration", json!(2)).await?;
+    run.wait_for_event("TokenRevoked", "").await?;
     run.delete(TENANT, "acme").await?;
     run.create_tenant("acme", "Retain").await?;
-    wait_for_stored(&run, "acme", "/config/credentialGeneration", json!(3)).await
+    run.wait_for_stored("acme", "/config/credentialGeneration", json!(3)).await
 }
 
 #[tokio::test]
 async fn namespace_is_restored_without_uids_owners_and_status() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let velero_order = [
         PVC,
         SERVICE_ACCOUNT,
@@ -188,7 +163,7 @@ async fn restore(run: &TestRun<'_>, kind: ObjectKind, saved: &Value) -> Result<(
             spec.retain(|field, _| !field.starts_with("clusterIP"));
         }
     }
-    match run.fleet.plane.rest.create(&object).await {
+    match run.rest.create(&object).await {
         Ok(created) if kind == PVC => run.state.send_modify(|state| {
             let member = state.volumes.remove(saved.uid()).unwrap();
             state.volumes.insert(created.uid().to_owned(), member);
@@ -204,7 +179,7 @@ async fn restore(run: &TestRun<'_>, kind: ObjectKind, saved: &Value) -> Result<(
 /// The labels that exempt restored objects must not give the operator's token access to the Secrets of a namespace without a Tenant.
 #[tokio::test]
 async fn operator_cannot_label_a_role_binding_as_restored() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let ((run, _), empty) = (start_cluster(&fleet, 0).await?, TestRun::new(&fleet, 1).await?);
     let operator = RestClient(client(fleet.plane.kubeconfig(None).await?).await?);
     let saved = run.get(ROLE_BINDING, "kvfleet-tenants")?;

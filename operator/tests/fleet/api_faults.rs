@@ -8,8 +8,7 @@ use serde_json::json;
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
-    harness::faults::Fault,
+    harness::{Fleet, faults::Fault},
     objects::{POD, TENANT},
     params::{enforces_limits, env_or, seeded_rng},
     run::TestRun,
@@ -21,7 +20,7 @@ const CONCURRENCY: usize = 20;
 #[test]
 fn random_faults_lead_to_the_same_fixed_point() -> Result<()> {
     with_baseline(async {
-        let (fleet, runs) = (Fleet::start(ApiRoute::Proxied).await?, env_or("KVFLEET_RUNS", 4));
+        let (fleet, runs) = (Fleet::start().await?, env_or("KVFLEET_RUNS", 4));
         fleet.proxy.faults.lock().unwrap().rng = Some(seeded_rng());
         // A failed run does not stop the others: failures are rare, and a second attempt would take just as long.
         let failed = stream::iter(0..usize::try_from(runs)?)
@@ -42,7 +41,7 @@ fn random_faults_lead_to_the_same_fixed_point() -> Result<()> {
 /// The operator starts from stale lists that show a new cluster of three members, although it has grown to five.
 #[tokio::test]
 async fn cache_from_before_scale_out_stops_no_voter() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
     fleet.operator.kill();
     run.create_cluster().await?;
@@ -68,7 +67,7 @@ async fn cache_from_before_scale_out_stops_no_voter() -> Result<()> {
 /// The cluster is hibernated, so status fields that the operator dropped could not be recovered from the members.
 #[tokio::test]
 async fn cache_from_before_placement_keeps_tenant_status() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
     fleet.operator.kill();
     run.create_cluster().await?;
@@ -82,7 +81,7 @@ async fn cache_from_before_placement_keeps_tenant_status() -> Result<()> {
     fleet.operator.kill();
     fleet.proxy.faults.lock().unwrap().forced = vec![Fault::StaleList, Fault::Delay];
     fleet.operator.start();
-    run.edit(TENANT, "acme", &json!({ "spec": { "quota": { "keys": 7 } } })).await?;
+    run.edit_tenant(json!({ "quota": { "keys": 7 } })).await?;
     run.wait_for("the edit is observed", &|state| {
         state.all(TENANT).all(|tenant| tenant["status"]["observedGeneration"] == 2)
     })
@@ -95,7 +94,7 @@ async fn cache_from_before_placement_keeps_tenant_status() -> Result<()> {
 
 #[tokio::test]
 async fn operator_catches_up_after_outage_without_restarts() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     run.create_tenant("leaving", "Retain").await?;
     run.wait_until(&converged).await?;

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 
 use crate::{
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     params::{env_or, seeded_rng},
     run::TestRun,
     workflows::{SCENARIOS, run_scenario, with_baseline},
@@ -15,7 +15,7 @@ use crate::{
 #[test]
 fn crash_at_any_write_leads_to_the_same_fixed_point() -> Result<()> {
     with_baseline(async {
-        let fleet = Fleet::start(ApiRoute::Proxied).await?;
+        let fleet = Fleet::start().await?;
         match env_or("KVFLEET_CRASH_ONE_IN", 16) {
             1 => crash_at_every_write(&fleet).await,
             one_in => crash_at_random_writes(&fleet, one_in).await,

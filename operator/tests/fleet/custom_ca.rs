@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{JsonExt, SECRET},
     run::TestRun,
     simulator::{certificates::file, state::SimState},
@@ -73,13 +73,6 @@ fn common_ca_formats_issue_certificates_that_rustls_and_openssl_accept() -> Resu
     Ok(())
 }
 
-async fn start_cluster(fleet: &Fleet, number: u64) -> Result<TestRun<'_>> {
-    let run = TestRun::new(fleet, number).await?;
-    run.create_cluster().await?;
-    run.wait_until(&converged).await?;
-    Ok(run)
-}
-
 async fn write_pair(run: &TestRun<'_>, secret: &str, pair: &Pair) -> Result<()> {
     let data = json!({ "tls.crt": BASE64_STANDARD.encode(&pair.certificate), "tls.key": BASE64_STANDARD.encode(&pair.key) });
     run.edit(SECRET, secret, &json!({ "data": data })).await
@@ -92,8 +85,8 @@ fn trusts_only(state: &SimState, ca: &Pair) -> bool {
 
 #[tokio::test]
 async fn ca_is_rolled_out_only_if_it_works() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
-    let run = start_cluster(&fleet, 0).await?;
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_cluster(&fleet, 0).await?;
     let before = run.get(SECRET, "prod-peer-tls")?["data"].clone();
     for (key_command, options, cause) in [
         (PKCS8, NAME_CONSTRAINED, "NameConstraintViolation"),
@@ -127,8 +120,7 @@ async fn ca_is_rolled_out_only_if_it_works() -> Result<()> {
 /// Waits for `predicate` and discards violations, because members do not trust each other while TLS is broken.
 async fn wait_for_mounted(run: &TestRun<'_>, predicate: impl Fn(&SimState) -> bool) -> Result<()> {
     let mut changes = run.state.subscribe();
-    let seconds = crate::params::env_or("KVFLEET_PATIENCE_SECONDS", 300);
-    let result = tokio::time::timeout(Duration::from_secs(seconds), changes.wait_for(predicate)).await;
+    let result = tokio::time::timeout(crate::params::wait_timeout(), changes.wait_for(predicate)).await;
     drop(result.context("the members did not mount the expected certificates")??);
     run.state.send_modify(|state| state.violations.clear());
     Ok(())
@@ -148,7 +140,7 @@ async fn roll_out_bad_ca(run: &TestRun<'_>, bundle_after: fn(&str, &str) -> Stri
         let leaf = bad.issue(role.identity(&id), &hosts, YEAR)?;
         let [certificate, key] = [leaf.certificate, leaf.key].map(|text| BASE64_STANDARD.encode(text));
         let change = json!({ "data": { "ca.crt": bundle, "tls.crt": certificate, "tls.key": key } });
-        run.fleet.plane.rest.merge(&SECRET.path(&run.namespace, secret), &change).await?;
+        run.rest.merge(&SECRET.path(&run.namespace, secret), &change).await?;
     }
     let bundle = Value::String(bundle);
     wait_for_mounted(run, |state| {
@@ -160,8 +152,8 @@ async fn roll_out_bad_ca(run: &TestRun<'_>, bundle_after: fn(&str, &str) -> Stri
 
 #[tokio::test]
 async fn old_ca_recovers_cluster_from_bad_ca() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
-    let runs = try_join_all((0..3).map(|number| start_cluster(&fleet, number))).await?;
+    let fleet = Fleet::start().await?;
+    let runs = try_join_all((0..3).map(|number| TestRun::with_cluster(&fleet, number))).await?;
     fleet.operator.kill();
     let old = [
         roll_out_bad_ca(&runs[0], |old, bad| format!("{old}{bad}")).await?,

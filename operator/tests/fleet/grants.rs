@@ -9,20 +9,18 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use crate::{
-    adoption::orphan,
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{JsonExt, SECRET, TENANT},
     run::TestRun,
     simulator::state::{PROD, SimState},
-    tenants::{edit, wait_for_reason, wait_for_stored},
 };
 
 const OWN: &str = "acme-kv-credentials";
 
 #[tokio::test]
 async fn grants_and_their_secrets_follow_the_spec() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     grants_wait_for_the_feature_level(&run).await?;
     equivalent_edit_adds_no_log_entry(&run).await?;
@@ -41,7 +39,7 @@ async fn grants_and_their_secrets_follow_the_spec() -> Result<()> {
 
 #[tokio::test]
 async fn problem_with_one_grant_does_not_block_the_removal_of_another() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     run.edit_cluster(json!({ "tenancy": { "ceilings": { "quota": { "keys": 100 } } } }))
         .await?;
@@ -56,7 +54,8 @@ async fn problem_with_one_grant_does_not_block_the_removal_of_another() -> Resul
     // The schema counts 200 characters, and the members count 400 bytes.
     let long = json!({ "name": "long", "oidc": { "issuer": "corp", "claim": "sub", "value": "é".repeat(200) }, "admin": true });
     let mut grants = vec![admin("frozen"), admin(foreign[0]), admin(foreign[1]), oidc, long, admin("second")];
-    edit(&run, json!({ "grants": grants, "credentials": { "minGeneration": 2 } })).await?;
+    run.edit_tenant(json!({ "grants": grants, "credentials": { "minGeneration": 2 } }))
+        .await?;
     wait_for_removal(&run, "first").await?;
     let states = [
         "ApplyFailed",
@@ -76,12 +75,12 @@ async fn problem_with_one_grant_does_not_block_the_removal_of_another() -> Resul
 
     // A rejected Tenant still revokes.
     grants.pop();
-    edit(&run, json!({ "grants": grants, "quota": { "keys": 101 } })).await?;
+    run.edit_tenant(json!({ "grants": grants, "quota": { "keys": 101 } })).await?;
     wait_for_removal(&run, "second").await?;
-    wait_for_reason(&run, "acme", "ExceedsCeiling").await?;
+    run.wait_for_reason("acme", "ExceedsCeiling").await?;
 
-    edit(&run, json!({ "grants": [grants[3]], "quota": null })).await?;
-    wait_for_reason(&run, "acme", "IssuerNotFound").await?;
+    run.edit_tenant(json!({ "grants": [grants[3]], "quota": null })).await?;
+    run.wait_for_reason("acme", "IssuerNotFound").await?;
     wait_for_removal(&run, "frozen").await?;
     ensure!(foreign_data() == before, "a Secret of another owner was changed or deleted");
     let keys = json!({ "keys": [{ "kty": "OKP", "crv": "Ed25519", "kid": "a", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo" }] });
@@ -93,25 +92,22 @@ async fn problem_with_one_grant_does_not_block_the_removal_of_another() -> Resul
 async fn grants_wait_for_the_feature_level(run: &TestRun<'_>) -> Result<()> {
     let own = entry(&run.state.borrow(), OWN, "token").context("there is no token")?;
     run.state.send_modify(|state| state.rejects_grants = true);
-    edit(
-        run,
-        json!({ "grants": [admin("ops"), web()], "credentials": { "token": false }, "quota": { "keys": 7 } }),
-    )
-    .await?;
+    run.edit_tenant(json!({ "grants": [admin("ops"), web()], "credentials": { "token": false }, "quota": { "keys": 7 } }))
+        .await?;
     let without_token = json!({ "clusterRef": { "name": PROD }, "credentials": { "token": false } });
     run.create(TENANT, "new", without_token).await?;
     for name in ["acme", "new"] {
-        wait_for_reason(run, name, "FeatureLevelTooLow").await?;
+        run.wait_for_reason(name, "FeatureLevelTooLow").await?;
     }
     wait_for_states(run, &["Pending", "Pending"]).await?;
-    wait_for_stored(run, "acme", "/config/limits/quotaKeys", json!(7)).await?;
+    run.wait_for_stored("acme", "/config/limits/quotaKeys", json!(7)).await?;
     run.wait_for("only the token that was in use is delivered", &|state| {
         let new = ["endpoint", "token"].map(|key| entry(state, "new-kv-credentials", key).is_some());
         new == [true, false] && entry(state, OWN, "token").as_ref() == Some(&own) && state.get(SECRET, "ops").is_none()
     })
     .await?;
 
-    edit(run, json!({ "credentials": null })).await?;
+    run.edit_tenant(json!({ "credentials": null })).await?;
     // A request of the previous generation would still revoke the token once the members accept it.
     let is_observed = |tenant: &Value| tenant.number("/status/observedGeneration") == tenant.number("/metadata/generation");
     run.wait_for("the edit is observed", &|state| state.get(TENANT, "acme").is_some_and(is_observed))
@@ -155,7 +151,7 @@ async fn secrets_and_stored_grants_are_repaired(run: &TestRun<'_>) -> Result<()>
         let stored = state.groups.get_mut(&0).unwrap().tenants.get_mut("acme").unwrap();
         stored["access"]["grants"][1]["rules"][0]["prefix"] = json!("");
     });
-    wait_for_stored(run, "acme", "/access", access).await
+    run.wait_for_stored("acme", "/access", access).await
 }
 
 async fn every_token_is_rotated_and_revoked(run: &TestRun<'_>) -> Result<()> {
@@ -163,7 +159,7 @@ async fn every_token_is_rotated_and_revoked(run: &TestRun<'_>) -> Result<()> {
         (json!({ "rotateEvery": "10s" }), 2),
         (json!({ "rotateEvery": null, "minGeneration": 50 }), 50),
     ] {
-        edit(run, json!({ "credentials": credentials })).await?;
+        run.edit_tenant(json!({ "credentials": credentials })).await?;
         let has_generation = |state: &SimState| [OWN, "ops"].iter().all(|name| claims(state, name).number("/gen") >= generation);
         run.wait_for("every Secret has a new token", &has_generation).await?;
     }
@@ -174,12 +170,8 @@ async fn removal_is_final_and_deletes_an_unreported_secret(run: &TestRun<'_>) ->
     let before = claims(&run.state.borrow(), "ops");
     run.fleet.operator.kill();
     let status = TENANT.path(&run.namespace, "acme/status");
-    run.fleet
-        .plane
-        .rest
-        .merge(&status, &json!({ "status": { "grants": null } }))
-        .await?;
-    edit(run, json!({ "grants": null })).await?;
+    run.rest.merge(&status, &json!({ "status": { "grants": null } })).await?;
+    run.edit_tenant(json!({ "grants": null })).await?;
     run.fleet.operator.start();
     wait_for_removal(run, "ops").await?;
     set_grants(run, json!([admin("ops")])).await?;
@@ -221,13 +213,13 @@ async fn secrets_follow_the_tls_mode(run: &TestRun<'_>) -> Result<()> {
 }
 
 async fn secret_of_a_grant_proves_the_predecessor(run: &TestRun<'_>) -> Result<()> {
-    edit(run, json!({ "credentials": { "token": false } })).await?;
+    run.edit_tenant(json!({ "credentials": { "token": false } })).await?;
     run.wait_until(&converged).await?;
     ensure!(entry(&run.state.borrow(), OWN, "token").is_none() && entry(&run.state.borrow(), OWN, "endpoint").is_some());
-    edit(run, json!({ "deletionPolicy": "Retain" })).await?;
+    run.edit_tenant(json!({ "deletionPolicy": "Retain" })).await?;
     run.wait_until(&converged).await?;
     let (predecessor, token) = (run.get(TENANT, "acme")?, entry(&run.state.borrow(), "ops", "token"));
-    orphan(run, TENANT, "acme").await?;
+    run.orphan(TENANT, "acme").await?;
     let mut spec = predecessor["spec"].clone();
     spec["deletionPolicy"] = json!("Delete");
     run.create(TENANT, "acme", spec).await?;
@@ -251,7 +243,7 @@ fn web() -> Value {
 }
 
 async fn set_grants(run: &TestRun<'_>, grants: Value) -> Result<()> {
-    edit(run, json!({ "grants": grants })).await?;
+    run.edit_tenant(json!({ "grants": grants })).await?;
     run.wait_until(&converged).await
 }
 

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::{ApiRoute, Fleet},
     issuer::{TestIssuer, new_jwks},
-    objects::{JsonExt, SECRET, SERVICE_ACCOUNT, TENANT},
+    objects::{JsonExt, SECRET, SERVICE_ACCOUNT},
     run::TestRun,
     simulator::{
         certificates::file,
@@ -34,20 +34,9 @@ fn members_have(state: &SimState, expected: &[&Value]) -> bool {
     state.processes.values().all(|process| has(&process.certificates))
 }
 
-fn restart_operator(fleet: &Fleet) {
-    fleet.operator.kill();
-    fleet.operator.start();
-}
-
-async fn wait_for_degraded(run: &TestRun<'_>, text: &str) -> Result<()> {
-    let matches = |condition: &Value| condition["reason"] == "IssuerUnreachable" && condition.text("/message").contains(text);
-    run.wait_for(text, &|state| state.cluster().items("/status/conditions").any(matches))
-        .await
-}
-
 #[tokio::test]
 async fn published_keys_verify_a_service_account_token_and_outlast_an_rbac_denial() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Direct).await?;
+    let fleet = Fleet::start_with(ApiRoute::Direct).await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     let published = || run.get(SECRET, "prod-peer-tls").map(|secret| settings(&secret["data"]).kubernetes);
     run.wait_for("Kubernetes has keys", &|state| {
@@ -58,8 +47,7 @@ async fn published_keys_verify_a_service_account_token_and_outlast_an_rbac_denia
     ensure!(issuer.audience == format!("kvfleet/{}/prod", run.namespace));
     let verify = async |audience: &str| {
         let path = format!("{}/token", SERVICE_ACCOUNT.path(&run.namespace, PROD));
-        let response = fleet
-            .plane
+        let response = run
             .rest
             .call("POST", &path, &json!({ "spec": { "audiences": [audience] } }))
             .await?;
@@ -72,7 +60,7 @@ async fn published_keys_verify_a_service_account_token_and_outlast_an_rbac_denia
 
     let binding = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/system:service-account-issuer-discovery";
     fleet.plane.rest.merge(binding, &json!({ "subjects": [] })).await?;
-    restart_operator(&fleet);
+    fleet.operator.restart();
     let is_denied = |state: &SimState| {
         state
             .cluster()
@@ -83,17 +71,17 @@ async fn published_keys_verify_a_service_account_token_and_outlast_an_rbac_denia
     ensure!(run.state.borrow().cluster().is_ready(), "no Tenant needs the issuer");
     ensure!(published()? == Some(issuer.clone()), "the last good keys are lost");
     let grants = json!([{ "name": "web", "serviceAccount": "web", "admin": true }]);
-    run.edit(TENANT, "acme", &json!({ "spec": { "grants": grants } })).await?;
-    wait_for_degraded(&run, "issuer kubernetes").await
+    run.edit_tenant(json!({ "grants": grants })).await?;
+    run.wait_for_degraded("IssuerUnreachable", "issuer kubernetes").await
 }
 
 #[tokio::test]
 async fn oidc_keys_follow_the_issuer_and_outlast_its_outage() -> Result<()> {
-    let (fleet, first, second) = (Fleet::start(ApiRoute::Proxied).await?, new_jwks(), new_jwks());
+    let (fleet, first, second) = (Fleet::start().await?, new_jwks(), new_jwks());
     let (run, issuer) = (TestRun::with_tenant(&fleet, 0).await?, TestIssuer::start(&first).await);
     let list = |url: &str| json!({ "auth": { "issuers": [{ "name": "corp", "url": url, "audience": "kv", "caBundle": issuer.ca }] } });
     run.edit_cluster(list(&issuer.url)).await?;
-    wait_for_degraded(&run, "oidc.allowedHosts").await?;
+    run.wait_for_degraded("IssuerUnreachable", "oidc.allowedHosts").await?;
 
     fleet
         .operator
@@ -101,7 +89,7 @@ async fn oidc_keys_follow_the_issuer_and_outlast_its_outage() -> Result<()> {
         .lock()
         .unwrap()
         .push(format!("--oidc-allowed-hosts={}", issuer.address));
-    restart_operator(&fleet);
+    fleet.operator.restart();
     run.wait_until(&converged).await?;
     ensure!(
         members_have(&run.state.borrow(), &[&first]),
@@ -110,8 +98,9 @@ async fn oidc_keys_follow_the_issuer_and_outlast_its_outage() -> Result<()> {
 
     let before = run.get(SECRET, "prod-peer-tls")?;
     issuer.respond("/keys", "503 Unavailable", "");
-    restart_operator(&fleet);
-    wait_for_degraded(&run, "Members keep its last good keys").await?;
+    fleet.operator.restart();
+    run.wait_for_degraded("IssuerUnreachable", "Members keep its last good keys")
+        .await?;
     ensure!(run.get(SECRET, "prod-peer-tls")? == before, "the Secret was written");
 
     issuer.respond("/keys", "200 OK", &second.to_string());
@@ -121,7 +110,7 @@ async fn oidc_keys_follow_the_issuer_and_outlast_its_outage() -> Result<()> {
 
     // The discovery document is the same, but now names another issuer.
     run.edit_cluster(list(&format!("{}/", issuer.url))).await?;
-    wait_for_degraded(&run, "Its tokens are rejected").await?;
+    run.wait_for_degraded("IssuerUnreachable", "Its tokens are rejected").await?;
     run.wait_for("the keys are dropped", &|state| members_have(state, &[])).await?;
     run.edit_cluster(json!({ "auth": null })).await?;
     run.wait_until(&converged).await?;

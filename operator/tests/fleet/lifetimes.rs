@@ -5,22 +5,15 @@ use serde_json::{Value, json};
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
-    objects::{CLUSTER, JsonExt, POD, PVC, SECRET, STS},
+    harness::Fleet,
+    objects::{JsonExt, POD, PVC, SECRET, STS},
     run::TestRun,
-    simulator::state::{PROD, SimState},
+    simulator::state::SimState,
     workflows::lose_quorum_and_rebuild,
 };
 
 const PEER_TLS: &str = "prod-peer-tls";
 const FENCE: &str = "fence-s0.json";
-
-async fn start_cluster(fleet: &Fleet) -> Result<TestRun<'_>> {
-    let run = TestRun::new(fleet, 0).await?;
-    run.create_cluster().await?;
-    run.fixed_point(converged).await?;
-    Ok(run)
-}
 
 /// Checks that the Secret already contains the fence when it is recreated, because a pod may mount it immediately.
 async fn assert_recreated_with_fence(run: &TestRun<'_>, fence: &Value) -> Result<()> {
@@ -35,8 +28,8 @@ async fn assert_recreated_with_fence(run: &TestRun<'_>, fence: &Value) -> Result
 
 #[tokio::test]
 async fn rebuild_fence_lives_as_long_as_the_volumes() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
-    let run = start_cluster(&fleet).await?;
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_cluster(&fleet, 0).await?;
     lose_quorum_and_rebuild(&run).await?;
     run.fixed_point(converged).await?;
     let fence = run.get(SECRET, PEER_TLS)?["data"][FENCE].clone();
@@ -58,8 +51,7 @@ async fn rebuild_fence_lives_as_long_as_the_volumes() -> Result<()> {
     run.delete(SECRET, PEER_TLS).await?;
     assert_recreated_with_fence(&run, &fence).await?;
 
-    run.allow_deletion(POD);
-    run.delete(CLUSTER, PROD).await?;
+    run.delete_cluster().await?;
     let is_deleted = |state: &SimState| state.all(POD).count() == 0 && state.get(SECRET, PEER_TLS).is_none();
     run.wait_for("the pods and their Secret are deleted", &is_deleted).await?;
     run.create_cluster().await?;
@@ -68,24 +60,15 @@ async fn rebuild_fence_lives_as_long_as_the_volumes() -> Result<()> {
 
 #[tokio::test]
 async fn pods_are_deleted_with_cluster_during_statefulset_recreation() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
-    let run = start_cluster(&fleet).await?;
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_cluster(&fleet, 0).await?;
     run.allow_deletion(STS);
     run.edit_cluster(json!({ "storage": { "size": "2Gi" } })).await?;
     run.fixed_point(converged).await?;
     // Reproduce and hold the state between deleting the old StatefulSet and creating the new one.
     fleet.operator.kill();
-    run.allow_deletion(STS);
-    let orphan = json!({ "propagationPolicy": "Orphan" });
-    fleet
-        .plane
-        .rest
-        .call("DELETE", &STS.path(&run.namespace, "prod-s0"), &orphan)
-        .await?;
-    run.wait_for("the StatefulSet is deleted", &|state| state.all(STS).count() == 0)
-        .await?;
-    run.allow_deletion(POD);
-    run.delete(CLUSTER, PROD).await?;
+    run.orphan(STS, "prod-s0").await?;
+    run.delete_cluster().await?;
     run.wait_for("only the claims remain", &|state| {
         (state.all(POD).count(), state.all(PVC).count()) == (0, 3)
     })
@@ -94,8 +77,8 @@ async fn pods_are_deleted_with_cluster_during_statefulset_recreation() -> Result
 
 #[tokio::test]
 async fn only_pod_from_manually_edited_template_is_restarted() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
-    let run = start_cluster(&fleet).await?;
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_cluster(&fleet, 0).await?;
     let starts = run.state.borrow().starts;
     fleet.operator.kill();
     let edit = json!({ "spec": { "template": { "metadata": { "labels": { "by": "hand" } } } } });

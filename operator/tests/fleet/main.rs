@@ -14,7 +14,6 @@ mod convergence;
 mod crashes;
 mod custom_ca;
 mod fixed_point;
-mod fleet;
 mod grants;
 mod harness;
 #[path = "../support/issuer.rs"]
@@ -36,7 +35,6 @@ mod scale;
 mod signing_key;
 mod simulator;
 mod stale_caches;
-mod stored_values;
 mod switchover;
 mod tenants;
 mod tls;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{CLUSTER, CONFIG_MAP, JsonExt, NETWORK_POLICY, ObjectKind, PDB, POD, PVC, SECRET, SERVICE, SERVICE_ACCOUNT, STS},
     run::TestRun,
     simulator::state::SimState,
@@ -71,7 +71,7 @@ async fn assert_reverted(fleet: &Fleet, number: u64, pods: PodImpact, edits: Vec
 
 #[tokio::test]
 async fn manual_edits_and_deletions_are_reverted() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let deleted = [SERVICE, CONFIG_MAP, SERVICE_ACCOUNT, PDB, NETWORK_POLICY].map(|kind| (kind, "prod", DELETED));
     let changed = vec![
         (
@@ -147,10 +147,8 @@ async fn manual_edits_and_deletions_are_reverted() -> Result<()> {
 
 #[tokio::test]
 async fn reverted_edit_emits_an_event() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
-    let run = TestRun::new(&fleet, 0).await?;
-    run.create_cluster().await?;
-    run.wait_until(&converged).await?;
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_cluster(&fleet, 0).await?;
     // The operator's own changes must not count as manual edits. A larger size makes it delete the StatefulSet.
     run.edit_cluster(json!({ "storage": { "size": "2Gi" }, "service": { "type": "NodePort" }, "replication": { "maxBatch": 7 } }))
         .await?;
@@ -207,7 +205,7 @@ async fn reverted_edit_emits_an_event() -> Result<()> {
 /// The operator may not write to an object without its labels, so status gives the command that restores them.
 #[tokio::test]
 async fn pod_or_claim_without_labels_is_reported() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     for (kind, name, fragment) in [
         (

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{JsonExt, POD},
     run::TestRun,
     simulator::state::SimState,
@@ -13,7 +13,7 @@ use crate::{
 
 #[tokio::test]
 async fn pod_is_force_deleted_only_if_unresponsive_and_node_is_deleted() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
     run.create_cluster().await?;
     run.edit_cluster(json!({ "replicas": 5 })).await?;

@@ -100,6 +100,10 @@ pub trait JsonExt {
         !self.at("/metadata/deletionTimestamp").is_null()
     }
 
+    fn has_reason(&self, reason: &str) -> bool {
+        self.items("/status/conditions").any(|condition| condition["reason"] == reason)
+    }
+
     /// Checks `Ready` as `kubectl wait` does: a condition of an earlier generation does not count.
     fn is_ready(&self) -> bool {
         self.items("/status/conditions").any(|condition| {

@@ -5,8 +5,7 @@ use serde_json::json;
 use tokio::task::spawn_blocking;
 
 use crate::{
-    fleet::{ApiRoute, Fleet},
-    harness::operator::command,
+    harness::{Fleet, operator::command},
     objects::{CLUSTER, JsonExt},
     run::TestRun,
     simulator::state::PROD,
@@ -29,7 +28,7 @@ async fn plan(run: &TestRun<'_>, spec: &str) -> Result<(bool, String)> {
 
 #[tokio::test]
 async fn plan_prints_steps_without_applying_them() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
     run.create(CLUSTER, PROD, json!({ "replicas": 5, "storage": { "size": "1Gi" } }))
         .await?;

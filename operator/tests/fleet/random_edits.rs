@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{CLUSTER, JsonExt, ObjectKind, TENANT},
     params::{env_or, seeded_rng},
     run::TestRun,
@@ -155,7 +155,7 @@ async fn random_walk(fleet: &Fleet, number: u64, mut rng: Rng) -> Result<Vec<Out
 
 #[tokio::test]
 async fn every_edit_is_applied_rejected_or_revertible() -> Result<()> {
-    let (fleet, mut rng) = (Fleet::start(ApiRoute::Proxied).await?, seeded_rng());
+    let (fleet, mut rng) = (Fleet::start().await?, seeded_rng());
     let outcomes = try_join_all((0..CONCURRENCY).map(|number| random_walk(&fleet, number, rng.fork())))
         .await?
         .concat();

@@ -6,11 +6,10 @@ use serde_json::{Value, json};
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{CLUSTER, JsonExt, POD, PVC, SECRET, STS, TENANT},
     run::TestRun,
     simulator::state::{PROD, SimState},
-    tenants::{wait_for_reason, wait_for_stored},
 };
 
 const IMAGE: &str = "example.org/kvnode:0.1.0";
@@ -37,11 +36,7 @@ async fn installed_by_0_1(fleet: &Fleet) -> Result<TestRun<'_>> {
     set["spec"]["template"]["metadata"]["annotations"] = json!({ "kvfleet.dev/spec-hash": SPEC_HASH });
     set["metadata"].as_object_mut().unwrap().remove("resourceVersion");
     let set = json!({ "apiVersion": STS.version, "kind": STS.name, "metadata": set["metadata"], "spec": set["spec"] });
-    fleet
-        .plane
-        .rest
-        .apply_as_operator(&STS.path(&run.namespace, "prod-s0"), &set)
-        .await?;
+    run.rest.apply_as_operator(&STS.path(&run.namespace, "prod-s0"), &set).await?;
 
     let mut shard = run.get(CLUSTER, PROD)?.at("/status/shards/0").clone();
     let fields = ["index", "formation", "bootstrapId", "primary", "term", "members"];
@@ -68,7 +63,7 @@ fn serves_version(state: &SimState, version: &str, members: usize) -> bool {
 
 #[tokio::test]
 async fn members_of_0_1_are_adopted_and_managed() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = installed_by_0_1(&fleet).await?;
     fleet.operator.start();
     run.fixed_point(converged).await?;
@@ -101,19 +96,19 @@ async fn members_of_0_1_are_adopted_and_managed() -> Result<()> {
     .await?;
     ensure!(!run.get(STS, "prod-s0")?.to_string().contains("otlp"));
     let spec = json!({ "rateLimit": { "requestsPerSecond": 5 }, "access": "Suspended" });
-    run.edit(TENANT, "acme", &json!({ "spec": spec })).await?;
-    wait_for_reason(&run, "acme", "InvalidSpec").await?;
+    run.edit_tenant(spec).await?;
+    run.wait_for_reason("acme", "InvalidSpec").await?;
     ensure!(
         run.get(TENANT, "acme")?["status"]
             .to_string()
             .contains("does not support rateLimit")
     );
-    wait_for_stored(&run, "acme", "/config/limits/access", json!("Suspended")).await
+    run.wait_for_stored("acme", "/config/limits/access", json!("Suspended")).await
 }
 
 #[tokio::test]
 async fn newer_image_waits_until_all_members_of_0_1_are_stopped() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = installed_by_0_1(&fleet).await?;
     let token = run.get(SECRET, "acme-kv-credentials")?["data"]["token"].clone();
     // Edit the spec before the new operator has recorded anything about the cluster.
@@ -128,9 +123,8 @@ async fn newer_image_waits_until_all_members_of_0_1_are_stopped() -> Result<()> 
         state.starts == 4 && serves_version(state, "0.1.0", 3)
     })
     .await?;
-    run.edit(TENANT, "acme", &json!({ "spec": { "eviction": "LeastRecentlyUsed" } }))
-        .await?;
-    wait_for_reason(&run, "acme", "InvalidSpec").await?;
+    run.edit_tenant(json!({ "eviction": "LeastRecentlyUsed" })).await?;
+    run.wait_for_reason("acme", "InvalidSpec").await?;
 
     run.allow_deletion(POD);
     run.edit_cluster(json!({ "maintenance": { "hibernated": true } })).await?;

@@ -4,18 +4,15 @@ use anyhow::Result;
 use serde_json::json;
 
 use crate::{
-    convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{JsonExt, PVC},
     run::TestRun,
 };
 
 #[tokio::test]
 async fn corrected_size_is_applied_to_oversized_claims() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
-    let run = TestRun::new(&fleet, 0).await?;
-    run.create_cluster().await?;
-    run.wait_until(&converged).await?;
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_cluster(&fleet, 0).await?;
     for (size, request) in [("100Ti", "100Ti"), ("2Gi", "2Gi"), ("100Ti", "100Ti"), ("2Gi", "2049Mi")] {
         run.edit_cluster(json!({ "storage": { "size": size } })).await?;
         run.wait_for(&format!("the claims request {request}"), &|state| {

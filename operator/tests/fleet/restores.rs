@@ -13,8 +13,8 @@ use tokio::net::TcpListener;
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
-    objects::{CLUSTER, JOB, JsonExt, NETWORK_POLICY, ObjectKind, POD, PVC, RESTORE, SECRET, TENANT},
+    harness::Fleet,
+    objects::{CLUSTER, JOB, JsonExt, NETWORK_POLICY, POD, PVC, RESTORE, SECRET, TENANT},
     run::TestRun,
     simulator::{
         FOREIGN,
@@ -33,20 +33,6 @@ async fn create_restore(run: &TestRun<'_>, name: &str, mut spec: Value) -> Resul
     spec["clusterRef"] = json!({ "name": PROD });
     spec["from"]["repository"] = repository();
     run.create(RESTORE, name, spec).await
-}
-
-async fn wait_for_condition(run: &TestRun<'_>, kind: ObjectKind, name: &str, [type_, reason, fragment]: [&str; 3]) -> Result<()> {
-    run.wait_until(&|state| {
-        let object = state.get(kind, name).context("the object is missing")?;
-        let matches = |own: &Value| own["type"] == type_ && own["reason"] == reason && own.text("/message").contains(fragment);
-        ensure!(
-            object.items("/status/conditions").any(matches),
-            "{name} is not {type_} {reason}: {}",
-            object["status"]
-        );
-        Ok(())
-    })
-    .await
 }
 
 async fn wait_for_job(run: &TestRun<'_>, restore: &str, attempt: u64) -> Result<Value> {
@@ -87,7 +73,7 @@ async fn start_pod(run: &TestRun<'_>, job: &Value, report: Value) -> Result<Stri
     pod["metadata"]["labels"][FOREIGN] = json!("true");
     pod["metadata"]["ownerReferences"] =
         json!([{ "apiVersion": JOB.version, "kind": JOB.name, "name": job.name(), "uid": job.uid(), "controller": true }]);
-    let (rest, path) = (&run.fleet.plane.rest, POD.path(&run.namespace, job.uid()));
+    let (rest, path) = (run.rest, POD.path(&run.namespace, job.uid()));
     rest.create(&pod).await?;
     rest.merge(
         &format!("{path}/status"),
@@ -98,7 +84,7 @@ async fn start_pod(run: &TestRun<'_>, job: &Value, report: Value) -> Result<Stri
 }
 
 async fn end_job(run: &TestRun<'_>, job: &Value, pod: &str, exit_code: u8, report: Value) -> Result<()> {
-    let (rest, now) = (&run.fleet.plane.rest, format!("{:.0}", Timestamp::now()));
+    let (rest, now) = (run.rest, format!("{:.0}", Timestamp::now()));
     let state = json!({ "terminated": { "exitCode": exit_code, "message": report.to_string() } });
     let container = json!({ "name": "kvbackup", "image": "i", "imageID": "", "ready": false, "restartCount": 0, "state": state });
     let (phase, types, completed) = match exit_code {
@@ -125,11 +111,7 @@ async fn fail_job(run: &TestRun<'_>, job: &Value, exit_code: u8, reason: &str) -
 /// Deletes the Job with its pod. By default the API server would orphan the pod.
 async fn delete_job(run: &TestRun<'_>, job: &Value) -> Result<()> {
     let options = json!({ "propagationPolicy": "Background" });
-    run.fleet
-        .plane
-        .rest
-        .call("DELETE", &JOB.path(&run.namespace, job.name()), &options)
-        .await?;
+    run.rest.call("DELETE", &JOB.path(&run.namespace, job.name()), &options).await?;
     run.wait_for("the Job is deleted", &|state| state.current(JOB, job).is_none()).await
 }
 
@@ -150,7 +132,7 @@ fn commit_tenant(run: &TestRun<'_>, shard: u64, name: &str) {
 async fn erase_status(run: &TestRun<'_>) -> Result<()> {
     run.fleet.operator.kill();
     let path = format!("{}/status", CLUSTER.path(&run.namespace, PROD));
-    run.fleet.plane.rest.merge(&path, &json!({ "status": null })).await?;
+    run.rest.merge(&path, &json!({ "status": null })).await?;
     run.wait_for("status is erased", &|state| !state.cluster().is_ready()).await?;
     run.fleet.operator.start();
     run.wait_for("status is rebuilt", &|state| state.cluster().is_ready()).await
@@ -162,7 +144,7 @@ fn is_waiting(state: &SimState) -> bool {
 
 #[tokio::test]
 async fn new_cluster_waits_for_its_initial_restore_once() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
     run.create(
         CLUSTER,
@@ -171,7 +153,8 @@ async fn new_cluster_waits_for_its_initial_restore_once() -> Result<()> {
     )
     .await?;
     run.create_tenant("acme", "Delete").await?;
-    wait_for_condition(&run, TENANT, "acme", ["Accepted", "Restoring", "KvRestore first"]).await?;
+    run.wait_for_condition(TENANT, "acme", "Accepted", "Restoring", "KvRestore first")
+        .await?;
     run.wait_for("the cluster is ready", &|state| state.cluster().is_ready()).await?;
     erase_status(&run).await?;
     ensure!(is_waiting(&run.state.borrow()), "the wait was lost with the status");
@@ -256,7 +239,7 @@ fn check_access_of(run: &TestRun<'_>, job: &Value) -> Result<()> {
 
 #[tokio::test]
 async fn restores_run_one_at_a_time_and_recover_from_failures() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     let id = run.state.borrow().cluster().text("/status/clusterId").to_owned();
     run.edit_cluster(json!({ "initialRestore": "a" })).await?;
@@ -266,7 +249,7 @@ async fn restores_run_one_at_a_time_and_recover_from_failures() -> Result<()> {
         json!({ "acknowledgeDataLoss": "7b0c0000-0000-4000-8000-000000000001" }),
     )
     .await?;
-    wait_for_condition(&run, RESTORE, "wrong", ["Stalled", "WrongCluster", &id]).await?;
+    run.wait_for_condition(RESTORE, "wrong", "Stalled", "WrongCluster", &id).await?;
 
     let spec =
         json!({ "from": { "identitySecret": "key" }, "acknowledgeDataLoss": id, "tenants": [{ "name": "acme" }, { "name": "gone" }] });
@@ -274,11 +257,13 @@ async fn restores_run_one_at_a_time_and_recover_from_failures() -> Result<()> {
     let first = wait_for_job(&run, "a", 0).await?;
     ensure!(flag(&first, "--overwrite") == Some(&id), "{first}");
     create_restore(&run, "b", json!({ "tenants": [{ "name": "acme" }] })).await?;
-    wait_for_condition(&run, RESTORE, "b", ["Reconciling", "Waiting", "KvRestore a"]).await?;
+    run.wait_for_condition(RESTORE, "b", "Reconciling", "Waiting", "KvRestore a")
+        .await?;
     run.create_tenant("gone", "Retain").await?;
     run.create_tenant("unrelated", "Retain").await?;
-    wait_for_condition(&run, TENANT, "gone", ["Accepted", "Restoring", "KvRestore a"]).await?;
-    wait_for_condition(&run, TENANT, "unrelated", ["Ready", "Ready", ""]).await?;
+    run.wait_for_condition(TENANT, "gone", "Accepted", "Restoring", "KvRestore a")
+        .await?;
+    run.wait_for_condition(TENANT, "unrelated", "Ready", "Ready", "").await?;
     ensure!(run.get(TENANT, "acme")?.is_ready() && !is_waiting(&run.state.borrow()));
 
     fail_job(&run, &first, 1, "AccessDenied").await?;
@@ -288,20 +273,23 @@ async fn restores_run_one_at_a_time_and_recover_from_failures() -> Result<()> {
 
     // A refusal ends the wait of the next restore and of the Tenant.
     fail_job(&run, &second, EXIT_REFUSED, "WrongKey").await?;
-    wait_for_condition(&run, RESTORE, "a", ["Stalled", "WrongKey", "identitySecret"]).await?;
+    run.wait_for_condition(RESTORE, "a", "Stalled", "WrongKey", "identitySecret")
+        .await?;
     let other = wait_for_job(&run, "b", 0).await?;
     run.wait_until(&converged).await?;
 
     let key = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "key", "namespace": run.namespace } });
     fleet.plane.rest.create(&key).await?;
-    wait_for_condition(&run, RESTORE, "a", ["Reconciling", "Waiting", "the Job b-restore"]).await?;
+    run.wait_for_condition(RESTORE, "a", "Reconciling", "Waiting", "the Job b-restore")
+        .await?;
     fail_job(&run, &other, EXIT_REFUSED, "TenantNotEmpty").await?;
-    wait_for_condition(&run, RESTORE, "b", ["Stalled", "TenantNotEmpty", "acknowledgeDataLoss"]).await?;
+    run.wait_for_condition(RESTORE, "b", "Stalled", "TenantNotEmpty", "acknowledgeDataLoss")
+        .await?;
     delete_job(&run, &other).await?;
     let third = wait_for_job(&run, "a", 2).await?;
     let pod = start_pod(&run, &third, json!({})).await?;
     end_job(&run, &third, &pod, 0, json!({ "finished": true, "total": 2, "restored": 2 })).await?;
-    wait_for_condition(&run, RESTORE, "a", ["Ready", "Completed", "tenants: 2"]).await?;
+    run.wait_for_condition(RESTORE, "a", "Ready", "Completed", "tenants: 2").await?;
     run.fixed_point(converged).await?;
     let state = run.state.borrow();
     ensure!(state.all(JOB).count() == 1, "a refused restore has a Job");
@@ -311,7 +299,7 @@ async fn restores_run_one_at_a_time_and_recover_from_failures() -> Result<()> {
 
 #[tokio::test]
 async fn ca_rotation_waits_for_the_backup_agent_while_there_is_one() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     let (metadata, spec) = (
         json!({ "name": "daily", "namespace": run.namespace }),

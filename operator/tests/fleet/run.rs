@@ -10,9 +10,9 @@ use tokio::time::{sleep, timeout};
 use crate::{
     convergence::converged,
     fixed_point::FixedPoint,
-    fleet::Fleet,
-    objects::{CLUSTER, JsonExt, ObjectKind, POD, TENANT},
-    params::env_or,
+    harness::Fleet,
+    objects::{CLUSTER, JsonExt, ObjectKind, POD, RestClient, TENANT},
+    params::wait_timeout,
     simulator::state::{PROD, SharedState, SimState},
 };
 
@@ -21,6 +21,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 pub struct TestRun<'a> {
     pub fleet: &'a Fleet,
+    pub rest: &'a RestClient,
     pub namespace: String,
     pub state: SharedState,
 }
@@ -32,9 +33,18 @@ impl<'a> TestRun<'a> {
         fleet.plane.rest.create(&object).await?;
         Ok(TestRun {
             fleet,
+            rest: &fleet.plane.rest,
             state: fleet.simulator.namespace_state(&namespace),
             namespace,
         })
+    }
+
+    /// Creates a namespace with a three-member cluster, and waits until it has converged and settled.
+    pub async fn with_cluster(fleet: &'a Fleet, number: u64) -> Result<Self> {
+        let run = TestRun::new(fleet, number).await?;
+        run.create_cluster().await?;
+        run.fixed_point(converged).await?;
+        Ok(run)
     }
 
     /// Creates a namespace with a three-member cluster and the Tenant `acme`, and waits for convergence.
@@ -60,16 +70,35 @@ impl<'a> TestRun<'a> {
     pub async fn create(&self, kind: ObjectKind, name: &str, spec: Value) -> Result<()> {
         let metadata = json!({ "name": name, "namespace": self.namespace });
         let object = json!({ "apiVersion": kind.version, "kind": kind.name, "metadata": metadata, "spec": spec });
-        self.wait_for_write(kind, &self.fleet.plane.rest.create(&object).await?).await
+        self.wait_for_write(kind, &self.rest.create(&object).await?).await
     }
 
     pub async fn edit(&self, kind: ObjectKind, name: &str, change: &Value) -> Result<()> {
-        self.wait_for_write(kind, &self.fleet.plane.rest.merge(&kind.path(&self.namespace, name), change).await?)
+        self.wait_for_write(kind, &self.rest.merge(&kind.path(&self.namespace, name), change).await?)
             .await
     }
 
     pub async fn edit_cluster(&self, spec: Value) -> Result<()> {
         self.edit(CLUSTER, PROD, &json!({ "spec": spec })).await
+    }
+
+    /// Edits the spec of the Tenant `acme`.
+    pub async fn edit_tenant(&self, spec: Value) -> Result<()> {
+        self.edit(TENANT, "acme", &json!({ "spec": spec })).await
+    }
+
+    pub async fn delete_cluster(&self) -> Result<()> {
+        self.allow_deletion(POD);
+        self.delete(CLUSTER, PROD).await
+    }
+
+    /// Deletes an object without its dependents.
+    pub async fn orphan(&self, kind: ObjectKind, name: &str) -> Result<()> {
+        self.allow_deletion(kind);
+        let options = json!({ "propagationPolicy": "Orphan" });
+        self.rest.call("DELETE", &kind.path(&self.namespace, name), &options).await?;
+        self.wait_for("the object is deleted", &|state| state.get(kind, name).is_none())
+            .await
     }
 
     pub async fn delete(&self, kind: ObjectKind, name: &str) -> Result<()> {
@@ -81,13 +110,7 @@ impl<'a> TestRun<'a> {
             }
         });
         let options = json!({ "preconditions": { "uid": object.uid() } });
-        match self
-            .fleet
-            .plane
-            .rest
-            .call("DELETE", &kind.path(&self.namespace, name), &options)
-            .await
-        {
+        match self.rest.call("DELETE", &kind.path(&self.namespace, name), &options).await {
             // The operator deleted it first.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
             other => drop(other?),
@@ -136,7 +159,7 @@ impl<'a> TestRun<'a> {
     }
 
     pub async fn wait_until(&self, target: &dyn Fn(&SimState) -> Result<()>) -> Result<()> {
-        let (start, limit) = (Instant::now(), Duration::from_secs(env_or("KVFLEET_PATIENCE_SECONDS", 300)));
+        let (start, limit) = (Instant::now(), wait_timeout());
         let (mut deadline, mut operator) = (start + limit, self.fleet.operator.pid());
         let mut changes = self.state.subscribe();
         loop {
@@ -155,15 +178,45 @@ impl<'a> TestRun<'a> {
         }
     }
 
+    /// Waits until the condition has `reason` and its message contains `fragment`.
+    pub async fn wait_for_condition(&self, kind: ObjectKind, name: &str, type_: &str, reason: &str, fragment: &str) -> Result<()> {
+        let matches = |own: &Value| own["type"] == type_ && own["reason"] == reason && own.text("/message").contains(fragment);
+        self.wait_until(&|state| {
+            let status = &state.get(kind, name).context("the object is missing")?["status"];
+            ensure!(
+                status.items("/conditions").any(matches),
+                "{name} is not {type_} {reason} ({fragment}): {status}"
+            );
+            Ok(())
+        })
+        .await
+    }
+
+    pub async fn wait_for_degraded(&self, reason: &str, fragment: &str) -> Result<()> {
+        self.wait_for_condition(CLUSTER, PROD, "Degraded", reason, fragment).await
+    }
+
+    /// Waits until any condition of the Tenant has `reason`.
+    pub async fn wait_for_reason(&self, tenant: &str, reason: &str) -> Result<()> {
+        let is_reported = |state: &SimState| state.get(TENANT, tenant).is_some_and(|tenant| tenant.has_reason(reason));
+        self.wait_for(&format!("{tenant} reports {reason}"), &is_reported).await
+    }
+
+    /// Waits until the members store this value for the tenant.
+    pub async fn wait_for_stored(&self, tenant: &str, field: &str, value: Value) -> Result<()> {
+        let is_stored = |state: &SimState| *state.stored_tenant(tenant).at(field) == value;
+        self.wait_for(&format!("{tenant} has {field} {value}"), &is_stored).await
+    }
+
     /// Returns the messages of the events with this reason.
     pub async fn events(&self, reason: &str) -> Result<Vec<String>> {
         let path = format!("/api/v1/namespaces/{}/events?fieldSelector=reason%3D{reason}", self.namespace);
-        let events = self.fleet.plane.rest.call("GET", &path, &Value::Null).await?;
+        let events = self.rest.call("GET", &path, &Value::Null).await?;
         Ok(events.items("/items").map(|event| event.text("/message").to_owned()).collect())
     }
 
     pub async fn wait_for_event(&self, reason: &str, fragment: &str) -> Result<()> {
-        let deadline = Instant::now() + Duration::from_secs(env_or("KVFLEET_PATIENCE_SECONDS", 300));
+        let deadline = Instant::now() + wait_timeout();
         loop {
             let events = self.events(reason).await?;
             if events.iter().any(|message| message.contains(fragment)) {

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::{ApiRoute, Fleet},
     objects::{JsonExt, SECRET, TENANT},
     params::{enforces_limits, env_or, seeded_rng},
     run::TestRun,
@@ -37,16 +37,15 @@ async fn fleet_converges_and_writes_nothing_when_idle() -> Result<()> {
         clusters > 0 && tenants >= clusters,
         "the test needs at least one cluster, and one tenant per cluster"
     );
-    let idle_time = Duration::from_secs(env_or("KVFLEET_REST_SECONDS", 3));
-    let (fleet, mut measurements) = (Fleet::start(ApiRoute::Direct).await?, Measurements::default());
+    let idle_time = Duration::from_secs(env_or("KVFLEET_IDLE_SECONDS", 3));
+    let (fleet, mut measurements) = (Fleet::start_with(ApiRoute::Direct).await?, Measurements::default());
     let operator = &fleet.operator;
 
     create_foreign_objects(&fleet, env_or("KVFLEET_FOREIGN", 20)).await?;
     // Restart, so that the initial lists include the foreign objects.
-    operator.kill();
-    operator.start();
+    operator.restart();
     sleep(idle_time / 6).await;
-    measurements.record("idle beside foreign objects, MiB resident", operator.memory_mib("VmRSS"), 20.0);
+    measurements.record("idle among foreign objects, MiB resident", operator.memory_mib("VmRSS"), 20.0);
 
     let (start, since) = (Instant::now(), now());
     let runs = stream::iter(0..clusters).map(|number| populate(&fleet, number, (tenants + number) / clusters));

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{CLUSTER, JsonExt, SECRET, TENANT},
     run::TestRun,
     simulator::{
@@ -72,7 +72,7 @@ fn tenant_with_grant(secret: &str) -> Value {
 
 #[tokio::test]
 async fn rotation_on_two_shards_survives_a_crash_at_every_write() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
     run.create(CLUSTER, PROD, json!({ "storage": { "size": "1Gi" }, "shards": 2 }))
         .await?;
@@ -102,7 +102,7 @@ async fn rotation_on_two_shards_survives_a_crash_at_every_write() -> Result<()> 
 
 #[tokio::test]
 async fn rotation_waits_for_an_old_image_a_failing_tenant_and_the_overlap() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
     run.create(CLUSTER, PROD, json!({ "storage": { "size": "1Gi" }, "image": { "tag": "0.2.0" } }))
         .await?;

@@ -5,22 +5,20 @@ use serde_json::{Value, json};
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{CLUSTER, JsonExt, POD, SECRET, STS, TENANT},
     run::TestRun,
     simulator::state::{PROD, SimState},
-    tenants::wait_for_stored,
 };
 
 #[tokio::test]
 async fn stale_tenants_recreate_no_tenant_or_secret() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     run.create_tenant("erased", "Delete").await?;
     record_lists(&run).await?;
     run.delete(TENANT, "erased").await?;
-    run.edit(TENANT, "acme", &json!({ "spec": { "credentials": { "secretName": "renamed" } } }))
-        .await?;
+    run.edit_tenant(json!({ "credentials": { "secretName": "renamed" } })).await?;
     run.fixed_point(converged).await?;
     restart_with_stale("tenants", &run, &run, "acme").await?;
     restart_with_stale("tenants", &run, &run, "erased").await?;
@@ -29,7 +27,7 @@ async fn stale_tenants_recreate_no_tenant_or_secret() -> Result<()> {
 
 #[tokio::test]
 async fn stale_cluster_neither_duplicates_tenant_nor_leaks_data() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     record_lists(&run).await?;
     run.edit_cluster(json!({ "shards": 2 })).await?;
@@ -52,14 +50,14 @@ async fn stale_cluster_neither_duplicates_tenant_nor_leaks_data() -> Result<()> 
     );
 
     // A revocation does not wait for the cache.
-    run.edit(TENANT, "acme", &json!({ "spec": { "access": "Suspended" } })).await?;
-    wait_for_stored(&run, "acme", "/config/limits/access", json!("Suspended")).await?;
+    run.edit_tenant(json!({ "access": "Suspended" })).await?;
+    run.wait_for_stored("acme", "/config/limits/access", json!("Suspended")).await?;
     unfreeze(&run).await
 }
 
 #[tokio::test]
 async fn stale_claims_get_no_pods() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     run.edit_cluster(json!({ "replicas": 5 })).await?;
     record_lists(&run).await?;
@@ -67,8 +65,7 @@ async fn stale_claims_get_no_pods() -> Result<()> {
         .await?;
     run.wait_until(&converged).await?;
     fleet.operator.kill();
-    run.allow_deletion(POD);
-    run.delete(CLUSTER, PROD).await?;
+    run.delete_cluster().await?;
     run.wait_for("the StatefulSet and pods are deleted", &|state| {
         state.all(STS).chain(state.all(POD)).count() == 0
     })
@@ -84,7 +81,7 @@ async fn stale_claims_get_no_pods() -> Result<()> {
 
 #[tokio::test]
 async fn stale_pods_leave_no_pod_without_owner() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     // The operator's only pod list predates all pods.
     fleet.operator.kill();
@@ -103,7 +100,7 @@ async fn stale_pods_leave_no_pod_without_owner() -> Result<()> {
 
 #[tokio::test]
 async fn stale_pod_does_not_get_its_replacement_evicted() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     record_lists(&run).await?;
     run.delete(POD, "prod-s0-2").await?;
@@ -119,11 +116,7 @@ async fn stale_pod_does_not_get_its_replacement_evicted() -> Result<()> {
         fleet.operator.log_of(&run.namespace).contains("evict")
     })
     .await?;
-    let live = fleet
-        .plane
-        .rest
-        .call("GET", &POD.path(&run.namespace, "prod-s0-2"), &Value::Null)
-        .await?;
+    let live = run.rest.call("GET", &POD.path(&run.namespace, "prod-s0-2"), &Value::Null).await?;
     ensure!(
         live.uid() == replacement.uid() && !live.is_deleted(),
         "the operator evicted a pod that it had not observed"
@@ -133,7 +126,7 @@ async fn stale_pod_does_not_get_its_replacement_evicted() -> Result<()> {
 
 #[tokio::test]
 async fn stale_labels_do_not_lift_suspension() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let (run, apps) = (TestRun::with_tenant(&fleet, 0).await?, TestRun::new(&fleet, 1).await?);
     let selector = json!({ "matchExpressions": [{ "key": "banned", "operator": "DoesNotExist" }] });
     run.edit_cluster(json!({ "tenancy": { "allowedNamespaces": { "from": "Selector", "selector": selector } } }))
@@ -149,12 +142,8 @@ async fn stale_labels_do_not_lift_suspension() -> Result<()> {
     run.wait_for("namespaces are listed", &|_| fleet.proxy.has_listed("namespaces"))
         .await?;
     let ban = json!({ "metadata": { "labels": { "banned": "yes" } } });
-    fleet
-        .plane
-        .rest
-        .merge(&format!("/api/v1/namespaces/{}", apps.namespace), &ban)
-        .await?;
-    wait_for_stored(&run, "guest", "/config/limits/access", json!("Suspended")).await?;
+    run.rest.merge(&format!("/api/v1/namespaces/{}", apps.namespace), &ban).await?;
+    run.wait_for_stored("guest", "/config/limits/access", json!("Suspended")).await?;
     restart_with_stale("namespaces", &run, &apps, "guest").await
 }
 

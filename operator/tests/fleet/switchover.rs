@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{CLUSTER, JsonExt},
     run::TestRun,
     simulator::state::PROD,
@@ -13,10 +13,8 @@ use crate::{
 
 #[tokio::test]
 async fn switchover_is_refused_while_paused_and_otherwise_runs_once() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
-    let run = TestRun::new(&fleet, 0).await?;
-    run.create_cluster().await?;
-    run.fixed_point(converged).await?;
+    let fleet = Fleet::start().await?;
+    let run = TestRun::with_cluster(&fleet, 0).await?;
     let before = run.get(CLUSTER, PROD)?;
     let (primary, term) = (before.text("/status/shards/0/primary"), before.number("/status/shards/0/term"));
 
@@ -32,8 +30,7 @@ async fn switchover_is_refused_while_paused_and_otherwise_runs_once() -> Result<
     run.edit_cluster(json!({ "maintenance": { "switchover": { "term": term } } }))
         .await?;
     run.wait_for_event("SwitchedOver", &format!("from {primary}")).await?;
-    fleet.operator.kill();
-    fleet.operator.start();
+    fleet.operator.restart();
     run.fixed_point(converged).await?;
     let after = run.get(CLUSTER, PROD)?;
     ensure!(after.text("/status/shards/0/primary") != primary);

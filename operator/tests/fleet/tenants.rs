@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{JsonExt, SECRET, TENANT},
     run::TestRun,
     simulator::state::{PROD, SimState},
@@ -13,7 +13,7 @@ use crate::{
 
 #[tokio::test]
 async fn tenants_survive_restores_older_members_and_operator_downtime() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     edit_is_applied_after_etcd_restore(&run).await?;
     secret_lost_during_pause_is_reported_as_pending(&run).await?;
@@ -24,23 +24,20 @@ async fn tenants_survive_restores_older_members_and_operator_downtime() -> Resul
 
 #[tokio::test]
 async fn weight_follows_the_spec_the_feature_level_and_the_ceiling() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     let stored = || run.state.borrow().stored_tenant("acme").clone();
     let before = stored();
     run.state.send_modify(|state| state.rejects_weights = true);
-    edit(&run, json!({ "weight": 5 })).await?;
-    wait_for_reason(&run, "acme", "FeatureLevelTooLow").await?;
+    run.edit_tenant(json!({ "weight": 5 })).await?;
+    run.wait_for_reason("acme", "FeatureLevelTooLow").await?;
     ensure!(stored() == before, "a postponed weight has added a log entry");
-    edit(
-        &run,
-        json!({ "grants": [{ "name": "web", "serviceAccount": "web", "admin": true }] }),
-    )
-    .await?;
-    wait_for_stored(&run, "acme", "/access/grants/0/name", json!("web")).await?;
+    run.edit_tenant(json!({ "grants": [{ "name": "web", "serviceAccount": "web", "admin": true }] }))
+        .await?;
+    run.wait_for_stored("acme", "/access/grants/0/name", json!("web")).await?;
 
     run.state.send_modify(|state| state.rejects_weights = false);
-    wait_for_stored(&run, "acme", "/weight", json!(5)).await?;
+    run.wait_for_stored("acme", "/weight", json!(5)).await?;
     run.wait_until(&converged).await?;
 
     // Someone changes the weight on the admin port.
@@ -50,16 +47,16 @@ async fn weight_follows_the_spec_the_feature_level_and_the_ceiling() -> Result<(
         let tenant = group.tenants.get_mut("acme").unwrap();
         (tenant["weight"], tenant["revision"]) = (json!(100), json!(group.revision));
     });
-    wait_for_stored(&run, "acme", "/weight", json!(5)).await?;
+    run.wait_for_stored("acme", "/weight", json!(5)).await?;
 
     run.edit_cluster(json!({ "tenancy": { "ceilings": { "weight": 10 } } })).await?;
-    edit(&run, json!({ "weight": 11, "access": "ReadOnly" })).await?;
-    wait_for_reason(&run, "acme", "ExceedsCeiling").await?;
-    wait_for_stored(&run, "acme", "/config/limits/access", json!("ReadOnly")).await?;
+    run.edit_tenant(json!({ "weight": 11, "access": "ReadOnly" })).await?;
+    run.wait_for_reason("acme", "ExceedsCeiling").await?;
+    run.wait_for_stored("acme", "/config/limits/access", json!("ReadOnly")).await?;
     ensure!(stored()["weight"] == 5, "a rejected Tenant must keep its last accepted weight");
 
-    edit(&run, json!({ "weight": null })).await?;
-    wait_for_stored(&run, "acme", "/weight", Value::Null).await?;
+    run.edit_tenant(json!({ "weight": null })).await?;
+    run.wait_for_stored("acme", "/weight", Value::Null).await?;
     run.wait_until(&converged).await
 }
 
@@ -67,10 +64,10 @@ async fn edit_is_applied_after_etcd_restore(run: &TestRun<'_>) -> Result<()> {
     let raise_generation =
         |state: &mut SimState| state.groups.get_mut(&0).unwrap().tenants.get_mut("acme").unwrap()["config"]["generation"] = json!(50);
     run.state.send_modify(raise_generation);
-    edit(run, json!({ "quota": { "keys": 7 } })).await?;
+    run.edit_tenant(json!({ "quota": { "keys": 7 } })).await?;
     run.wait_until(&converged).await?;
     let before = run.state.borrow().stored_tenant("acme").clone();
-    edit(run, json!({ "credentials": { "secretName": "keys" } })).await?;
+    run.edit_tenant(json!({ "credentials": { "secretName": "keys" } })).await?;
     run.wait_until(&converged).await?;
     ensure!(
         *run.state.borrow().stored_tenant("acme") == before,
@@ -81,9 +78,9 @@ async fn edit_is_applied_after_etcd_restore(run: &TestRun<'_>) -> Result<()> {
 
 async fn secret_lost_during_pause_is_reported_as_pending(run: &TestRun<'_>) -> Result<()> {
     run.edit_cluster(json!({ "maintenance": { "paused": true } })).await?;
-    wait_for_reason(run, "acme", "ClusterPaused").await?;
+    run.wait_for_reason("acme", "ClusterPaused").await?;
     run.delete(SECRET, "keys").await?;
-    wait_for_reason(run, "acme", "CredentialsPending").await?;
+    run.wait_for_reason("acme", "CredentialsPending").await?;
     run.edit_cluster(json!({ "maintenance": { "paused": false } })).await?;
     run.wait_until(&converged).await
 }
@@ -95,23 +92,23 @@ async fn deleting_unplaced_successor_erases_retained_data(run: &TestRun<'_>) -> 
     run.wait_until(&converged).await?;
     let predecessor = run.get(TENANT, "old")?.uid().to_owned();
     run.delete(TENANT, "old").await?;
-    wait_for_stored(run, "old", "/state", json!("Released")).await?;
+    run.wait_for_stored("old", "/state", json!("Released")).await?;
     let spec = json!({ "clusterRef": { "name": PROD }, "deletionPolicy": "Delete", "quota": { "keys": 101 } });
     run.create(TENANT, "old", spec).await?;
-    wait_for_reason(run, "old", "ExceedsCeiling").await?;
+    run.wait_for_reason("old", "ExceedsCeiling").await?;
     run.state.send_modify(|state| state.erasable.extend([predecessor]));
     run.delete(TENANT, "old").await?;
-    wait_for_stored(run, "old", "/state", Value::Null).await
+    run.wait_for_stored("old", "/state", Value::Null).await
 }
 
 /// The Tenant's status is erased too, so only the members' state shows that there is a tenant to suspend.
 async fn consent_withdrawn_during_downtime_suspends_tenant(run: &TestRun<'_>) -> Result<()> {
-    let (apps, rest) = (TestRun::new(run.fleet, 1).await?, &run.fleet.plane.rest);
+    let (apps, rest) = (TestRun::new(run.fleet, 1).await?, run.rest);
     let label = async |value: &str| {
         let change = json!({ "metadata": { "labels": { "kv": value } } });
         rest.merge(&format!("/api/v1/namespaces/{}", apps.namespace), &change).await
     };
-    let access = async |access: &str| wait_for_stored(run, "guest", "/config/limits/access", json!(access)).await;
+    let access = async |access: &str| run.wait_for_stored("guest", "/config/limits/access", json!(access)).await;
     let allowed = json!({ "from": "Selector", "selector": { "matchLabels": { "kv": "yes" } } });
     run.edit_cluster(json!({ "tenancy": { "allowedNamespaces": allowed } })).await?;
     apps.create(
@@ -120,7 +117,7 @@ async fn consent_withdrawn_during_downtime_suspends_tenant(run: &TestRun<'_>) ->
         json!({ "clusterRef": { "name": PROD, "namespace": run.namespace } }),
     )
     .await?;
-    wait_for_reason(&apps, "guest", "NamespaceNotAllowed").await?;
+    apps.wait_for_reason("guest", "NamespaceNotAllowed").await?;
     ensure!(
         run.state.borrow().stored_tenant("guest").is_null(),
         "the tenant was created without consent"
@@ -150,7 +147,7 @@ async fn consent_withdrawn_during_downtime_suspends_tenant(run: &TestRun<'_>) ->
     percent(1 << 40).await?;
     label("no").await?;
     run.fleet.operator.start();
-    wait_for_reason(&apps, "guest", "InvalidSpec").await?;
+    apps.wait_for_reason("guest", "InvalidSpec").await?;
     access("Suspended").await?;
     ensure!(
         run.state.borrow().stored_tenant("guest").items("/access/grants").len() == 1,
@@ -163,31 +160,12 @@ async fn consent_withdrawn_during_downtime_suspends_tenant(run: &TestRun<'_>) ->
 
 async fn older_members_postpone_only_rotation(run: &TestRun<'_>) -> Result<()> {
     run.state.send_modify(|state| state.rejects_token_overlap = true);
-    edit(run, json!({ "credentials": { "rotateEvery": "10s" } })).await?;
-    wait_for_reason(run, "acme", "RotationPostponed").await?;
-    edit(run, json!({ "quota": { "keys": 8 } })).await?;
-    wait_for_stored(run, "acme", "/config/limits/quotaKeys", json!(8)).await?;
-    wait_for_stored(run, "acme", "/config/credentialGeneration", json!(1)).await?;
-    edit(run, json!({ "credentials": { "minGeneration": 5 } })).await?;
-    wait_for_stored(run, "acme", "/config/credentialGeneration", json!(5)).await?;
-    wait_for_reason(run, "acme", "Ready").await
-}
-
-pub async fn edit(run: &TestRun<'_>, spec: Value) -> Result<()> {
-    run.edit(TENANT, "acme", &json!({ "spec": spec })).await
-}
-
-pub async fn wait_for_stored(run: &TestRun<'_>, name: &str, field: &str, value: Value) -> Result<()> {
-    run.wait_for(&format!("{name} has {field} {value}"), &|state| {
-        *state.stored_tenant(name).at(field) == value
-    })
-    .await
-}
-
-pub async fn wait_for_reason(run: &TestRun<'_>, name: &str, reason: &str) -> Result<()> {
-    let has_reason = |tenant: &Value| tenant.items("/status/conditions").any(|condition| condition["reason"] == reason);
-    run.wait_for(&format!("{name} reports {reason}"), &|state| {
-        state.get(TENANT, name).is_some_and(has_reason)
-    })
-    .await
+    run.edit_tenant(json!({ "credentials": { "rotateEvery": "10s" } })).await?;
+    run.wait_for_reason("acme", "RotationPostponed").await?;
+    run.edit_tenant(json!({ "quota": { "keys": 8 } })).await?;
+    run.wait_for_stored("acme", "/config/limits/quotaKeys", json!(8)).await?;
+    run.wait_for_stored("acme", "/config/credentialGeneration", json!(1)).await?;
+    run.edit_tenant(json!({ "credentials": { "minGeneration": 5 } })).await?;
+    run.wait_for_stored("acme", "/config/credentialGeneration", json!(5)).await?;
+    run.wait_for_reason("acme", "Ready").await
 }

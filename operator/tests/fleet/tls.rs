@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::{
     convergence::converged,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{CLUSTER, JsonExt, SECRET, SERVICE},
     run::TestRun,
     simulator::{
@@ -33,7 +33,7 @@ async fn write_secret(run: &TestRun<'_>, pair: &Pair, authority: &Authority) -> 
     });
     match run.get(SECRET, "mine") {
         Ok(_) => run.edit(SECRET, "mine", &secret).await,
-        Err(_) => Ok(run.fleet.plane.rest.create(&secret).await.map(drop)?),
+        Err(_) => Ok(run.rest.create(&secret).await.map(drop)?),
     }
 }
 
@@ -47,14 +47,6 @@ async fn wait_until_served(run: &TestRun<'_>, pair: &Pair) -> Result<()> {
     })
     .await?;
     run.wait_until(&converged).await
-}
-
-async fn wait_for_degraded(run: &TestRun<'_>, reason: &str, fragment: &str) -> Result<()> {
-    let matches = |condition: &Value| {
-        condition["type"] == "Degraded" && condition["reason"] == reason && condition.text("/message").contains(fragment)
-    };
-    run.wait_for(fragment, &|state| state.cluster().items("/status/conditions").any(matches))
-        .await
 }
 
 fn tenant_file(run: &TestRun<'_>, name: &str) -> Result<String> {
@@ -76,7 +68,7 @@ pub fn own_ca_is_served(state: &SimState) -> Result<()> {
 
 #[tokio::test]
 async fn users_certificate_replaces_the_own_one_and_back() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     run.edit_cluster(json!({ "tls": { "mode": "Optional", "caOverlap": "1s" } }))
         .await?;
@@ -87,14 +79,15 @@ async fn users_certificate_replaces_the_own_one_and_back() -> Result<()> {
 
     let (own, authority) = (run.get(SECRET, "prod-peer-tls")?["data"].clone(), Authority::create("user", YEAR)?);
     run.edit_cluster(json!({ "tls": { "secretName": "mine" } })).await?;
-    wait_for_degraded(&run, "CertificateUnusable", "the Secret mine cannot be used: it does not exist").await?;
+    run.wait_for_degraded("CertificateUnusable", "the Secret mine cannot be used: it does not exist")
+        .await?;
     let (good, other) = (issue(&run, &authority)?, issue(&run, &authority)?);
     let mismatched = Pair {
         key: other.key,
         ..good.clone()
     };
     write_secret(&run, &mismatched, &authority).await?;
-    wait_for_degraded(&run, "CertificateUnusable", "tls.key does not belong").await?;
+    run.wait_for_degraded("CertificateUnusable", "tls.key does not belong").await?;
     ensure!(
         run.get(SECRET, "prod-peer-tls")?["data"] == own,
         "the last good certificate was not kept"
@@ -116,12 +109,12 @@ async fn users_certificate_replaces_the_own_one_and_back() -> Result<()> {
 
 #[tokio::test]
 async fn new_cluster_waits_for_its_certificate_and_picks_up_a_renewal() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
     let spec = json!({ "storage": { "size": "1Gi" }, "tls": { "mode": "Required", "secretName": "mine" } });
     run.create(CLUSTER, PROD, spec).await?;
     run.create_tenant("acme", "Delete").await?;
-    wait_for_degraded(&run, "CertificateUnusable", "does not exist").await?;
+    run.wait_for_degraded("CertificateUnusable", "does not exist").await?;
     ensure!(run.state.borrow().starts == 0, "a member started without TLS");
 
     let authority = Authority::create("user", YEAR)?;
@@ -144,7 +137,7 @@ async fn new_cluster_waits_for_its_certificate_and_picks_up_a_renewal() -> Resul
 
 #[tokio::test]
 async fn old_image_is_reported_until_it_is_upgraded() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
     run.create(CLUSTER, PROD, json!({ "storage": { "size": "1Gi" }, "image": { "tag": "0.2.0" } }))
         .await?;
@@ -152,7 +145,7 @@ async fn old_image_is_reported_until_it_is_upgraded() -> Result<()> {
     run.wait_until(&converged).await?;
     run.edit_cluster(json!({ "tls": { "mode": "Required", "caOverlap": "0s" } }))
         .await?;
-    wait_for_degraded(&run, "TlsUnsupported", "set spec.image").await?;
+    run.wait_for_degraded("TlsUnsupported", "set spec.image").await?;
     ensure!(tenant_file(&run, "endpoint")?.starts_with("http://"), "TLS was advertised");
     run.edit_cluster(json!({ "image": { "tag": "1.0.0" } })).await?;
     run.wait_until(&own_ca_is_served).await
@@ -160,7 +153,7 @@ async fn old_image_is_reported_until_it_is_upgraded() -> Result<()> {
 
 #[tokio::test]
 async fn access_files_survive_ca_rotation_and_lost_secrets() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::new(&fleet, 0).await?;
     let spec = json!({ "storage": { "size": "1Gi" }, "shards": 2, "replicas": 1, "tls": { "mode": "Required" } });
     run.create(CLUSTER, PROD, spec).await?;
@@ -204,7 +197,7 @@ async fn access_files_survive_ca_rotation_and_lost_secrets() -> Result<()> {
 
 #[tokio::test]
 async fn no_client_fails_if_the_operator_is_killed_at_every_write() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     let run = TestRun::with_tenant(&fleet, 0).await?;
     fleet.crash_points.arm(fastrand::Rng::new(), 1).await;
     run.edit_cluster(json!({ "tls": { "mode": "Required", "caOverlap": "0s" } }))

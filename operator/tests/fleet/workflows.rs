@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use crate::{
     convergence::converged,
     fixed_point::FixedPoint,
-    fleet::{ApiRoute, Fleet},
+    harness::Fleet,
     objects::{CLUSTER, JsonExt, KINDS, POD, PVC, SECRET, TENANT},
     run::TestRun,
     signing_key,
@@ -95,7 +95,7 @@ impl Workflow {
             }
             Workflow::Settings => {
                 let spec = json!({ "quota": { "keys": 7 }, "credentials": { "secretName": "renamed" } });
-                run.edit(TENANT, "acme", &json!({ "spec": spec })).await?;
+                run.edit_tenant(spec).await?;
                 run.edit_cluster(json!({ "logging": { "level": "debug" } })).await
             }
             Workflow::ScaleOut => run.edit_cluster(json!({ "replicas": 5 })).await,
@@ -118,10 +118,7 @@ impl Workflow {
             }
             Workflow::SigningKeyRotation => signing_key::request(run, "1s").await,
             Workflow::TokenRotation => {
-                let rotate = async |every: Value| {
-                    run.edit(TENANT, "acme", &json!({ "spec": { "credentials": { "rotateEvery": every } } }))
-                        .await
-                };
+                let rotate = async |every: Value| run.edit_tenant(json!({ "credentials": { "rotateEvery": every } })).await;
                 rotate(json!("10s")).await?;
                 // The overlap is fixed when the token is written to the Secret. Without `rotateEvery` it would be one day.
                 let is_delivered = |tenant: &Value| tenant.number("/status/credentials/generation") > 1;
@@ -130,8 +127,7 @@ impl Workflow {
                 rotate(Value::Null).await
             }
             Workflow::Readoption => {
-                run.allow_deletion(POD);
-                run.delete(CLUSTER, PROD).await?;
+                run.delete_cluster().await?;
                 run.wait_for("the pods are gone", &|state| state.all(POD).count() == 0).await?;
                 run.create_cluster().await
             }
@@ -154,8 +150,7 @@ impl Workflow {
                 run.delete(TENANT, "erased").await
             }
             Workflow::ClusterDeletion => {
-                run.allow_deletion(POD);
-                run.delete(CLUSTER, PROD).await?;
+                run.delete_cluster().await?;
                 // While members still run, the operator may validly erase the data of a Tenant with `Delete`, which leads to a different
                 // fixed point.
                 run.wait_for("the pods are gone", &|state| state.all(POD).count() == 0).await?;
@@ -192,7 +187,7 @@ pub async fn lose_quorum_and_rebuild(run: &TestRun<'_>) -> Result<()> {
     // A rebuild is rejected while the operator cannot reach the members, for example with a stale pod list. Remove the request and retry,
     // as a user would.
     for _ in 0..5 {
-        run.wait_for("the quorum loss is reported", &|state| has_reason(state.cluster(), "QuorumLost"))
+        run.wait_for("the quorum loss is reported", &|state| state.cluster().has_reason("QuorumLost"))
             .await?;
         run.edit_cluster(json!({ "rebuild": { "shard": 0, "survivors": ["prod-s0-2"], "acknowledgeDataLoss": id } }))
             .await?;
@@ -207,10 +202,6 @@ pub async fn lose_quorum_and_rebuild(run: &TestRun<'_>) -> Result<()> {
             .await?;
     }
     bail!("the rebuild was rejected on every attempt")
-}
-
-fn has_reason(object: &Value, reason: &str) -> bool {
-    object.items("/status/conditions").any(|condition| condition["reason"] == reason)
 }
 
 fn ca_rotated(state: &SimState) -> Result<()> {
@@ -245,11 +236,11 @@ fn token_rotated(state: &SimState) -> Result<()> {
 
 pub fn hibernated(state: &SimState) -> Result<()> {
     ensure!(
-        state.all(POD).count() == 0 && has_reason(state.cluster(), "Hibernated"),
+        state.all(POD).count() == 0 && state.cluster().has_reason("Hibernated"),
         "the cluster is not hibernated"
     );
     ensure!(
-        state.all(TENANT).all(|tenant| has_reason(tenant, "ClusterHibernated")),
+        state.all(TENANT).all(|tenant| tenant.has_reason("ClusterHibernated")),
         "a Tenant does not report ClusterHibernated"
     );
     Ok(())
@@ -291,7 +282,7 @@ pub fn with_baseline(test: impl Future<Output = Result<()>>) -> Result<()> {
 }
 
 async fn record_baseline() -> Result<()> {
-    let fleet = Fleet::start(ApiRoute::Proxied).await?;
+    let fleet = Fleet::start().await?;
     try_join_all((0..SCENARIOS.len()).map(|scenario| record_scenario(&fleet, scenario)))
         .await
         .map(drop)

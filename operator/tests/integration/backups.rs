@@ -255,8 +255,7 @@ async fn healthy_backup_causes_no_writes_and_a_silent_agent_is_reported() -> Res
 
 #[tokio::test]
 async fn stopped_backup_is_not_current_after_an_operator_restart_or_a_new_repository() -> Result<()> {
-    let env = TestEnv::new("backups").await?;
-    let operator = env.start_operator();
+    let (env, operator) = TestEnv::with_operator("backups").await?;
     env.create_cluster(json!({})).await?;
     env.create_backup(json!({ "maxLag": "1h", "drill": { "every": "0s" } })).await?;
     let agent = AgentServer::start(2, healthy()).await?;
@@ -283,14 +282,13 @@ async fn stopped_backup_is_not_current_after_an_operator_restart_or_a_new_reposi
 
 #[tokio::test]
 async fn agent_runs_only_for_a_restored_cluster_and_while_not_suspended() -> Result<()> {
-    let env = TestEnv::new("backups").await?;
-    let operator = env.start_operator();
+    let (env, operator) = TestEnv::with_operator("backups").await?;
     env.create_backup(json!({})).await?;
     env.wait_for_backup(READY, "ClusterUnavailable", &["does not exist"]).await?;
     env.create_cluster(json!({ "initialRestore": "recovery" })).await?;
     env.wait_for_backup(READY, "ClusterUnavailable", &["KvRestore recovery"]).await?;
     assert!(env.api::<Deployment>().get_opt(DEPLOYMENT).await?.is_none());
-    env.edit::<KvCluster>("prod", json!({ "spec": { "initialRestore": null } })).await?;
+    env.edit_cluster(json!({ "initialRestore": null })).await?;
     env.wait_for_deployment(1).await?;
 
     env.edit::<KvBackup>("daily", json!({ "spec": { "suspend": true } })).await?;
@@ -305,15 +303,13 @@ async fn agent_runs_only_for_a_restored_cluster_and_while_not_suspended() -> Res
     env.wait_for_backup(ConditionType::STALLED, "InvalidSpec", &["pod.image"]).await?;
 
     env.delete::<KvCluster>("prod").await?;
-    env.wait_for(DEPLOYMENT, "deleted", |found: Option<&Deployment>| found.is_none())
-        .await?;
+    env.wait_for_deletion::<Deployment>(DEPLOYMENT).await?;
     operator.stop().await
 }
 
 #[tokio::test]
 async fn spec_that_cannot_be_applied_is_reported_within_max_lag() -> Result<()> {
-    let env = TestEnv::new("backups").await?;
-    let operator = env.start_operator();
+    let (env, operator) = TestEnv::with_operator("backups").await?;
     env.create_cluster(json!({ "networkPolicy": { "enabled": false } })).await?;
     env.create_backup(json!({ "maxLag": "1h", "drill": { "every": "0s" } })).await?;
     let agent = AgentServer::start(4, healthy()).await?;
@@ -371,7 +367,7 @@ async fn drills_run_one_at_a_time_and_their_results_are_reported() -> Result<()>
     let first = env.wait_for_drill(1).await?;
     assert!(
         json!(first.spec)["template"]["spec"]["affinity"].to_string().contains("worker-1"),
-        "beside the agent"
+        "the drill runs on the node of the agent"
     );
     let failure = json!({ "tenant": "acme", "reason": "Damaged", "message": "an object is missing" });
     Box::pin(env.end_drill(first, 3, json!({ "finished": true, "failures": [failure] }))).await?;

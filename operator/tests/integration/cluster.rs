@@ -44,8 +44,7 @@ impl TestEnv {
 
 #[tokio::test]
 async fn objects_are_created_owned_and_restored() -> Result<()> {
-    let env = TestEnv::new("cluster").await?;
-    let operator = env.start_operator();
+    let (env, operator) = TestEnv::with_operator("cluster").await?;
     let cluster = env.create_forming_cluster(json!({})).await?;
     let status = cluster.status.as_ref().unwrap();
     ensure!(status.cluster_id == cluster.uid(), "a new cluster takes the object's uid");
@@ -156,8 +155,7 @@ async fn standby_acquires_released_lease_before_expiry() -> Result<()> {
 
 #[tokio::test]
 async fn replica_reacquires_lost_lease_after_expiry() -> Result<()> {
-    let env = TestEnv::new("cluster").await?;
-    let operator = env.start_operator();
+    let (env, operator) = TestEnv::with_operator("cluster").await?;
     env.wait_for_lease("one").await?;
     let start = std::time::Instant::now();
     let stolen = json!({ "spec": { "holderIdentity": "thief", "leaseDurationSeconds": 4 } });

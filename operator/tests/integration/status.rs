@@ -258,7 +258,7 @@ async fn outdated_pods_that_were_never_ready_are_recreated() -> Result<()> {
     env.create_pod("prod-s0-0", "earlier", once_ready).await?;
     env.create_pod("prod-s0-1", &current_hash, unschedulable.clone()).await?;
     env.create_pod("prod-s0-2", "earlier", unschedulable).await?;
-    env.wait_for("prod-s0-2", "deleted", |pod: Option<&Pod>| pod.is_none()).await?;
+    env.wait_for_deletion::<Pod>("prod-s0-2").await?;
     // Status reports why the pod with the current spec is blocked.
     let fragments = ["prod-s0-1: it cannot be scheduled: Unschedulable: no node fits"];
     env.wait_for_cluster(ConditionType::DEGRADED, "PodBlocked", &fragments).await?;
@@ -300,9 +300,8 @@ async fn pause_only_renews_certificates_and_reports_pending_changes() -> Result<
     let formed = json!({ "shards": [{ "index": 0, "formation": "Formed" }] });
     env.edit_status::<KvCluster>("prod", formed).await?;
 
-    let change =
-        json!({ "spec": { "maintenance": { "paused": true }, "replicas": 5, "service": { "annotations": { "example.org/x": "y" } } } });
-    env.edit::<KvCluster>("prod", change).await?;
+    env.edit_cluster(json!({ "maintenance": { "paused": true }, "replicas": 5, "service": { "annotations": { "example.org/x": "y" } } }))
+        .await?;
     let fragments = ["StatefulSet prod-s0, Service prod"];
     let cluster = env.wait_for_cluster(ConditionType::PROGRESSING, "Paused", &fragments).await?;
     ensure!(condition(&cluster, ConditionType::READY).0 == "False");
@@ -320,8 +319,7 @@ async fn pause_only_renews_certificates_and_reports_pending_changes() -> Result<
     let live = env.api::<Tenant>().get_opt("acme").await?;
     ensure!(has_finalizer(live.as_ref()), "the finalizer must stay while the data exists");
 
-    let change = json!({ "spec": { "maintenance": { "paused": false } } });
-    env.edit::<KvCluster>("prod", change).await?;
+    env.edit_cluster(json!({ "maintenance": { "paused": false } })).await?;
     let is_scaled = |set: Option<&StatefulSet>| set.and_then(|set| set.spec.as_ref()?.replicas) == Some(5);
     env.wait_for("prod-s0", "five replicas", is_scaled).await?;
     operator.stop().await

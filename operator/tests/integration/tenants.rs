@@ -18,7 +18,7 @@ use crate::env::TestEnv;
 impl TestEnv {
     async fn delete_tenant(&self) -> Result<()> {
         self.delete::<Tenant>("acme").await?;
-        self.wait_for("acme", "deleted", |tenant: Option<&Tenant>| tenant.is_none()).await?;
+        self.wait_for_deletion::<Tenant>("acme").await?;
         Ok(())
     }
 
@@ -32,8 +32,7 @@ impl TestEnv {
 
 #[tokio::test]
 async fn tenant_waits_for_cluster_and_respects_ceilings() -> Result<()> {
-    let env = TestEnv::new("tenants").await?;
-    let operator = env.start_operator();
+    let (env, operator) = TestEnv::with_operator("tenants").await?;
     env.create_tenant("acme", &[], json!({ "quota": { "storage": "2Gi" } })).await?;
     let waiting = env.wait_for_tenant(ConditionType::READY, "ClusterNotFound", &[]).await?;
     let status = waiting.status.unwrap();
@@ -67,8 +66,7 @@ async fn tenant_waits_for_cluster_and_respects_ceilings() -> Result<()> {
 
 #[tokio::test]
 async fn grant_gets_no_secret_before_members_store_it() -> Result<()> {
-    let env = TestEnv::new("tenants").await?;
-    let operator = env.start_operator();
+    let (env, operator) = TestEnv::with_operator("tenants").await?;
     env.create_cluster(json!({})).await?;
     // The schema accepts more digits than the operator parses. That must not make the Tenant unreadable.
     let grant = json!({ "name": "ops", "secretName": "ops", "admin": true, "expiresAt": "9998-12-31T23:59:59.123456789012Z" });
@@ -83,8 +81,7 @@ async fn grant_gets_no_secret_before_members_store_it() -> Result<()> {
 
 #[tokio::test]
 async fn finalizer_follows_deletion_policy_and_does_not_block_without_data() -> Result<()> {
-    let env = TestEnv::new("tenants").await?;
-    let operator = env.start_operator();
+    let (env, operator) = TestEnv::with_operator("tenants").await?;
     env.create_tenant("acme", &[], json!({ "deletionPolicy": "Delete" })).await?;
     env.wait_for_finalizer(true).await?;
     for (policy, present) in [("Retain", false), ("Delete", true)] {

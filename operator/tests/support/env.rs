@@ -73,6 +73,12 @@ impl TestEnv {
         })
     }
 
+    pub async fn with_operator(prefix: &str) -> Result<(Self, OperatorHandle)> {
+        let env = TestEnv::new(prefix).await?;
+        let operator = env.start_operator();
+        Ok((env, operator))
+    }
+
     pub fn api<K: Object>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
@@ -151,6 +157,10 @@ impl TestEnv {
         Ok(self.api().patch(name, &PatchParams::default(), &Patch::Merge(change)).await?)
     }
 
+    pub async fn edit_cluster(&self, spec: Value) -> Result<KvCluster> {
+        self.edit("prod", json!({ "spec": spec })).await
+    }
+
     pub async fn edit_status<K: Object>(&self, name: &str, status: Value) -> Result<K> {
         let change = Patch::Merge(json!({ "status": status }));
         Ok(self.api().patch_status(name, &PatchParams::default(), &change).await?)
@@ -179,6 +189,10 @@ impl TestEnv {
                 bail!("timed out waiting for {name} ({description}); KvCluster status: {status:#?}")
             }
         }
+    }
+
+    pub async fn wait_for_deletion<K: Object + Send + Sync + 'static>(&self, name: &str) -> Result<()> {
+        self.wait_for::<K>(name, "deleted", |object| object.is_none()).await.map(drop)
     }
 
     /// Waits until the condition has `reason` and its message contains all `fragments`. Returns the object.

@@ -29,6 +29,18 @@ pub fn authority() -> Authority {
     Authority::create("7b0c0000-0000-4000-8000-000000000001", None).unwrap()
 }
 
+/// Returns a TLS acceptor with a certificate for 127.0.0.1.
+pub fn loopback_acceptor(authority: &Authority) -> TlsAcceptor {
+    let pair = authority.issue("kvfleet://issuer", &["127.0.0.1".to_owned()], None).unwrap();
+    let certificate = CertificateDer::from_pem_slice(pair.certificate.as_bytes()).unwrap();
+    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate], PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap());
+    TlsAcceptor::from(Arc::new(config.unwrap()))
+}
+
 pub fn new_jwks() -> Value {
     let key = Signer::from_pem(&Signer::generate().unwrap()).unwrap().published().keys.remove(0);
     json!({ "keys": [key] })
@@ -48,14 +60,7 @@ pub struct TestIssuer {
 impl TestIssuer {
     pub async fn start(jwks: &Value) -> Self {
         let authority = authority();
-        let pair = authority.issue("kvfleet://issuer", &["127.0.0.1".to_owned()], None).unwrap();
-        let certificate = CertificateDer::from_pem_slice(pair.certificate.as_bytes()).unwrap();
-        let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(vec![certificate], PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap());
-        let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
+        let acceptor = loopback_acceptor(&authority);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let (responses, connections) = (Arc::<Mutex<HashMap<String, String>>>::default(), Arc::<AtomicUsize>::default());

@@ -144,8 +144,8 @@ async fn create_nodes_and_storage_class(rest: &RestClient) -> Result<()> {
             .await?;
     }
     let class = json!({
-        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "example.org/played", "allowVolumeExpansion": true,
-        "metadata": { "name": "played", "annotations": { "storageclass.kubernetes.io/is-default-class": "true" } },
+        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "example.org/simulated", "allowVolumeExpansion": true,
+        "metadata": { "name": "simulated", "annotations": { "storageclass.kubernetes.io/is-default-class": "true" } },
     });
     rest.create(&class).await?;
     Ok(())

@@ -73,8 +73,7 @@ impl CrashPoints {
             return Ok(write.await);
         }
         armed.kills += 1;
-        self.operator.kill();
-        self.operator.start();
+        self.operator.restart();
         bail!("the sender was killed at this write")
     }
 }

@@ -66,6 +66,11 @@ impl OperatorProcess {
         }
     }
 
+    pub fn restart(&self) {
+        self.kill();
+        self.start();
+    }
+
     pub fn pid(&self) -> Option<u32> {
         self.child.lock().unwrap().as_ref().map(Child::id)
     }

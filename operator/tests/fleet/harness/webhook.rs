@@ -1,7 +1,5 @@
 //! A mutating admission webhook on loopback. It rewrites images to a mirror, sets a CPU limit and injects a sidecar.
 
-use std::sync::Arc;
-
 use anyhow::Result;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use http_body_util::{BodyExt, Full};
@@ -15,31 +13,18 @@ use hyper_util::rt::TokioIo;
 use kvfleet_identity::Authority;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
-use tokio_rustls::{
-    TlsAcceptor,
-    rustls::{
-        ServerConfig,
-        crypto::ring::default_provider,
-        pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
-    },
-};
 
-use crate::objects::{JsonExt, RestClient};
+use crate::{
+    issuer::loopback_acceptor,
+    objects::{JsonExt, RestClient},
+};
 
 pub const MIRROR: &str = "mirror.example/";
 
 /// Starts the webhook, and registers it for pods in all namespaces and for StatefulSets in `statefulset_namespace`.
 pub async fn start(rest: &RestClient, statefulset_namespace: &str) -> Result<()> {
     let ca = Authority::create("webhook", None)?;
-    let leaf = ca.issue("kvfleet://webhook/member", &["127.0.0.1".to_owned()], None)?;
-    let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
-        .with_safe_default_protocol_versions()?
-        .with_no_client_auth()
-        .with_single_cert(
-            vec![CertificateDer::from_pem_slice(leaf.certificate.as_bytes())?],
-            PrivateKeyDer::from_pem_slice(leaf.key.as_bytes())?,
-        )?;
-    let (acceptor, listener) = (TlsAcceptor::from(Arc::new(config)), TcpListener::bind("127.0.0.1:0").await?);
+    let (acceptor, listener) = (loopback_acceptor(&ca), TcpListener::bind("127.0.0.1:0").await?);
     let client = json!({
         "url": format!("https://{}/", listener.local_addr()?), "caBundle": BASE64_STANDARD.encode(&ca.pair().certificate),
     });

@@ -18,7 +18,7 @@ use crate::objects::JsonExt;
 type AdminResult = Result<Value, Box<Problem>>;
 
 fn reject(code: Code, detail: &str) -> AdminResult {
-    Err(Box::new(Problem::new(code, detail, "played")))
+    Err(Box::new(Problem::new(code, detail, "simulated")))
 }
 
 pub fn handle(state: &mut SimState, process: &SimProcess, head: &Parts, body: &Value) -> AdminResult {

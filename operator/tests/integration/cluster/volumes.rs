@@ -169,8 +169,8 @@ async fn foreign_claim_blocks_only_scale_out() -> Result<()> {
     env.mark_formed(&id, None).await?;
     env.create_claim("data-prod-s0-3", json!({})).await?;
     let operator = env.start_operator();
-    let change = json!({ "spec": { "replicas": 5, "service": { "annotations": { "edited": "yes" } } } });
-    env.edit::<KvCluster>("prod", change).await?;
+    env.edit_cluster(json!({ "replicas": 5, "service": { "annotations": { "edited": "yes" } } }))
+        .await?;
     let fragments = ["data-prod-s0-3", "keeps 3 pods"];
     env.wait_for_cluster(ConditionType::DEGRADED, "ForeignVolumes", &fragments).await?;
     let edited = |service: Option<&Service>| service.is_some_and(|service| service.annotations().contains_key("edited"));
@@ -199,8 +199,7 @@ async fn retained_claims_are_released_while_degraded_or_paused() -> Result<()> {
     env.create_claim("data-prod-s0-1", claim_labels("another")).await?;
     env.assert_claim_released(&id, ConditionType::DEGRADED, "ForeignVolumes").await?;
     env.delete_claim("data-prod-s0-1").await?;
-    let paused = json!({ "spec": { "maintenance": { "paused": true } } });
-    env.edit::<KvCluster>("prod", paused).await?;
+    env.edit_cluster(json!({ "maintenance": { "paused": true } })).await?;
     env.assert_claim_released(&id, ConditionType::PROGRESSING, "Paused").await
 }
 
@@ -251,7 +250,7 @@ async fn running_image_survives_statefulset_deletion() -> Result<()> {
 
     // Set a wrong image, then revert it.
     for (image_spec, expected) in [(json!({ "tag": "nope" }), "example.org/kvnode:nope"), (json!(null), OLD_IMAGE)] {
-        env.edit::<KvCluster>("prod", json!({ "spec": { "image": image_spec } })).await?;
+        env.edit_cluster(json!({ "image": image_spec })).await?;
         env.wait_for_statefulset(expected, |set| image(set) == Some(expected)).await?;
     }
     operator.stop().await

@@ -23,6 +23,19 @@ const DRY_RUN: PostParams = PostParams {
     field_manager: None,
 };
 
+/// Installs a release, and returns a client of its ServiceAccount once its RBAC permissions have taken effect.
+async fn install_account(env: &TestEnv) -> Result<Client> {
+    let (_, mut kube_config) = install_release(env).await?;
+    kube_config.default_namespace.clone_from(&env.namespace);
+    let (account, start) = (Client::try_from(kube_config)?, Instant::now());
+    let secrets: Api<Secret> = Api::default_namespaced(account.clone());
+    let jobs: Api<Job> = Api::default_namespaced(account.clone());
+    while let Err(error) = secrets.get_opt("any").await.and(jobs.get_opt("any").await) {
+        anyhow::ensure!(start.elapsed() < TIMEOUT, "the RBAC permissions did not take effect: {error}");
+    }
+    Ok(account)
+}
+
 /// Checks that the object is rejected with any one of `fields` set, and admitted without them, which shows that the field causes the
 /// rejection.
 async fn assert_fields_rejected<K: Object>(account: &Client, object: Value, fields: &[(&str, Value)]) -> Result<()> {
@@ -44,15 +57,9 @@ async fn assert_fields_rejected<K: Object>(account: &Client, object: Value, fiel
 async fn operator_token_cannot_reach_accounts_nodes_or_traffic() -> Result<()> {
     let env = TestEnv::new("escalation").await?;
     let cluster = env.create_cluster(json!({})).await?;
-    let (_, mut kube_config) = install_release(&env).await?;
-    kube_config.default_namespace.clone_from(&env.namespace);
-    let account = Client::try_from(kube_config)?;
+    let account = install_account(&env).await?;
     let secrets: Api<Secret> = Api::default_namespaced(account.clone());
     env.create::<Secret>(json!({ "metadata": { "name": "theirs" } })).await?;
-    let start = Instant::now();
-    while let Err(error) = secrets.get("theirs").await {
-        anyhow::ensure!(start.elapsed() < TIMEOUT, "the RBAC permissions did not take effect: {error}");
-    }
     let owned_with = |spec| owned("own-0123456789abcdef", &cluster, spec);
 
     let (patch, delete) = (PatchParams::default().dry_run(), DeleteParams::default().dry_run());
@@ -115,9 +122,7 @@ async fn operator_token_cannot_reach_accounts_nodes_or_traffic() -> Result<()> {
 async fn operator_token_runs_only_unprivileged_backup_workloads() -> Result<()> {
     let env = TestEnv::new("workloads").await?;
     let cluster = env.create_cluster(json!({})).await?;
-    let (_, mut kube_config) = install_release(&env).await?;
-    kube_config.default_namespace.clone_from(&env.namespace);
-    let account = Client::try_from(kube_config)?;
+    let account = install_account(&env).await?;
     let (deployments, jobs) = (
         Api::<Deployment>::default_namespaced(account.clone()),
         Api::<Job>::default_namespaced(account.clone()),
@@ -140,10 +145,6 @@ async fn operator_token_runs_only_unprivileged_backup_workloads() -> Result<()> 
     let foreign = |object: &Value| json!({ "metadata": { "name": "theirs", "labels": { "a": "b" } }, "spec": object["spec"] });
     env.create::<Deployment>(foreign(&deployment)).await?;
     env.create::<Job>(foreign(&job)).await?;
-    let start = Instant::now();
-    while let Err(error) = jobs.get("theirs").await {
-        anyhow::ensure!(start.elapsed() < TIMEOUT, "the RBAC permissions did not take effect: {error}");
-    }
     let (patch, delete) = (PatchParams::default().dry_run(), DeleteParams::default().dry_run());
     let adoption =
         Patch::Merge(json!({ "metadata": { "labels": job["metadata"]["labels"], "ownerReferences": job["metadata"]["ownerReferences"] } }));

@@ -43,10 +43,6 @@ async fn start(prefix: &str) -> Result<(TestEnv, OperatorHandle, KvCluster)> {
     Ok((env, operator, cluster))
 }
 
-async fn edit(env: &TestEnv, spec: Value) -> Result<KvCluster> {
-    env.edit("prod", json!({ "spec": spec })).await
-}
-
 /// Waits until the object exists and has these values. Null matches an absent field.
 async fn wait_for_fields<K: Object + Send + Sync + 'static>(env: &TestEnv, name: &str, fields: &[(&str, Value)]) -> Result<()> {
     let predicate = |object: Option<&K>| {
@@ -69,11 +65,8 @@ async fn inherited_metadata_is_added_and_removed() -> Result<()> {
     let metadata = json!({ "name": "prod-s0-0", "labels": member_labels(), "annotations": annotations });
     env.create::<Pod>(json!({ "metadata": metadata, "spec": pod_spec() })).await?;
     for value in [json!("a"), Value::Null] {
-        edit(
-            &env,
-            json!({ "inheritedMetadata": { "labels": { "team": value }, "annotations": { "note": value } } }),
-        )
-        .await?;
+        env.edit_cluster(json!({ "inheritedMetadata": { "labels": { "team": value }, "annotations": { "note": value } } }))
+            .await?;
         let both = [("/metadata/labels/team", value.clone()), ("/metadata/annotations/note", value)];
         wait_for_fields::<Pod>(&env, "prod-s0-0", &both).await?;
         wait_for_fields::<PersistentVolumeClaim>(&env, "data-prod-s0-0", &both).await?;
@@ -99,13 +92,14 @@ async fn service_options_are_applied_and_reset() -> Result<()> {
     });
     // A rejected NetworkPolicy does not block the other objects.
     let invalid_policy = json!({ "dataFrom": [{ "ipBlock": { "cidr": "the-office" } }] });
-    edit(&env, json!({ "service": options, "networkPolicy": invalid_policy })).await?;
+    env.edit_cluster(json!({ "service": options, "networkPolicy": invalid_policy }))
+        .await?;
     for (field, value) in options.as_object().unwrap() {
         wait_for_fields::<Service>(&env, "prod", &[(&format!("/spec/{field}"), value.clone())]).await?;
     }
     let is_reported = |cluster: Option<&KvCluster>| json!(cluster)["status"]["conditions"].to_string().contains("the-office");
     env.wait_for("prod", "NetworkPolicy error reported", is_reported).await?;
-    edit(&env, json!({ "service": null, "networkPolicy": null })).await?;
+    env.edit_cluster(json!({ "service": null, "networkPolicy": null })).await?;
     let defaults = [("/spec/type", json!("ClusterIP")), ("/spec/ipFamilyPolicy", json!("SingleStack"))];
     wait_for_fields::<Service>(&env, "prod", &defaults).await?;
     operator.stop().await
@@ -115,14 +109,11 @@ async fn service_options_are_applied_and_reset() -> Result<()> {
 async fn disabled_objects_are_deleted() -> Result<()> {
     let (env, operator, _) = start("options").await?;
     wait_for_fields::<NetworkPolicy>(&env, "prod", &[]).await?;
-    edit(
-        &env,
-        json!({ "monitoring": { "podMonitor": true }, "networkPolicy": { "enabled": false } }),
-    )
-    .await?;
+    env.edit_cluster(json!({ "monitoring": { "podMonitor": true }, "networkPolicy": { "enabled": false } }))
+        .await?;
     let fragments = ["monitoring.podMonitor", "install the Prometheus Operator"];
     env.wait_for_cluster(ConditionType::DEGRADED, "InvalidSpec", &fragments).await?;
-    env.wait_for::<NetworkPolicy>("prod", "deleted", |policy| policy.is_none()).await?;
+    env.wait_for_deletion::<NetworkPolicy>("prod").await?;
 
     let (group, name) = ("monitoring.coreos.com", "podmonitors.monitoring.coreos.com");
     let schema = json!({ "openAPIV3Schema": { "type": "object", "x-kubernetes-preserve-unknown-fields": true } });
@@ -136,7 +127,7 @@ async fn disabled_objects_are_deleted() -> Result<()> {
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1", "PodMonitor"));
     let monitors: Api<DynamicObject> = Api::namespaced_with(env.client.clone(), &env.namespace, &resource);
     for enabled in [true, false] {
-        edit(&env, json!({ "monitoring": { "podMonitor": enabled } })).await?;
+        env.edit_cluster(json!({ "monitoring": { "podMonitor": enabled } })).await?;
         let matches_spec = |monitor: Option<&DynamicObject>| monitor.is_some() == enabled;
         timeout(TIMEOUT, await_condition(monitors.clone(), "prod", matches_spec)).await??;
     }
@@ -163,15 +154,13 @@ async fn agent_and_drill_of_a_backup_are_created_and_deleted() -> Result<()> {
     let job = timeout(TIMEOUT, jobs.try_next()).await??.unwrap().name_any();
     let volume = json!({ "spec": { "repository": { "s3": null, "volume": { "claimName": "backups" } } } });
     env.edit::<KvBackup>("daily", volume).await?;
-    env.wait_for(&job, "deleted", |job: Option<&Job>| job.is_none()).await?;
+    env.wait_for_deletion::<Job>(&job).await?;
     let claim = ("/spec/template/spec/volumes/0/persistentVolumeClaim/claimName", json!("backups"));
     wait_for_fields::<Deployment>(&env, "daily-backup", &[claim]).await?;
 
-    edit(&env, json!({ "networkPolicy": { "enabled": false } })).await?;
-    env.wait_for("daily.backup", "deleted", |policy: Option<&NetworkPolicy>| policy.is_none())
-        .await?;
+    env.edit_cluster(json!({ "networkPolicy": { "enabled": false } })).await?;
+    env.wait_for_deletion::<NetworkPolicy>("daily.backup").await?;
     env.delete::<KvCluster>("prod").await?;
-    env.wait_for("daily-backup", "deleted", |agent: Option<&Deployment>| agent.is_none())
-        .await?;
+    env.wait_for_deletion::<Deployment>("daily-backup").await?;
     operator.stop().await
 }

@@ -5,9 +5,12 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::{kubectl, namespace::TIMEOUT, wait};
-
-pub const NAMESPACE: &str = "kvfleet-system";
+use crate::{
+    kubectl,
+    namespace::TIMEOUT,
+    operator::{self, NAMESPACE},
+    wait,
+};
 
 /// Reinstalls this checkout's chart on drop, as `make install` does, even if the test fails.
 #[derive(Debug)]
@@ -33,6 +36,11 @@ pub fn helm(arguments: &[&str]) -> Result<String> {
     run("helm", &[&["--namespace", NAMESPACE], arguments].concat())
 }
 
+/// Runs a target of the checkout's Makefile.
+pub fn make(target: &str) -> Result<()> {
+    run("make", &["--directory", concat!(env!("CARGO_MANIFEST_DIR"), "/.."), target]).map(drop)
+}
+
 /// Runs a script, given by its path in the checkout.
 pub fn script(path: &str, arguments: &[&str]) -> Result<String> {
     run(&format!("{}/../{path}", env!("CARGO_MANIFEST_DIR")), arguments)
@@ -40,23 +48,9 @@ pub fn script(path: &str, arguments: &[&str]) -> Result<String> {
 
 /// Waits until the pods of the previous revision are deleted. `helm --wait` returns while one of them may still be the active operator.
 pub fn await_rollout() -> Result<()> {
-    kubectl::run(&[
-        "--namespace",
-        NAMESPACE,
-        "rollout",
-        "status",
-        "deployment/kvfleet",
-        "--timeout=120s",
-    ])?;
+    operator::kubectl(&["rollout", "status", "deployment/kvfleet", "--timeout=120s"])?;
     wait::until_true("the previous operator has exited", TIMEOUT, || {
-        let pods = kubectl::json(&[
-            "--namespace",
-            NAMESPACE,
-            "get",
-            "pods",
-            "-l",
-            "app.kubernetes.io/name=kvfleet-operator",
-        ])?;
+        let pods = kubectl::json(&["--namespace", NAMESPACE, "get", "pods", operator::PODS])?;
         let mut pods = pods.get("items").and_then(Value::as_array).into_iter().flatten();
         Ok(pods.all(|pod| pod.pointer("/metadata/deletionTimestamp").is_none()))
     })

@@ -32,3 +32,9 @@ pub fn resource(kind: &str, name: &str, spec: &serde_json::Value) -> String {
 pub fn remote_tenant(name: &str, namespace: &str, cluster: &str, extra: &str) -> String {
     tenant(name, &format!("{cluster}, namespace: {namespace}"), extra)
 }
+
+/// The current time in RFC 3339, for fields such as `maintenance.restartedAt`.
+pub fn now() -> anyhow::Result<String> {
+    let output = std::process::Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%SZ"]).output()?;
+    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
+}

@@ -101,6 +101,12 @@ impl Namespace {
         self.await_condition(object, "Ready", "True")
     }
 
+    /// Waits until the KvCluster and its Tenant `acme` are Ready.
+    pub fn store_ready(&self, cluster: &str) -> Result<()> {
+        self.ready(&format!("kvcluster/{cluster}"))?;
+        self.ready("tenant/acme").map(drop)
+    }
+
     /// Waits up to [`TIMEOUT`] for a condition for the current generation, and returns the elapsed time.
     pub fn await_condition(&self, object: &str, condition: &str, status: &str) -> Result<Duration> {
         let description = format!("{object} {condition}={status}");
@@ -188,6 +194,13 @@ impl Namespace {
         let primary = self.field(&format!("kvcluster/{cluster}"), ".status.shards[0].primary")?;
         anyhow::ensure!(!primary.is_empty(), "status of {cluster} names no primary");
         Ok(primary)
+    }
+
+    /// Waits until a field of an object has `value`, and returns the elapsed time.
+    pub fn await_field(&self, object: &str, field: &str, value: &str) -> Result<Duration> {
+        wait::until_true(&format!("{object} {field} is {value}"), TIMEOUT, || {
+            Ok(self.field(object, field)? == value)
+        })
     }
 
     pub fn pod_field(&self, pod: &str, field: &str) -> Result<String> {

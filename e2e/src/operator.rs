@@ -5,7 +5,11 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use crate::{chart::NAMESPACE, process::PodProcess};
+use crate::process::PodProcess;
+
+pub const NAMESPACE: &str = "kvfleet-system";
+/// The `kubectl` flag that selects the operator's pods.
+pub const PODS: &str = "--selector=app.kubernetes.io/name=kvfleet-operator";
 
 /// Runs `kubectl` in the operator's namespace.
 pub fn kubectl(arguments: &[&str]) -> Result<String> {

@@ -41,8 +41,7 @@ pub struct Probe<'a> {
 pub fn deploy<'a>(namespace: &'a Namespace, name: &str, replicas: u32, extra: &str) -> Result<(Probe<'a>, Credentials)> {
     let probe = Probe::start(namespace)?;
     namespace.apply(&manifest::store(name, replicas, extra))?;
-    namespace.ready(&format!("kvcluster/{name}"))?;
-    namespace.ready("tenant/acme")?;
+    namespace.store_ready(name)?;
     Ok((probe, Credentials::of(namespace, "acme")?))
 }
 
@@ -128,6 +127,15 @@ impl RunningLoad {
     /// Ends a run that was started with [`UNTIL_ENDED`].
     pub fn end(&mut self) {
         self.child.stdin = None;
+    }
+
+    /// Ends the run, prints its report, and asserts that it is consistent.
+    pub fn verify(mut self) -> Result<load::LoadReport> {
+        self.end();
+        let report = self.report()?;
+        println!("{report:?}");
+        report.assert_consistent();
+        Ok(report)
     }
 
     /// Waits until the run has ended and all keys are read back.

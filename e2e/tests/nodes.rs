@@ -35,12 +35,9 @@ fn members_survive_a_drained_and_a_lost_node() -> Result<()> {
     let nodes = namespace.field_of_pods("app.kubernetes.io/name=kvnode", ".spec.nodeName")?;
     assert_eq!(nodes.split(' ').collect::<BTreeSet<_>>().len(), 3, "one node per member: {nodes}");
 
-    let mut load = probe.load(&acme, "drain", 2, UNTIL_ENDED)?;
+    let load = probe.load(&acme, "drain", 2, UNTIL_ENDED)?;
     drain(&namespace)?;
-    load.end();
-    let report = load.report()?;
-    println!("a node drained under load: {report:?}");
-    report.assert_consistent();
+    load.verify()?;
 
     // Writes at full speed during a replacement would take minutes to read back.
     namespace.set_rate("acme", 200)?;

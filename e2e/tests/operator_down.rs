@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use kvfleet_e2e::{
-    kubectl, manifest,
+    manifest,
     namespace::Namespace,
+    operator,
     probe::{self, Bearer, Credentials, Probe},
     wait,
 };
@@ -19,8 +20,8 @@ struct RestoreOperator;
 
 impl Drop for RestoreOperator {
     fn drop(&mut self) {
-        let scaled = kubectl::run(&["--namespace", "kvfleet-system", "scale", OPERATOR, "--replicas=2"]);
-        let ready = kubectl::run(&["--namespace", "kvfleet-system", "rollout", "status", OPERATOR, "--timeout=60s"]);
+        let scaled = operator::kubectl(&["scale", OPERATOR, "--replicas=2"]);
+        let ready = operator::kubectl(&["rollout", "status", OPERATOR, "--timeout=60s"]);
         if let Err(error) = scaled.and(ready) {
             eprintln!("cannot restore the operator: {error:#}");
         }
@@ -32,8 +33,7 @@ fn the_fleet_serves_and_fails_over_without_its_operator() -> Result<()> {
     let namespace = Namespace::new("alone")?;
     let grants = "  grants: [{name: web, serviceAccount: web, rules: [{scopes: [read]}]}]";
     namespace.apply(&manifest::store("alone", 3, grants))?;
-    namespace.ready("kvcluster/alone")?;
-    namespace.ready("tenant/acme")?;
+    namespace.store_ready("alone")?;
     let (probe, acme) = (
         Probe::start_with_account(&namespace, "alone")?,
         Credentials::of(&namespace, "acme")?,
@@ -41,17 +41,12 @@ fn the_fleet_serves_and_fails_over_without_its_operator() -> Result<()> {
     let primary = namespace.primary("alone")?;
     {
         let _restore = RestoreOperator;
-        kubectl::run(&["--namespace", "kvfleet-system", "scale", OPERATOR, "--replicas=0"])?;
-        let operator_pods = ["pods", "-l", "app.kubernetes.io/name=kvfleet-operator"];
-        let wait_deleted = ["--namespace", "kvfleet-system", "wait", "--for=delete", "--timeout=60s"];
-        kubectl::run(&[&wait_deleted[..], &operator_pods].concat())?;
-        let mut load = probe.load(&acme, "alone", 8, probe::UNTIL_ENDED)?;
+        operator::kubectl(&["scale", OPERATOR, "--replicas=0"])?;
+        operator::kubectl(&["wait", "--for=delete", "--timeout=60s", "pods", operator::PODS])?;
+        let load = probe.load(&acme, "alone", 8, probe::UNTIL_ENDED)?;
         // Returns when the primary has exited.
         namespace.kubectl(&["delete", "pod", &primary])?;
-        load.end();
-        let report = load.report()?;
-        println!("without an operator: {report:?}");
-        report.assert_consistent();
+        load.verify()?;
         assert_eq!(probe.key(&acme, "PUT", "k", &["--body", "x"])?.status, 201);
         assert_eq!(probe.key(&acme, "GET", "k", &[])?.body, "x");
         let as_account = probe.curl(Bearer::ServiceAccount, "GET", &format!("{}/keys/k", acme.endpoint), "")?;

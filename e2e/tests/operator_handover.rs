@@ -13,10 +13,9 @@ use std::{
 use anyhow::Result;
 use kvfleet_client::admin::{AdminClient, AdminTls, Error, Fence};
 use kvfleet_e2e::{
-    chart::NAMESPACE,
     manifest,
     namespace::{Namespace, TIMEOUT},
-    operator,
+    operator::{self, NAMESPACE},
     port_forward::PortForward,
     time_limit, wait,
 };
@@ -60,8 +59,7 @@ impl Fence for StaleFence {
 fn standby_takes_over_and_the_old_leader_stops_writing() -> Result<()> {
     let namespace = Namespace::new("handover")?;
     namespace.apply(&manifest::store("kv", 3, ""))?;
-    namespace.ready("kvcluster/kv")?;
-    namespace.ready("tenant/acme")?;
+    namespace.store_ready("kv")?;
     let first = operator::active()?;
     let (_, first_epoch) = write_with_epoch(&namespace, "kv-s0-0", 0)?;
     let standby_count = || Ok::<_, anyhow::Error>(operator::kubectl(&["logs", &first])?.matches("standing by").count());

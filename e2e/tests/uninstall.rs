@@ -1,27 +1,12 @@
 //! `helm uninstall` does not delete data. This is a separate test binary because it uninstalls and reinstalls the operator.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
-use std::{path::Path, process::Command};
-
-use anyhow::{Context, Result};
+use anyhow::Result;
 use kvfleet_e2e::{
-    kubectl,
+    chart::make,
     namespace::Namespace,
     probe::{self, Credentials},
 };
-
-fn make(target: &str) -> Result<()> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let status = Command::new("make")
-        .arg("--no-print-directory")
-        .arg(target)
-        .current_dir(root)
-        .env("KUBECONFIG", kubectl::kubeconfig()?)
-        .status()
-        .context("make")?;
-    anyhow::ensure!(status.success(), "make {target} failed");
-    Ok(())
-}
 
 #[test]
 fn uninstalling_the_operator_leaves_data_alone() -> Result<()> {
@@ -40,8 +25,7 @@ fn uninstalling_the_operator_leaves_data_alone() -> Result<()> {
     assert_eq!(namespace.field("tenant/acme", ".metadata.finalizers")?, "");
 
     make("install")?;
-    namespace.ready("kvcluster/uninstall")?;
-    namespace.ready("tenant/acme")?;
+    namespace.store_ready("uninstall")?;
     let acme = Credentials::of(&namespace, "acme")?;
     assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
     assert_eq!(probe.key(&acme, "GET", "new", &[])?.body, "y");

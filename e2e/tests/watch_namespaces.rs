@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, missing_docs)]
 
 use anyhow::Result;
-use kvfleet_e2e::{chart, kubectl, manifest, namespace::Namespace, probe};
+use kvfleet_e2e::{chart, kubectl, manifest, namespace::Namespace, operator, probe};
 
 #[test]
 fn roles_in_one_namespace_are_enough() -> Result<()> {
@@ -14,7 +14,7 @@ fn roles_in_one_namespace_are_enough() -> Result<()> {
         kubectl::run(&["get", "clusterroles,clusterrolebindings", selector, "-o", "name"])?,
         ""
     );
-    let account = format!("--as=system:serviceaccount:{}:kvfleet", chart::NAMESPACE);
+    let account = format!("--as=system:serviceaccount:{}:kvfleet", operator::NAMESPACE);
     for kind in ["secrets", "pods", "kvclusters"] {
         watched.kubectl(&["get", kind, &account])?;
         let error = other.kubectl(&["get", kind, &account]).unwrap_err().to_string();
@@ -29,6 +29,6 @@ fn roles_in_one_namespace_are_enough() -> Result<()> {
 
     let tested = chart::helm(&["test", "kvfleet", "--logs", "--timeout=90s"])?;
     assert!(tested.contains("an operator is active"), "{tested}");
-    kubectl::run(&["--namespace", chart::NAMESPACE, "delete", "pod/kvfleet-test"])?;
+    operator::kubectl(&["delete", "pod/kvfleet-test"])?;
     Ok(())
 }

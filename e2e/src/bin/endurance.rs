@@ -1,5 +1,5 @@
-//! `make bench-endurance`: measures the operator's writes while a converged cluster is under load, and the effect of an API server outage
-//! on clients.
+//! `make bench NAME=endurance`: measures the operator's writes while a converged cluster is under load, and the effect of an API server
+//! outage on clients.
 //!
 //! Each benchmark prints its results and fails if it exceeds its limit. Both test behaviour over time, so they sleep.
 
@@ -26,7 +26,7 @@ const READ_BACK_RATE: u32 = 1_000_000;
 
 #[derive(Parser)]
 struct Arguments {
-    bars: Vec<Benchmark>,
+    benchmarks: Vec<Benchmark>,
     /// Duration of each benchmark, in seconds.
     #[arg(long, default_value_t = 600)]
     seconds: u64,
@@ -39,8 +39,8 @@ enum Benchmark {
 }
 
 fn main() -> Result<()> {
-    let Arguments { bars, seconds } = Arguments::parse();
-    bars.into_iter().try_for_each(|benchmark| match benchmark {
+    let Arguments { benchmarks, seconds } = Arguments::parse();
+    benchmarks.into_iter().try_for_each(|benchmark| match benchmark {
         Benchmark::Writes => writes(Duration::from_secs(seconds)),
         Benchmark::Outage => outage(Duration::from_secs(seconds)),
     })
@@ -135,7 +135,7 @@ fn containers(namespace: &Namespace, except: &str) -> Result<[String; 2]> {
     let ids = "-o=jsonpath={.items[*].status.containerStatuses[*].containerID}";
     let others = format!("--field-selector=metadata.name!={except}");
     Ok([
-        operator::kubectl(&["get", "pods", "-l=app.kubernetes.io/name=kvfleet-operator", ids])?,
+        operator::kubectl(&["get", "pods", operator::PODS, ids])?,
         namespace.kubectl(&["get", "pods", "-l=app.kubernetes.io/name=kvnode", &others, ids])?,
     ])
 }

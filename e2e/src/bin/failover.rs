@@ -1,4 +1,4 @@
-//! `make bench-failover`: measures the write outage when the primary's pod is deleted, and when its process is killed.
+//! `make bench NAME=failover`: measures the write outage when the primary's pod is deleted, and when its process is killed.
 //!
 //! Each run writes from a pod through the Service on several connections, stops the primary, and records the largest gap between two
 //! acknowledged writes. It then reads every acknowledged write back, because a fast failover must not lose data.

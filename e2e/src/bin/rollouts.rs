@@ -1,4 +1,4 @@
-//! `make bench-rollouts`: measures cluster formation time and the effect of rolling restarts on clients.
+//! `make bench NAME=rollouts`: measures cluster formation time and the effect of rolling restarts on clients.
 //!
 //! Each run writes from a pod through the Service while all three members restart, and reads every acknowledged write back. The clients do
 //! not retry, so each failed request is one that an application would have to resend.
@@ -45,8 +45,7 @@ fn main() -> Result<()> {
     let probe = Probe::start(&namespace)?;
     namespace.apply(&manifest::cluster_with("bench", 3, MEMBER_REQUESTS))?;
     namespace.apply(&manifest::tenant("acme", "bench", "  quota: {keys: 100000000, storage: 100Gi}"))?;
-    namespace.ready("kvcluster/bench")?;
-    namespace.ready("tenant/acme")?;
+    namespace.store_ready("bench")?;
     let acme = Credentials::of(&namespace, "acme")?;
 
     let (mut gaps, mut requests, mut failed) = (Vec::new(), 0, 0);

@@ -1,9 +1,9 @@
-//! `make bench-tenants`: measures bulk Tenant creation, edits while another cluster has no quorum, and deletion of populated namespaces.
+//! `make bench NAME=tenants`: measures bulk Tenant creation, edits while another cluster has no quorum, and deletion of populated
+//! namespaces.
 //!
 //! Each benchmark runs real members, prints its result and fails if it exceeds its limit.
 
 use std::{
-    process::Command,
     thread,
     time::{Duration, Instant},
 };
@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum};
 use kvfleet_e2e::{
-    kubectl, manifest,
+    chart, kubectl, manifest,
     namespace::{Namespace, TIMEOUT},
     probe, wait,
 };
@@ -20,7 +20,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 #[derive(Parser)]
 struct Arguments {
-    bars: Vec<Benchmark>,
+    benchmarks: Vec<Benchmark>,
     /// Percentage of the full number of objects and edits, for a trial run.
     #[arg(long, default_value_t = 100)]
     percent: usize,
@@ -37,18 +37,18 @@ enum Benchmark {
 }
 
 fn main() -> Result<()> {
-    let Arguments { bars, percent } = Arguments::parse();
+    let Arguments { benchmarks, percent } = Arguments::parse();
     let scale = |full: usize| (full * percent).div_ceil(100);
-    for benchmark in bars {
+    for benchmark in benchmarks {
         match benchmark {
             Benchmark::Thousand => create_tenants(scale(1_000))?,
             Benchmark::Edits => edits(scale(200), scale(100))?,
             Benchmark::Namespaces => delete_namespaces(&create_namespaces(scale(25))?)?,
             Benchmark::Uninstalled => {
                 let namespaces = create_namespaces(scale(25))?;
-                run_make("uninstall")?;
+                chart::make("uninstall")?;
                 let deleted = delete_namespaces(&namespaces);
-                run_make("install")?;
+                chart::make("install")?;
                 deleted?;
             }
         }
@@ -139,7 +139,7 @@ fn edits(waiting: usize, count: usize) -> Result<()> {
     times.sort();
     let percentile = |percent: usize| times.get((count * percent).div_ceil(100).saturating_sub(1)).context("no edits");
     let (median, p99) = (percentile(50)?, percentile(99)?);
-    println!("{count} edits beside {waiting} Tenants without quorum: median {median:.2?}, p99 {p99:.2?}; limit: 2 s");
+    println!("{count} edits alongside {waiting} Tenants without quorum: median {median:.2?}, p99 {p99:.2?}; limit: 2 s");
     ensure!(*p99 <= Duration::from_secs(2), "limit exceeded");
     Ok(())
 }
@@ -184,14 +184,5 @@ fn delete_namespaces(namespaces: &[Namespace]) -> Result<()> {
     let took = start.elapsed();
     println!("{} namespaces deleted after {took:.1?}; limit: 60 s", namespaces.len());
     ensure!(took <= MINUTE, "limit exceeded");
-    Ok(())
-}
-
-fn run_make(target: &str) -> Result<()> {
-    let status = Command::new("make")
-        .args(["--no-print-directory", target])
-        .env("KUBECONFIG", kubectl::kubeconfig()?)
-        .status()?;
-    ensure!(status.success(), "make {target} failed");
     Ok(())
 }

@@ -102,7 +102,7 @@ pub fn upgrade_with_full_stop() -> Result<()> {
 
     three.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":true}}}"#)?;
     set_tag(&single, "dev")?;
-    await_reason(&three, "Progressing", "Hibernated")?;
+    three.await_reason(CLUSTER, "Progressing", "Hibernated", TIMEOUT)?;
     assert_eq!(three.field_of_pods(MEMBERS, ".metadata.name")?, "");
     three.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":false}}}"#)?;
     for (namespace, replicas, application) in [(&three, 3, &mut three_app), (&single, 1, &mut single_app)] {
@@ -121,21 +121,14 @@ pub fn upgrade_with_full_stop() -> Result<()> {
 fn assert_new_image_is_held_back(namespace: &Namespace) -> Result<()> {
     let before = pod_restarts(namespace)?;
     set_tag(namespace, "dev")?;
-    await_reason(namespace, "Ready", "StopRequired")?;
+    namespace.await_reason(CLUSTER, "Ready", "StopRequired", TIMEOUT)?;
     wait::until_true("an event lists the upgrade steps", TIMEOUT, || {
         let events = namespace.kubectl(&["get", "events", "--field-selector=reason=StopRequired"])?;
         Ok(events.contains("spec.maintenance.hibernated"))
     })?;
     assert_eq!(pod_restarts(namespace)?, before);
     namespace.kubectl(&["delete", "pod", "store-s0-1"])?;
-    wait::until_true("the deleted pod is ready again", TIMEOUT, || {
-        Ok(namespace.pod_field("store-s0-1", ".status.containerStatuses[0].ready")? == "true")
-    })?;
+    namespace.await_field("pod/store-s0-1", ".status.containerStatuses[0].ready", "true")?;
     assert!(all_run_image(namespace, 3, RELEASE)?);
     Ok(())
-}
-
-fn await_reason(namespace: &Namespace, condition: &str, reason: &str) -> Result<()> {
-    let description = format!("{condition} has the reason {reason}");
-    wait::until_true(&description, TIMEOUT, || Ok(namespace.reason(CLUSTER, condition)? == reason)).map(drop)
 }

@@ -1,12 +1,12 @@
-//! TLS on the data port, grants and ServiceAccount tokens, as a pod uses them.
+//! Tokens, TLS on the data port, grants and ServiceAccount tokens, as a pod uses them.
 
-use std::{process::Command, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use kvfleet_e2e::{
     manifest,
     namespace::{Namespace, TIMEOUT},
-    probe::{Bearer, Credentials, Probe},
+    probe::{self, Bearer, Credentials, Probe},
     wait,
 };
 use serde_json::{Value, json};
@@ -108,9 +108,9 @@ fn no_request_fails_while_tls_is_enabled_and_the_ca_and_the_signing_key_are_repl
     })?;
 
     let old_ca = namespace.secret(SECRET)?["ca.crt"].clone();
-    let now = String::from_utf8(Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%SZ"]).output()?.stdout)?;
+    let now = manifest::now()?;
     namespace.kubectl(&["delete", "secret", "secure-data-ca"])?;
-    edit(json!({ "maintenance": { "signingKeyRotatedAt": now.trim() } }))?;
+    edit(json!({ "maintenance": { "signingKeyRotatedAt": now } }))?;
     await_change("the CA and the signing key are replaced", &|| {
         let secret = namespace.secret(SECRET)?;
         Ok(!secret["ca.crt"].contains(old_ca.trim()) && secret["token"] != first.token)
@@ -119,12 +119,47 @@ fn no_request_fails_while_tls_is_enabled_and_the_ca_and_the_signing_key_are_repl
     let with_old_token = probe.curl(Bearer::Token(&first.token), "GET", &format!("{endpoint}/usage"), "")?;
     with_old_token.assert_rejected(401, "token-invalid");
 
-    for mut load in loads {
-        load.end();
-        let report = load.report()?;
-        report.assert_consistent();
-        assert_eq!(report.failed, 0, "{report:?}");
+    for load in loads {
+        assert_eq!(load.verify()?.failed, 0);
     }
     assert_eq!(containers()?, before, "no member was restarted");
+    Ok(())
+}
+
+/// Rejects a missing token, a forged one, and tokens of another tenant or of another namespace's cluster. A nonexistent tenant is
+/// indistinguishable from someone else's.
+#[test]
+fn only_the_tenants_own_token_grants_access() -> Result<()> {
+    let (namespace, other) = (Namespace::new("tokens")?, Namespace::new("foreign")?);
+    other.apply(&manifest::store("tokens", 1, ""))?;
+    let (probe, acme) = probe::deploy(&namespace, "tokens", 1, "")?;
+    namespace.apply(&manifest::tenant("other", "tokens", ""))?;
+    namespace.ready("tenant/other")?;
+    other.ready("tenant/acme")?;
+    assert_eq!(probe.key(&acme, "PUT", "k", &["--body", "mine"])?.status, 201);
+    let read = |tenant: &str, token: &str| {
+        let endpoint = acme.endpoint.replace("/acme", tenant);
+        let token = token.to_owned();
+        probe.key(&Credentials { endpoint, token }, "GET", "k", &[])
+    };
+    assert_eq!(read("/@me", &acme.token)?.body, "mine");
+
+    let anonymous = probe.http("GET", &format!("{}/keys/k", acme.endpoint), &[])?;
+    anonymous.assert_rejected(401, "token-missing");
+    assert!(anonymous.headers.contains_key("www-authenticate"));
+
+    let (signed, signature) = acme.token.rsplit_once('.').unwrap();
+    let first = if signature.starts_with('A') { "B" } else { "A" };
+    let forged = format!("{signed}.{first}{}", &signature[1..]);
+    let unsigned = format!("eyJhbGciOiJub25lIiwidHlwIjoiSldUIn0.{}.", acme.token.split('.').nth(1).unwrap());
+    let foreign = Credentials::of(&other, "acme")?.token;
+    for token in [forged.as_str(), unsigned.as_str(), foreign.as_str(), "nonsense"] {
+        read("/acme", token)?.assert_rejected(401, "token-invalid");
+    }
+
+    // Another tenant and a nonexistent one give the same response.
+    read("/acme", &Credentials::of(&namespace, "other")?.token)?.assert_rejected(403, "tenant-forbidden");
+    read("/nobody", &acme.token)?.assert_rejected(403, "tenant-forbidden");
+    assert_eq!(probe.key(&acme, "GET", "k", &[])?.body, "mine");
     Ok(())
 }

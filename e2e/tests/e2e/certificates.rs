@@ -1,9 +1,8 @@
 //! CA rotation under write load.
 
-use std::process::Command;
-
 use anyhow::Result;
 use kvfleet_e2e::{
+    manifest,
     namespace::{Namespace, TIMEOUT},
     probe, wait,
 };
@@ -18,8 +17,8 @@ fn ca_is_rotated_under_load() -> Result<()> {
     let (probe, acme) = probe::deploy(&namespace, "trusted", 3, "")?;
     let containers = || namespace.field_of_pods("app.kubernetes.io/instance=trusted", ".status.containerStatuses[0].containerID");
     let before = containers()?;
-    let mut load = probe.load(&acme, "trust", 2, probe::UNTIL_ENDED)?;
-    let now = String::from_utf8(Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%SZ"]).output()?.stdout)?;
+    let load = probe.load(&acme, "trust", 2, probe::UNTIL_ENDED)?;
+    let now = manifest::now()?;
 
     for is_lost in [false, true] {
         let old = namespace.secret("trusted-ca")?["tls.crt"].clone();
@@ -28,7 +27,7 @@ fn ca_is_rotated_under_load() -> Result<()> {
         } else {
             namespace.patch(
                 CLUSTER,
-                &json!({ "spec": { "maintenance": { "trustRotatedAt": now.trim() } } }).to_string(),
+                &json!({ "spec": { "maintenance": { "trustRotatedAt": now } } }).to_string(),
             )?;
         }
         let took = wait::until_true("only the new CA is trusted", TIMEOUT, || {
@@ -37,10 +36,7 @@ fn ca_is_rotated_under_load() -> Result<()> {
         })?;
         println!("rotated in {took:?}");
     }
-    load.end();
-    let report = load.report()?;
-    report.assert_consistent();
-    assert_eq!(report.failed, 0, "{report:?}");
+    assert_eq!(load.verify()?.failed, 0);
     assert_eq!(containers()?, before, "no member was restarted");
     assert_ne!(namespace.field(CLUSTER, ".status.trust.certificatesExpireAt")?, "");
 

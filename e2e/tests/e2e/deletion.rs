@@ -1,4 +1,4 @@
-//! Resources that are deleted or retained with a KvCluster.
+//! Resources that are deleted or retained with a KvCluster, and their adoption when it is applied again.
 
 use anyhow::Result;
 use kvfleet_e2e::{
@@ -33,8 +33,7 @@ fn volumes_outlive_the_cluster_and_the_namespace_terminates() -> Result<()> {
 
     // The Tenant still exists, so its data was retained and the recreated KvCluster serves it.
     namespace.apply(&manifest::cluster("deletion", 3))?;
-    namespace.ready("kvcluster/deletion")?;
-    namespace.ready("tenant/acme")?;
+    namespace.store_ready("deletion")?;
     assert_eq!(
         probe.key(&acme, "GET", "kept", &[])?.body,
         "x",
@@ -48,5 +47,22 @@ fn volumes_outlive_the_cluster_and_the_namespace_terminates() -> Result<()> {
     wait::until_true("the keys are deleted with the last volume", TIMEOUT, || Ok(remaining()?.is_empty()))?;
 
     kubectl::run(&["delete", "namespace", &namespace.name, "--timeout=240s"])?;
+    Ok(())
+}
+
+#[test]
+fn orphans_are_adopted_and_the_token_keeps_working() -> Result<()> {
+    let namespace = Namespace::new("adoption")?;
+    let (probe, acme) = probe::deploy(&namespace, "adopted", 1, "")?;
+    assert_eq!(probe.key(&acme, "PUT", "k", &["--body", "kept"])?.status, 201);
+    let pod = namespace.pod_field("adopted-s0-0", ".metadata.uid")?;
+
+    namespace.kubectl(&["delete", "kvcluster/adopted", "tenant/acme", "--cascade=orphan"])?;
+    namespace.apply(&manifest::store("adopted", 1, ""))?;
+    namespace.store_ready("adopted")?;
+
+    assert_eq!(probe.key(&acme, "GET", "k", &[])?.body, "kept");
+    assert_eq!(Credentials::of(&namespace, "acme")?.token, acme.token);
+    assert_eq!(namespace.pod_field("adopted-s0-0", ".metadata.uid")?, pod);
     Ok(())
 }

@@ -21,7 +21,7 @@ fn deleted_primary_loses_no_writes() -> Result<()> {
     let (probe, acme) = probe::deploy(&namespace, "handover", 3, "")?;
     let old = namespace.primary("handover")?;
     let uid = namespace.pod_field(&old, ".metadata.uid")?;
-    let mut load = probe.load(&acme, "handover", 16, probe::UNTIL_ENDED)?;
+    let load = probe.load(&acme, "handover", 16, probe::UNTIL_ENDED)?;
     namespace.kubectl(&["delete", "pod", &old, "--wait=false"])?;
     let new = await_new_primary(&namespace, "handover", &old)?;
     wait::measured_true("the role label is updated", Duration::from_secs(20), || {
@@ -31,10 +31,7 @@ fn deleted_primary_loses_no_writes() -> Result<()> {
     wait::until_true("the pod is replaced", TIMEOUT, || {
         Ok(namespace.pod_field(&old, ".metadata.uid")? != uid)
     })?;
-    load.end();
-    let report = load.report()?;
-    println!("pod deleted: {report:?}");
-    report.assert_consistent();
+    load.verify()?;
     namespace.ready("kvcluster/handover")?;
     Ok(())
 }
@@ -45,17 +42,14 @@ fn killed_primary_loses_no_writes() -> Result<()> {
     let namespace = Namespace::new("killed")?;
     let (probe, acme) = probe::deploy(&namespace, "killed", 3, "")?;
     let old = namespace.primary("killed")?;
-    let mut load = probe.load(&acme, "killed", 16, probe::UNTIL_ENDED)?;
+    let load = probe.load(&acme, "killed", 16, probe::UNTIL_ENDED)?;
     namespace.kill(&old)?;
     await_new_primary(&namespace, "killed", &old)?;
     wait::until_true("the container is started again", Duration::from_secs(60), || {
         Ok(namespace.pod_field(&old, ".status.containerStatuses[0].restartCount")? == "1")
     })?;
     namespace.ready("kvcluster/killed")?;
-    load.end();
-    let report = load.report()?;
-    println!("process killed: {report:?}");
-    report.assert_consistent();
+    load.verify()?;
     Ok(())
 }
 

@@ -107,12 +107,9 @@ fn a_wrong_delete_is_undone_while_another_tenant_is_served() -> Result<()> {
         };
         run(create, &namespace)?;
         let probe = Probe::start(&namespace)?;
-        let mut load = probe.load(&Credentials::of(&namespace, "blog")?, "load", 1, UNTIL_ENDED)?;
+        let load = probe.load(&Credentials::of(&namespace, "blog")?, "load", 1, UNTIL_ENDED)?;
         let stdout = run(&steps.concat(), &namespace)?;
-        load.end();
-        let report = load.report()?;
-        report.assert_consistent();
-        assert_eq!(report.failed, 0, "{report:?}");
+        assert_eq!(load.verify()?.failed, 0);
 
         // The guide reads the tokens once, before the restore.
         assert_eq!(

@@ -15,7 +15,7 @@ fn hibernated_cluster_resumes_with_its_members_and_data() -> Result<()> {
     let (probe, acme) = probe::deploy(&namespace, "sleepy", 3, "")?;
     let claims = || namespace.kubectl(&["get", "pvc", "-o", "jsonpath={.items[*].metadata.uid}"]);
     let before = (namespace.voters("sleepy")?, claims()?);
-    let mut load = probe.load(&acme, "sleepy", 2, probe::UNTIL_ENDED)?;
+    let load = probe.load(&acme, "sleepy", 2, probe::UNTIL_ENDED)?;
 
     namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"hibernated":true}}}"#)?;
     namespace.await_reason(CLUSTER, "Progressing", "Hibernated", TIMEOUT)?;
@@ -32,7 +32,6 @@ fn hibernated_cluster_resumes_with_its_members_and_data() -> Result<()> {
     })?;
     namespace.ready("tenant/acme")?;
     assert_eq!((namespace.voters("sleepy")?, claims()?), before);
-    load.end();
-    load.report()?.assert_consistent();
+    load.verify()?;
     Ok(())
 }

@@ -16,8 +16,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 fn a_converged_cluster_causes_no_writes() -> Result<()> {
     let namespace = Namespace::new("idle")?;
     namespace.apply(&manifest::store("idle", 3, ""))?;
-    namespace.ready("kvcluster/idle")?;
-    namespace.ready("tenant/acme")?;
+    namespace.store_ready("idle")?;
     namespace.await_settled("idle", 1)?;
     // On a busy machine, an election or a failed probe can happen at any time. The operator reports it at once or slightly later, so writes
     // are allowed in that minute and the next. Minutes with writes do not count as quiet.

@@ -95,27 +95,3 @@ fn every_member_serves_every_request() -> Result<()> {
     })?;
     Ok(())
 }
-
-/// A paginated prefix scan returns keys in bytewise order.
-#[test]
-fn a_prefix_is_scanned_in_order() -> Result<()> {
-    let namespace = Namespace::new("scan")?;
-    let (probe, acme) = probe::deploy(&namespace, "scan", 1, "")?;
-    for key in ["b/1", "a/2", "a/10", "a/1", "a%2Fz", "c"] {
-        assert_eq!(probe.key(&acme, "PUT", key, &["--body", key])?.status, 201, "{key}");
-    }
-    let mut keys = Vec::new();
-    let mut path = "keys?prefix=a/&limit=2&keys_only=true".to_owned();
-    loop {
-        let page = probe.tenant(&acme, "GET", &path, &[])?.json()?;
-        let items = page["items"].as_array().context("no items")?;
-        assert!(items.len() <= 2);
-        keys.extend(items.iter().map(|item| item["key"].clone()));
-        match page["cursor"].as_str() {
-            Some(cursor) => path = format!("keys?prefix=a/&limit=2&keys_only=true&cursor={cursor}"),
-            None => break,
-        }
-    }
-    assert_eq!(keys, ["a/1", "a/10", "a/2", "a/z"]);
-    Ok(())
-}

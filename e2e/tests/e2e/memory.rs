@@ -14,8 +14,7 @@ fn deploy(namespace: &Namespace) -> Result<(Probe<'_>, Credentials)> {
     let probe = Probe::start(namespace)?;
     let manifest = manifest::store(CLUSTER, 3, "").replace("size: 256Mi", "size: 1Gi, engine: memory");
     namespace.apply(&manifest)?;
-    namespace.ready(&format!("kvcluster/{CLUSTER}"))?;
-    namespace.ready("tenant/acme")?;
+    namespace.store_ready(CLUSTER)?;
     Ok((probe, Credentials::of(namespace, "acme")?))
 }
 
@@ -28,7 +27,7 @@ fn deleting_pods_one_at_a_time_loses_no_data() -> Result<()> {
     assert_eq!(namespace.kubectl(&["get", "pvc", "-o", "name"])?, "", "memory needs no volumes");
     assert_eq!(probe.key(&acme, "PUT", "kept", &["--body", "x"])?.status, 201);
     let before = namespace.voters(CLUSTER)?;
-    let mut load = probe.load(&acme, "memory", 4, probe::UNTIL_ENDED)?;
+    let load = probe.load(&acme, "memory", 4, probe::UNTIL_ENDED)?;
     for pod in before.keys() {
         let uid = namespace.pod_field(pod, ".metadata.uid")?;
         namespace.kubectl(&["delete", "pod", pod])?;
@@ -45,10 +44,7 @@ fn deleting_pods_one_at_a_time_loses_no_data() -> Result<()> {
     let after = namespace.voters(CLUSTER)?;
     assert_eq!(after.len(), 3, "full redundancy again");
     assert!(before.iter().all(|(pod, id)| after.get(pod) != Some(id)), "{before:?} {after:?}");
-    load.end();
-    let report = load.report()?;
-    println!("memory under load: {report:?}");
-    report.assert_consistent();
+    load.verify()?;
     assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
     let events = namespace.kubectl(&["get", "events", "-o", "name", "--field-selector", "reason=DataLost"])?;
     assert_eq!(events, "", "nothing was lost");

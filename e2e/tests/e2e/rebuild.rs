@@ -19,7 +19,7 @@ fn followers(namespace: &Namespace) -> Result<Vec<String>> {
 fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
     let namespace = Namespace::new("rebuild")?;
     let (probe, acme) = probe::deploy(&namespace, "phoenix", 3, "")?;
-    let mut load = probe.load(&acme, "phoenix", 2, probe::UNTIL_ENDED)?;
+    let load = probe.load(&acme, "phoenix", 2, probe::UNTIL_ENDED)?;
     // Pause, or the operator would restore the pods' image.
     namespace.patch(CLUSTER, r#"{"spec":{"maintenance":{"paused":true}}}"#)?;
     namespace.await_reason(CLUSTER, "Progressing", "Paused", TIMEOUT)?;
@@ -63,8 +63,7 @@ fn a_lost_quorum_is_rebuilt_once() -> Result<()> {
         );
     }
     namespace.ready("tenant/acme")?;
-    load.end();
-    load.report()?.assert_consistent();
+    load.verify()?;
     let completed = record()?;
     assert!(completed.contains("Completed"), "{completed}");
 

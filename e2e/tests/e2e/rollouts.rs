@@ -26,11 +26,10 @@ fn members_restart_on_request() -> Result<()> {
     let (probe, acme) = probe::deploy(&namespace, "rolled", 3, "")?;
     let before = pod_fields(&namespace, "rolled", ".metadata.uid")?;
     let primary = namespace.primary("rolled")?;
-    let mut load = probe.load(&acme, "rollout", 8, probe::UNTIL_ENDED)?;
+    let load = probe.load(&acme, "rollout", 8, probe::UNTIL_ENDED)?;
 
-    let now = std::process::Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%SZ"]).output()?;
-    let now = String::from_utf8(now.stdout)?;
-    let edit = format!(r#"{{"spec":{{"maintenance":{{"restartedAt":"{}"}}}}}}"#, now.trim());
+    let now = manifest::now()?;
+    let edit = format!(r#"{{"spec":{{"maintenance":{{"restartedAt":"{now}"}}}}}}"#);
     namespace.patch("kvcluster/rolled", &edit)?;
     let (_, took) = wait::until("three new pods, and Ready", TIMEOUT, || {
         // A pod may be missing while it is recreated.
@@ -45,10 +44,7 @@ fn members_restart_on_request() -> Result<()> {
     let last = created.values().max().context("three pods")?;
     assert_eq!(created.get(&primary), Some(last), "the primary restarts last: {created:?}");
 
-    load.end();
-    let report = load.report()?;
-    println!("restarted under load: {report:?}");
-    report.assert_consistent();
+    load.verify()?;
     Ok(())
 }
 
@@ -60,11 +56,9 @@ fn a_wrong_image_stops_at_one_member() -> Result<()> {
     let (probe, acme) = probe::deploy(&namespace, "revert", 3, "")?;
     let template = || namespace.field("statefulset/revert-s0", ".spec.template.spec.containers[0].image");
     let image = template()?;
-    wait::until_true("status records the image", TIMEOUT, || {
-        Ok(namespace.field("kvcluster/revert", ".status.shards[0].image")? == image)
-    })?;
+    namespace.await_field("kvcluster/revert", ".status.shards[0].image", &image)?;
     let before = pod_fields(&namespace, "revert", ".metadata.uid")?;
-    let mut load = probe.load(&acme, "image", 1, probe::UNTIL_ENDED)?;
+    let load = probe.load(&acme, "image", 1, probe::UNTIL_ENDED)?;
 
     namespace.patch("kvcluster/revert", r#"{"spec":{"image":{"tag":"nope"}}}"#)?;
     let stuck = namespace
@@ -82,18 +76,15 @@ fn a_wrong_image_stops_at_one_member() -> Result<()> {
     assert_eq!(changed.len(), 1, "{before:?} {meanwhile:?}");
 
     namespace.patch("kvcluster/revert", r#"{"spec":{"image":null}}"#)?;
-    let (_, took) = wait::until("all members run the previous image", Duration::from_secs(30), || {
-        namespace
-            .condition("kvcluster/revert", "Ready", "True")
-            .map(|ready| ready.then_some(()))
+    let took = wait::until_true("all members run the previous image", Duration::from_secs(30), || {
+        namespace.condition("kvcluster/revert", "Ready", "True")
     })?;
     println!("recovered in {took:?}");
     assert_eq!(template()?, image);
     let after = pod_fields(&namespace, "revert", ".metadata.uid")?;
     let untouched = before.iter().filter(|(pod, uid)| after.get(*pod) == Some(uid)).count();
     assert_eq!(untouched, 2, "no healthy member was restarted: {before:?} {after:?}");
-    load.end();
-    load.report()?.assert_consistent();
+    load.verify()?;
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! Volume expansion and automatic replacement of lost volumes. kind has no volume resizer, so the tests simulate one.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::Result;
 use kvfleet_e2e::{
@@ -22,23 +22,17 @@ fn apply_cluster_scoped(namespace: &Namespace, mut object: Value) -> Result<()> 
     kubectl::run_with_input(&["apply", "-f", "-"], &object.to_string()).map(drop)
 }
 
-fn await_field(namespace: &Namespace, object: &str, field: &str, value: &str) -> Result<Duration> {
-    wait::until_true(&format!("{object} {field} is {value}"), TIMEOUT, || {
-        Ok(namespace.field(object, field)? == value)
-    })
-}
-
 fn set_storage(namespace: &Namespace, storage: &Value) -> Result<()> {
     namespace.patch(CLUSTER, &json!({ "spec": { "storage": storage } }).to_string())
 }
 
 /// Simulates the storage driver: completes the resize once the first claim requests `size` and status reports `Resizing`.
 fn resize(namespace: &Namespace, size: &str) -> Result<()> {
-    await_field(namespace, FIRST_CLAIM, REQUEST, size)?;
+    namespace.await_field(FIRST_CLAIM, REQUEST, size)?;
     namespace.await_reason(CLUSTER, "Ready", "Resizing", TIMEOUT)?;
     let done = json!({ "status": { "capacity": { "storage": size } } }).to_string();
     namespace.kubectl(&["patch", FIRST_CLAIM, "--subresource=status", "--type=merge", "-p", &done])?;
-    await_field(namespace, CLUSTER, ".status.volumeSize", size)?;
+    namespace.await_field(CLUSTER, ".status.volumeSize", size)?;
     namespace.ready(CLUSTER).map(drop)
 }
 
@@ -83,7 +77,7 @@ fn volumes_grow_without_a_restart() -> Result<()> {
     assert_ne!(namespace.field(CLUSTER, ".status.shards[0].members[0].storageRoom")?, "");
     set_storage(&namespace, &json!({ "retention": { "whenScaled": "Delete" } }))?;
     namespace.kubectl(&["scale", CLUSTER, "--replicas=1"])?;
-    await_field(&namespace, "pvc", ".items[*].metadata.name", "data-disk-s0-0")?;
+    namespace.await_field("pvc", ".items[*].metadata.name", "data-disk-s0-0")?;
     assert_eq!(namespace.pod_field("disk-s0-0", ".metadata.uid")?, pod);
     Ok(())
 }
@@ -102,7 +96,7 @@ fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
             Ok(new.count() == count && namespace.condition(CLUSTER, "Ready", "True")?)
         })
     };
-    let mut load = probe.load(&acme, "claims", 1, probe::UNTIL_ENDED)?;
+    let load = probe.load(&acme, "claims", 1, probe::UNTIL_ENDED)?;
 
     let start = Instant::now();
     namespace.kubectl(&["delete", &format!("pvc/data-{primary}"), &format!("pod/{primary}"), "--wait=false"])?;
@@ -115,10 +109,7 @@ fn deleted_claims_are_replaced_one_at_a_time() -> Result<()> {
     }
     namespace.await_reason(CLUSTER, "Degraded", "VolumeLost", TIMEOUT)?;
     replaced(3)?;
-    load.end();
-    let report = load.report()?;
-    println!("three volumes replaced under load: {report:?}");
-    report.assert_consistent();
+    load.verify()?;
     assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
     Ok(())
 }
@@ -145,7 +136,7 @@ fn volume_on_a_deleted_node_is_replaced() -> Result<()> {
         "spec": { "accessModes": modes, "resources": { "requests": size }, "storageClassName": "", "volumeName": namespace.name },
     });
     namespace.apply(&claim.to_string())?;
-    await_field(&namespace, "pvc/data-disk-s0-1", ".status.phase", "Bound")?;
+    namespace.await_field("pvc/data-disk-s0-1", ".status.phase", "Bound")?;
 
     namespace.kubectl(&["scale", CLUSTER, "--replicas=3"])?;
     namespace.ready(CLUSTER)?;

@@ -1,4 +1,4 @@
-//! Tenant status for invalid or conflicting specs, repair of the credentials Secret, and deletion policies.
+//! Tenant status for invalid or conflicting specs, repair of the credentials Secret, deletion policies and ownership of names.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -6,7 +6,7 @@ use anyhow::Result;
 use kvfleet_e2e::{
     manifest,
     namespace::Namespace,
-    probe::{self, Credentials},
+    probe::{self, Credentials, Probe},
     wait,
 };
 
@@ -41,7 +41,7 @@ fn problems_are_reported_and_credentials_are_restored() -> Result<()> {
         Credentials::of(&namespace, "acme").map(Some)
     })?;
     assert_eq!(restored.token, token, "equal inputs give an equal token");
-    namespace.patch("secret/acme-kv-credentials", r#"{"stringData":{"token":"spoilt"}}"#)?;
+    namespace.patch("secret/acme-kv-credentials", r#"{"stringData":{"token":"corrupt"}}"#)?;
     wait::measured_true("the token is restored", STATUS_LIMIT, || {
         Ok(Credentials::of(&namespace, "acme")?.token == token)
     })?;
@@ -73,5 +73,28 @@ fn deletion_policy_retains_or_deletes_data() -> Result<()> {
     let acme = Credentials::of(&namespace, "acme")?;
     let kept = probe.key(&acme, "GET", "kept", &[])?;
     assert_eq!(kept.status, 404, "a new tenant of the same name starts empty");
+    Ok(())
+}
+
+/// `x` is deleted with its data retained, and another Tenant requests its name. The recreated `x` gets its data back, and the other stays
+/// rejected.
+#[test]
+fn recreated_tenant_reclaims_its_name_before_a_waiting_tenant() -> Result<()> {
+    let namespace = Namespace::new("names")?;
+    let probe = Probe::start(&namespace)?;
+    namespace.apply(&manifest::cluster("names", 1))?;
+    namespace.apply(&manifest::tenant("x", "names", ""))?;
+    namespace.ready("tenant/x")?;
+    let x = Credentials::of(&namespace, "x")?;
+    assert_eq!(probe.key(&x, "PUT", "kept", &["--body", "x"])?.status, 201);
+
+    namespace.kubectl(&["delete", "tenant", "x", "--timeout=30s"])?;
+    namespace.apply(&manifest::tenant("other", "names", "  tenantName: x"))?;
+    namespace.await_reason("tenant/other", "Accepted", "TenantNameTaken", Duration::from_secs(20))?;
+    namespace.apply(&manifest::tenant("x", "names", ""))?;
+    namespace.ready("tenant/x")?;
+    let x = Credentials::of(&namespace, "x")?;
+    assert_eq!(probe.key(&x, "GET", "kept", &[])?.body, "x");
+    assert_eq!(namespace.reason("tenant/other", "Accepted")?, "TenantNameTaken");
     Ok(())
 }

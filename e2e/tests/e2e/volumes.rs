@@ -28,7 +28,7 @@ fn two_lost_volumes_of_five_are_replaced() -> Result<()> {
     let before = namespace.voters("five")?;
     let primary = namespace.primary("five")?;
     let lost: Vec<&String> = before.keys().filter(|pod| **pod != primary).take(2).collect();
-    let mut load = probe.load(&acme, "two-lost", 1, probe::UNTIL_ENDED)?;
+    let load = probe.load(&acme, "two-lost", 1, probe::UNTIL_ENDED)?;
 
     for pod in &lost {
         namespace.kubectl(&["delete", "pvc", &format!("data-{pod}"), "--wait=false"])?;
@@ -46,8 +46,7 @@ fn two_lost_volumes_of_five_are_replaced() -> Result<()> {
         assert_eq!(&after[pod], id, "{pod} keeps its id");
     }
     namespace.ready("kvcluster/five")?;
-    load.end();
-    load.report()?.assert_consistent();
+    load.verify()?;
     assert_eq!(probe.key(&acme, "GET", "kept", &[])?.body, "x");
     Ok(())
 }
@@ -62,11 +61,11 @@ fn a_member_with_damaged_data_is_replaced() -> Result<()> {
     let volume = namespace.field(&format!("pvc/data-{pod}"), ".spec.volumeName")?;
     let path = namespace.field(&format!("pv/{volume}"), ".spec['hostPath','local'].path")?;
     let node = namespace.pod_field(pod, ".spec.nodeName")?;
-    let mut load = probe.load(&acme, "damaged", 1, probe::UNTIL_ENDED)?;
+    let load = probe.load(&acme, "damaged", 1, probe::UNTIL_ENDED)?;
 
     on_node(
         &node,
-        &format!("file=$(find {path:?} -path '*/sm/CURRENT') && echo spoilt > \"$file\""),
+        &format!("file=$(find {path:?} -path '*/sm/CURRENT') && echo corrupt > \"$file\""),
     )?;
     namespace.kill(pod)?;
     wait::until_true("a new member replaces it as a voter", TIMEOUT, || {
@@ -75,8 +74,7 @@ fn a_member_with_damaged_data_is_replaced() -> Result<()> {
     })?;
     let events = namespace.kubectl(&["get", "events", "--field-selector=reason=Quarantined"])?;
     assert!(events.contains(pod), "{events}");
-    load.end();
-    load.report()?.assert_consistent();
+    load.verify()?;
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use std::{
 use kvfleet_api::backup::{Failure, MAX_LISTED, MAX_REPORT_BYTES, RestoreReport, TransferSummary};
 
 use crate::{
-    error::{Error, Reason, Result},
+    error::{Error, Result},
     findings::Findings,
 };
 
@@ -137,6 +137,7 @@ pub fn encode_report(mut report: RestoreReport) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::Reason;
 
     #[test]
     fn report_fits_a_termination_message_and_keeps_the_first_failure() {

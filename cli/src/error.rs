@@ -5,6 +5,7 @@ use std::{fmt::Display, io};
 use kvfleet_api::{
     Code, Problem,
     error::{ExtendedCode, Outcome},
+    record::Kind,
 };
 use kvfleet_client::data;
 use serde_json::{Value, json};
@@ -158,6 +159,15 @@ impl Error {
         self.problem.as_deref().is_some_and(is_about_token)
     }
 
+    /// Names the kind that the command needs in a `kind-mismatch` error. The member names only the record's kind.
+    #[must_use]
+    pub fn needing(mut self, kind: Kind) -> Self {
+        self.message = self
+            .message
+            .replace("needs another kind", &format!("needs the kind {}", kind.as_str()));
+        self
+    }
+
     /// Prefixes the message with what was being done.
     #[must_use]
     pub fn context(mut self, action: impl Display) -> Self {
@@ -250,6 +260,13 @@ mod tests {
         assert_eq!(kind(None), ErrorKind::OutcomeUnknown);
         assert_eq!(Error::of_write(data::Error::BrokenOff).kind, ErrorKind::OutcomeUnknown);
         assert_eq!(Error::from(data::Error::BrokenOff).kind, ErrorKind::Unavailable);
+    }
+
+    #[test]
+    fn kind_mismatch_names_the_needed_kind() {
+        let problem = Problem::new(Code::KindMismatch, "this request needs another kind", "trace");
+        let error = Error::from(data::Error::Refused(Box::new(problem))).needing(Kind::Counter);
+        assert_eq!(error.message, "this request needs the kind counter (kind-mismatch)");
     }
 
     #[test]

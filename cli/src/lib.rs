@@ -22,7 +22,10 @@ mod redact;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{
+    CommandFactory, FromArgMatches, Parser, Subcommand,
+    error::{ContextKind, ContextValue},
+};
 
 use crate::{
     connect::ConnectOptions,
@@ -80,6 +83,7 @@ pub fn main() -> ExitCode {
         .try_get_matches()
         .and_then(|matches| Arguments::from_arg_matches(&matches))
         .map_err(redact::password)
+        .map_err(suggest_incr)
     {
         Ok(arguments) => arguments,
         Err(error) if error.use_stderr() && wants_json() => return Output::new(Format::Json).report(&Error::usage(error)),
@@ -127,4 +131,27 @@ fn wants_json() -> bool {
     let is_joined = |word: &String| ["-ojson", "-o=json", "--output=json"].contains(&word.as_str());
     let is_pair = |pair: &[String]| matches!(pair, [flag, value] if (flag == "-o" || flag == "--output") && value == "json");
     words.iter().any(is_joined) || words.windows(2).any(is_pair)
+}
+
+/// Replaces the suggestion for Redis's `decr`, to which the most similar name is `del`.
+fn suggest_incr(mut error: clap::Error) -> clap::Error {
+    let name = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
+    if name.is_some_and(|name| name.to_lowercase().starts_with("dec")) {
+        let tip = "to subtract from a counter, use `incr KEY -1`";
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn decr_suggests_incr_instead_of_del() {
+        let message = |name| suggest_incr(Arguments::try_parse_from(["kv", name, "k"]).unwrap_err()).to_string();
+        assert!(message("decr").contains("incr KEY -1") && !message("decr").contains("'del'"));
+        assert!(message("dell").contains("'del'"));
+    }
 }

@@ -1,5 +1,6 @@
 //! `incr`: adds to a counter.
 
+use kvfleet_api::record::Kind;
 use serde::Deserialize;
 
 use super::request::RecordUpdate;
@@ -41,7 +42,7 @@ fn parse_integer(text: &str) -> std::result::Result<i64, &'static str> {
 
 pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Result<()> {
     let fields = [("add", args.amount.into()), ("min", args.min.into()), ("max", args.max.into())];
-    let body = args.record.post(tenant, "counters", &fields, &args.expiry).await?;
+    let body = args.record.post(tenant, Kind::Counter, &fields, &args.expiry).await?;
     let Counter { value } = parse_response(&body)?;
     if output.is_json() {
         output.json_response(&body)

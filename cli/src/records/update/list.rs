@@ -1,5 +1,6 @@
 //! `push` and `pop`: add and remove elements at an end of a list.
 
+use kvfleet_api::record::Kind;
 use serde::Deserialize;
 
 use super::request::RecordUpdate;
@@ -57,7 +58,7 @@ pub async fn push(args: &PushArgs, tenant: &TenantConnection, output: Output) ->
         args.element.clone()
     };
     let fields = [("op", "push".into()), ("end", end.as_str().into()), ("values", elements.into())];
-    let body = record.post(tenant, "lists", &fields, expiry).await?;
+    let body = record.post(tenant, Kind::List, &fields, expiry).await?;
     let list: ChangedList = parse_response(&body)?;
     if output.is_json() {
         return output.json_response(&body);
@@ -69,7 +70,7 @@ pub async fn push(args: &PushArgs, tenant: &TenantConnection, output: Output) ->
 pub async fn pop(args: &PopArgs, tenant: &TenantConnection, output: Output) -> Result<()> {
     let ListUpdate { record, end, expiry } = &args.list;
     let fields = [("op", "pop".into()), ("end", end.as_str().into()), ("count", args.count.into())];
-    let body = record.post(tenant, "lists", &fields, expiry).await?;
+    let body = record.post(tenant, Kind::List, &fields, expiry).await?;
     let ChangedList { values, .. } = parse_response(&body)?;
     if values.is_empty() {
         return Err(Error::not_found(format!("list {} is empty", output::quoted(&record.key))));

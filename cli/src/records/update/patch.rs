@@ -3,6 +3,7 @@
 use std::{ffi::OsString, path::PathBuf};
 
 use bytes::Bytes;
+use kvfleet_api::record::Kind;
 use reqwest::{RequestBuilder, header::CONTENT_TYPE};
 use serde_json::json;
 
@@ -70,7 +71,9 @@ pub async fn run(args: &Args, tenant: &TenantConnection, output: Output) -> Resu
             None => request.body(body.clone()),
         }
     };
-    let (key, revision) = (&args.record.key, args.record.patch(tenant, build).await?.revision);
+    let explain = |error: Error| if media_type.is_some() { error.needing(Kind::Json) } else { error };
+    let response = args.record.patch(tenant, build).await.map_err(explain)?;
+    let (key, revision) = (&args.record.key, response.revision);
     output.result(
         &json!({"key": key, "revision": revision}),
         format_args!("{} patched{}", output::key(key), at_revision(revision)),

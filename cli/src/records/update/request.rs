@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use clap::builder::NonEmptyStringValueParser;
-use kvfleet_api::header;
+use kvfleet_api::{header, record::Kind};
 use kvfleet_client::data;
 use reqwest::{Method, RequestBuilder};
 use ring::rand::{SystemRandom, generate};
@@ -91,8 +91,8 @@ impl RecordUpdate {
         response.map_err(|error| name_key(error, &self.key))
     }
 
-    /// Posts the expiry and those `fields` that are not null, and returns the response's body.
-    pub async fn post(&self, tenant: &TenantConnection, resource: &str, fields: &[(&str, Value)], expiry: &ExpiryFlags) -> Result<Bytes> {
+    /// Posts the expiry and those `fields` that are not null to a counter or a list, and returns the response's body.
+    pub async fn post(&self, tenant: &TenantConnection, kind: Kind, fields: &[(&str, Value)], expiry: &ExpiryFlags) -> Result<Bytes> {
         let fields = fields
             .iter()
             .cloned()
@@ -102,7 +102,8 @@ impl RecordUpdate {
             .map(|(name, value)| (name.to_owned(), value))
             .collect();
         let build = |request| self.write.apply(request, &self.key).json(&body);
+        let resource = if kind == Kind::Counter { "counters" } else { "lists" };
         let response = self.idempotency.send(tenant, Method::POST, resource, build).await;
-        Ok(response.map_err(|error| name_key(error, &self.key))?.body)
+        Ok(response.map_err(|error| name_key(error, &self.key).needing(kind))?.body)
     }
 }

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use kvfleet_api::tenant::bounds::{TTL_MAX_MS, TTL_MIN_MS};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-pub use super::request::RecordUpdate as PersistArgs;
 use super::request::RecordUpdate;
+pub use super::request::RecordUpdate as PersistArgs;
 use crate::{
     connect::{TenantConnection, parse_response},
     error::Result,
@@ -41,10 +42,11 @@ struct Expiry {
     expires_at: Option<String>,
 }
 
+/// The member's own errors would suggest 0, and the parser's 500ms.
 fn parse_lifetime(text: &str) -> std::result::Result<Duration, String> {
-    Some(parse_duration(text)?)
-        .filter(|ttl| !ttl.is_zero())
-        .ok_or_else(|| AMBIGUOUS_ZERO.to_owned())
+    let range = Duration::from_millis(TTL_MIN_MS)..=Duration::from_millis(TTL_MAX_MS);
+    let ttl = parse_duration(text).ok().filter(|ttl| range.contains(ttl));
+    ttl.ok_or_else(|| format!("use a duration from 1s to 3650d, such as 90s or 1d12h; {AMBIGUOUS_ZERO}"))
 }
 
 fn parse_time(text: &str) -> std::result::Result<String, &'static str> {
@@ -91,4 +93,18 @@ fn print(envelope: &[u8], output: Output) -> Result<()> {
         None => "does not expire".to_owned(),
     };
     output.result(&expiry, format_args!("{} {state}", output::key(&expiry.key)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invalid_lifetime_names_the_range_and_persist() {
+        for text in ["0", "500ms", "-1", "3651d"] {
+            let hint = parse_lifetime(text).unwrap_err();
+            assert!(hint.contains("1s to 3650d") && hint.contains("`persist`"), "{hint}");
+        }
+        assert!(parse_lifetime("1s").is_ok() && parse_lifetime("3650d").is_ok());
+    }
 }

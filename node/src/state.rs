@@ -13,51 +13,37 @@ pub mod accounts;
 mod batch;
 mod change;
 pub mod codec;
-mod command;
-mod committed;
-mod digest;
+mod entries;
 #[cfg(any(test, fuzzing))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::type_complexity)]
 pub(crate) mod fuzzing;
-mod join_tokens;
-pub(crate) mod keys;
 mod level;
-mod list;
 mod machine;
 mod maintenance;
-pub(crate) mod meta;
-mod op_time;
 mod operation;
-mod overlay;
 mod publisher;
-mod ranges;
-mod record;
-mod refusal;
-mod request_id;
-mod response;
-mod settings;
+pub(crate) mod rows;
 pub mod snapshot;
 mod tables;
 mod tenants;
 #[cfg(test)]
 mod tests;
-mod tombstone;
 pub mod transfers;
-mod usage;
 mod view;
-mod write;
 
 pub use change::{Change, ChangeBatch, ChangeCounts, ChangeKind, ChangeSink};
 pub use codec::DecodeError;
-pub use command::{Command, Proposal};
-pub use committed::{CommittedEntry, EntryBody};
-pub use digest::{Checkpoint, Digest};
+pub use entries::{
+    command::{Command, Proposal},
+    committed::{CommittedEntry, EntryBody},
+    refusal::Refusal,
+    request_id::RequestId,
+    response::{OpOutcome, Response, WritePart},
+    write::{Check, Otherwise, Write},
+};
 pub use level::{Level, LevelSupport};
-pub use list::ListEnd;
-pub(crate) use list::{for_each as each_element, text_limit as list_text_limit};
 pub use machine::Machine;
 pub use maintenance::WorkLimit;
-pub use meta::EntryId;
 pub(crate) use operation::checks;
 pub(crate) use operation::parse_counter;
 pub use operation::{
@@ -65,14 +51,17 @@ pub use operation::{
     checks::{Condition, Ttl},
 };
 pub use publisher::{Stopped, Views};
-pub use ranges::RangeProgress;
-pub use record::{Header, Kind, MAX_INLINE_BYTES, Record, ValueLocation};
-pub use refusal::Refusal;
-pub use request_id::RequestId;
-pub use response::{OpOutcome, Response, WritePart};
+pub(crate) use rows::list::{for_each as each_element, text_limit as list_text_limit};
+pub(crate) use rows::usage::encode_usage;
+pub use rows::{
+    digest::{Checkpoint, Digest},
+    list::ListEnd,
+    meta::EntryId,
+    ranges::RangeProgress,
+    record::{Header, Kind, MAX_INLINE_BYTES, Record, ValueLocation},
+};
 pub(crate) use tenants::commands::first_level_limits;
 pub use tenants::{Restored, Tenant, TenantId};
-pub(crate) use usage::encode_usage;
 pub use view::{
     View,
     copy::KeyState,
@@ -81,4 +70,3 @@ pub use view::{
     ranges::{HiddenKeys, RangeBacklog},
     scan::{PageEnd, PageSink, ScanLimits, ScanPosition, ScanRange},
 };
-pub use write::{Check, Otherwise, Write};

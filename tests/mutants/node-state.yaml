@@ -14,7 +14,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "migration::tests::c
 ---
 name: a-converted-reap-stops-elsewhere
 proves: a converted reap leaves the rows that release 0.1.0 left
-file: node/src/state/command.rs
+file: node/src/state/entries/command.rs
 find: "Command::Reap { limit } => maintenance::reap::reap_legacy(batch, limit.rows)?,"
 replace: "Command::Reap { limit } if limit.rows == 0 => maintenance::reap::reap_legacy(batch, 0)?,"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "migration::tests::conversion::rows_converted"]
@@ -64,14 +64,14 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::times
 ---
 name: a-header-omits-the-value-hash
 proves: members with different large values have different digests
-file: node/src/state/record.rs
+file: node/src/state/rows/record.rs
 find: 'hash: xxh3_128(value),'
 replace: 'hash: value.len() as u128,'
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::values"]
 ---
 name: a-join-token-works-twice
 proves: a join token admits only the first member that presents it
-file: node/src/state/join_tokens.rs
+file: node/src/state/entries/join_tokens.rs
 find: |2-
           return Response::TokenSpent { member: *holder };
 replace: |2-
@@ -81,7 +81,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::tenan
 ---
 name: a-large-value-is-not-verified
 proves: a corrupt large value is neither returned nor replicated
-file: node/src/state/record.rs
+file: node/src/state/rows/record.rs
 find: (xxh3_128(found) != hash).then(
 replace: (xxh3_128(found) != hash && found.is_empty()).then(
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::values"]
@@ -120,7 +120,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::range
 ---
 name: a-range-delete-removes-later-writes
 proves: a record that is written after a range delete is neither hidden nor removed by it
-file: node/src/state/ranges.rs
+file: node/src/state/rows/ranges.rs
 find: revision < self.revision && key.starts_with(&self.prefix)
 replace: revision != self.revision && key.starts_with(&self.prefix)
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::ranges"]
@@ -148,21 +148,21 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::accou
 ---
 name: a-refused-batch-evicts
 proves: a rejected write evicts nothing, whatever the reason for the rejection
-file: node/src/state/write.rs
+file: node/src/state/entries/write.rs
 find: "operation.validates_first() && !batch.may_evict() {"
 replace: "operation.validates_first() {"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::evict"]
 ---
 name: a-rejected-atomic-write-is-partly-applied
 proves: an atomic write changes nothing when one of its operations is rejected
-file: node/src/state/write.rs
+file: node/src/state/entries/write.rs
 find: "    Ok(match with_savepoint(batch, apply_all)? {"
 replace: "    Ok(match split_refusal(apply_all(batch))? {"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::multi_op", "state::tests::model"]
 ---
 name: a-rejected-operation-keeps-its-changes
 proves: the changes of an operation are rolled back when it is rejected
-file: node/src/state/write.rs
+file: node/src/state/entries/write.rs
 find: "        Err(_) => batch.roll_back(savepoint),"
 replace: "        Err(_) => batch.release(savepoint),"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::multi_op", "state::tests::model"]
@@ -277,8 +277,8 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::accou
 name: an-abandoned-scan-keeps-reading
 proves: an abandoned scan stops at the next row
 file: node/src/state/view/scan.rs
-find: "if !is_needed() {"
-replace: "if !is_needed() && last.is_none() {"
+find: "loop {\n            if !is_needed() {"
+replace: "loop {\n            if !is_needed() && last.is_none() {"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::scan"]
 ---
 name: an-adopted-tenant-keeps-its-accounts
@@ -298,7 +298,7 @@ check: [cli/tests/run, ../../tests/faults/tests, -k, test_errors_of_password_rou
 ---
 name: an-idempotency-key-is-not-stored
 proves: a write that is retried with its idempotency key is applied once
-file: node/src/state/request_id.rs
+file: node/src/state/entries/request_id.rs
 find: "        batch.put_request(tenant.id, self.key, expires_ms, row)?;"
 replace: "        batch.put_request(tenant.id, !self.key, expires_ms, row)?;"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::idempotency"]
@@ -342,7 +342,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::bound
 ---
 name: checks-of-a-write-are-ignored
 proves: a write with a failed check changes nothing
-file: node/src/state/write.rs
+file: node/src/state/entries/write.rs
 find: "        for (index, check) in (0..).zip(&self.checks) {"
 replace: "        for (index, check) in (0..).zip(&self.checks).take(0) {"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::multi_op", "state::tests::model"]
@@ -375,12 +375,12 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::bound
 ---
 name: list-elements-are-missing-from-the-digest
 proves: list elements that are lost or changed on disk are detected
-file: node/src/state/list.rs
+file: node/src/state/rows/list.rs
 find: |2-
             && (next, sum) != (rows.end, rows.sum)
 replace: |2-
             && next != rows.end
-check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::list"]
+check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::rows::list"]
 ---
 name: popped-bytes-are-unbounded
 proves: the bytes that one write pops from lists are bounded
@@ -421,7 +421,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::crash
 ---
 name: rows-of-a-higher-level-are-opened
 proves: a binary opens no rows of a feature level that it does not support
-file: node/src/state/meta.rs
+file: node/src/state/rows/meta.rs
 find: "max_level.ensure_supports(Level(level))"
 replace: "Ok(max_level.ensure_supports(Level(level)).unwrap_or(Level(level)))"
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::level::rows"]
@@ -451,7 +451,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::snaps
 ---
 name: stored-digest-is-ignored
 proves: a member detects that its own rows are damaged, and does not send them to others
-file: node/src/state/digest.rs
+file: node/src/state/rows/digest.rs
 find: |2-
           if found == self {
               return Ok(());
@@ -469,7 +469,7 @@ check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::level
 ---
 name: weight-ignores-the-feature-level
 proves: a weight is proposed only once every member stores it
-file: node/src/state/command.rs
+file: node/src/state/entries/command.rs
 find: '=> Level::WEIGHT,'
 replace: '=> Level::ACCESS,'
 check: [cargo, test, --locked, -p, kvfleet-node, --lib, --, "state::tests::weight"]

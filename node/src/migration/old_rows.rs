@@ -9,7 +9,7 @@ use fjall::{Database, KeyspaceCreateOptions};
 use super::row;
 use crate::{
     runtime::descriptors::FdBudget,
-    state::keys,
+    state::rows::keys,
     storage::{FjallStoreManager, Keyspace, Row, StoreError},
 };
 

@@ -7,12 +7,15 @@ use super::{
     decoder::{Decoded, Decoder, FORMAT, unknown},
     entry,
 };
-use crate::state::access::TenantAccess;
 use crate::{
     state::{
-        DecodeError, Digest, EntryId, Header, Record, Tenant, TenantId, ValueLocation, encode_usage,
-        keys::{self, TenantRow},
-        meta,
+        DecodeError, Digest, EntryId, Header, Record, Tenant, TenantId, ValueLocation,
+        access::TenantAccess,
+        encode_usage,
+        rows::{
+            keys::{self, TenantRow},
+            meta,
+        },
     },
     storage::{self, Keyspace, StoreError},
 };

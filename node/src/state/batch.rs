@@ -6,6 +6,7 @@
 mod elements;
 mod eviction;
 mod expiry;
+mod overlay;
 mod records;
 pub(super) mod requests;
 mod savepoint;
@@ -17,17 +18,19 @@ mod write_state;
 use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
+use overlay::Overlay;
 use write_state::{Victims, WriteCost};
 
 use super::{
     accounts::AuditEntry,
     change::Change,
-    keys,
-    meta::{EntryId, encode_applied, encode_membership, encode_number},
-    overlay::Overlay,
+    rows::{
+        keys,
+        meta::{EntryId, encode_applied, encode_membership, encode_number},
+        usage::Usage,
+    },
     tables::Tables,
     tenants::TenantId,
-    usage::Usage,
 };
 use crate::storage::{Keyspace, Reader, RowWrite};
 

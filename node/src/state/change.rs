@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::codec::DecodeError;
-use super::record::Header;
-use super::record::Record;
-use super::record::ValueLocation;
-use super::tenants::TenantId;
+use super::{
+    codec::DecodeError,
+    rows::record::{Header, Record, ValueLocation},
+    tenants::TenantId,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeKind {

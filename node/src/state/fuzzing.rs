@@ -6,21 +6,22 @@ use bytes::Bytes;
 use kvfleet_api::admin::SettingsStatus;
 use kvfleet_identity::ClusterId;
 
-use super::accounts::rows::{AccountSummary, UserRow};
-use super::accounts::{self, AuditEntry, Token};
-use super::codec::entry::{self, Proposals};
-use super::codec::fields::{self, Message};
-use super::command::Proposal;
-use super::keys;
-use super::level::Level;
-use super::list;
-use super::meta::EntryId;
-use super::ranges::RangeDelete;
-use super::record::Header;
-use super::response::Response;
-use super::snapshot::{Origin, SnapshotReceiver};
-use super::tenants::Tenant;
-use super::transfers::table::{CommittedTransfer, StagedTransfer};
+use super::{
+    accounts::{
+        self, AuditEntry, Token,
+        rows::{AccountSummary, UserRow},
+    },
+    codec::{
+        entry::{self, Proposals},
+        fields::{self, Message},
+    },
+    entries::{command::Proposal, response::Response},
+    level::Level,
+    rows::{keys, list, meta::EntryId, ranges::RangeDelete, record::Header},
+    snapshot::{Origin, SnapshotReceiver},
+    tenants::Tenant,
+    transfers::table::{CommittedTransfer, StagedTransfer},
+};
 use crate::storage::{BulkLoader, Keyspace, Row, StoreError};
 
 pub(crate) const PARSERS: &[(&str, fn(&[u8]))] = &[("entry", entry), ("row", row), ("row-key", row_key), ("snapshot", snapshot)];

@@ -11,13 +11,17 @@ use bytes::Bytes;
 use super::{
     batch::{AccessEvents, Batch},
     change::{ChangeBatch, ChangeSink},
-    command::Proposal,
-    committed::{CommittedEntry, EntryBody},
-    keys,
+    entries::{
+        command::{self, Proposal},
+        committed::{CommittedEntry, EntryBody},
+        response::Response,
+    },
     level::Level,
-    meta::{self, EntryId},
     publisher::{Publisher, Views},
-    response::Response,
+    rows::{
+        keys,
+        meta::{self, EntryId},
+    },
     view::View,
 };
 use crate::storage::{FORMAT, FsSpace, IoTracker, Keyspace, ReopeningReader, RowWrite, Store, StoreError, StoreManager, TrackedReader};
@@ -358,5 +362,5 @@ fn apply_one(batch: &mut Batch, proposal: Proposal, first: bool) -> Result<Respo
     } else {
         batch.advance_clock(proposal.time_ms)
     };
-    proposal.command.apply(batch, now_ms)
+    command::apply(proposal.command, batch, now_ms)
 }

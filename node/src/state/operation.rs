@@ -6,6 +6,7 @@ pub(crate) mod checks;
 mod delete;
 mod key_slot;
 mod list_result;
+pub(super) mod op_time;
 mod pop;
 mod push;
 mod put;
@@ -23,15 +24,17 @@ pub use update::{NewValue, Update};
 
 use checks::Condition;
 use kvfleet_api::tenant::TenantLimits;
+use op_time::OpTime;
 
 use super::{
     batch::Batch,
     codec::numbered::{choice, message},
+    entries::refusal::{ApplyError, Refusal},
     level::Level,
-    list::ListEnd,
-    op_time::OpTime,
-    record::{Header, Kind, Record},
-    refusal::{ApplyError, Refusal},
+    rows::{
+        list::ListEnd,
+        record::{Header, Kind, Record},
+    },
     tenants::Tenant,
 };
 
@@ -67,7 +70,7 @@ choice!("operation", Operation {
     7 = Timed(timed),
 });
 
-/// An operation with a client timestamp, for last-writer-wins ordering (see `state::op_time`).
+/// An operation with a client timestamp, for last-writer-wins ordering (see `op_time`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timed {
     /// Unix milliseconds.

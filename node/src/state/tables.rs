@@ -11,16 +11,18 @@ use super::{
     accounts::table::AccountTable,
     change::ChangeCounts,
     codec::fields,
-    digest::{CHECKPOINT_INTERVAL, Checkpoint, Checkpoints, Digest},
-    keys::{self, TenantRow},
+    entries::refusal::Refusal,
     level::Level,
-    meta::{load, load_level, load_number},
-    ranges::{RangeDelete, RangeDeletes},
-    refusal::Refusal,
+    rows::{
+        digest::{CHECKPOINT_INTERVAL, Checkpoint, Checkpoints, Digest},
+        keys::{self, TenantRow},
+        meta::{load, load_level, load_number},
+        ranges::{RangeDelete, RangeDeletes},
+        tombstone,
+        usage::{QuotaUsage, Usage, UsageTable},
+    },
     tenants::{Tenant, TenantId, Tenants},
-    tombstone,
     transfers::table::Transfers,
-    usage::{QuotaUsage, Usage, UsageTable},
 };
 use crate::storage::{Direction, KeyRange, Keyspace, Reader, StoreError};
 

@@ -33,7 +33,7 @@ use kvfleet_api::tenant::{TenantConfig, TenantLimits, Weight};
 use kvfleet_identity::ClusterId;
 use tempfile::TempDir;
 
-use super::{batch::Batch, snapshot::Origin, *};
+use super::{batch::Batch, rows::keys, snapshot::Origin, *};
 use crate::{
     fixtures::{config, limits, new_put},
     storage::{self, Direction, FjallStore, KeyRange, Keyspace, Reader, Store, StoreError},

@@ -26,14 +26,16 @@ use kvfleet_api::{
 
 use super::{
     change::ChangeCounts,
-    digest::{Checkpoint, Digest},
-    keys,
+    entries::refusal::Refusal,
     level::Level,
-    list::List,
-    meta::{self, EntryId},
     operation::checks,
-    record::{Header, Record},
-    refusal::Refusal,
+    rows::{
+        digest::{Checkpoint, Digest},
+        keys,
+        list::List,
+        meta::{self, EntryId},
+        record::{Header, Record},
+    },
     tables::Tables,
     tenants::{Tenant, TenantId},
 };

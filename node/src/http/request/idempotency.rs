@@ -1,5 +1,5 @@
 //! Parses `Idempotency-Key` (draft-ietf-httpapi-idempotency-key-header), and computes the ids by which a retry is recognized.
-//! `state::request_id` handles the retry.
+//! `state::entries::request_id` handles the retry.
 //!
 //! The draft defines the key as a quoted string. Many clients omit the quotes, so both spellings are accepted as the same key.
 

@@ -12,7 +12,7 @@ use crate::{
     raft::LoggedEntry,
     state::{
         Command, CommittedEntry, Condition, Digest, EntryBody, EntryId, Kind, Machine, Operation, Proposal, Put, TenantId, Ttl, WorkLimit,
-        keys,
+        rows::keys,
     },
     storage::{FjallStore, Keyspace, Row},
 };

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     raft::{Group, MemberChange},
-    state::{TenantId, keys},
+    state::{TenantId, rows::keys},
     storage::{Keyspace, RowWrite, Store as _},
 };
 

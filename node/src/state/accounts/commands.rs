@@ -16,9 +16,8 @@ use super::{
 use crate::{
     state::{
         batch::Batch,
+        entries::{refusal::ApplyError, response::Response},
         level::Level,
-        refusal::ApplyError,
-        response::Response,
         tenants::{Tenant, TenantId},
     },
     storage::StoreError,

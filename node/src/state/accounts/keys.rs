@@ -13,7 +13,7 @@ use std::ops::Bound;
 
 use crate::{
     state::{
-        keys::{or_damaged, prefix_end, tagged, tenant_id},
+        rows::keys::{or_damaged, prefix_end, tagged, tenant_id},
         tenants::TenantId,
     },
     storage::{KeyRange, Keyspace, StoreError},

@@ -3,7 +3,7 @@
 use super::types::{AccountChange, AccountCommand, Actor, CredentialId, PasswordHash, Proof, SessionPair, Token, TokenHash, User};
 use crate::state::{
     access::{Permissions, Rule, Scope},
-    command::Command,
+    entries::command::Command,
     tenants::TenantId,
 };
 

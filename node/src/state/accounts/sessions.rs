@@ -10,7 +10,7 @@ use super::{
     types::{AccountOutcome, AccountRefusal, Actor, PasswordHash, SessionPair, TokenHash},
     users,
 };
-use crate::{state::refusal::ApplyError, storage::StoreError};
+use crate::{state::entries::refusal::ApplyError, storage::StoreError};
 
 /// Number of access tokens that stay valid beside the current one, so that a refresh does not fail requests in flight.
 const EARLIER_ACCESS_TOKENS: usize = 3;

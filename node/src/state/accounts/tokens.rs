@@ -9,7 +9,7 @@ use super::{
     keys::{self, Trail},
     types::{AccountRefusal, Actor, Token, format_id},
 };
-use crate::{state::refusal::ApplyError, storage::StoreError};
+use crate::{state::entries::refusal::ApplyError, storage::StoreError};
 
 /// Returns the token's name in the audit trail.
 fn target(id: u128) -> String {

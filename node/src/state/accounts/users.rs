@@ -10,7 +10,7 @@ use super::{
     types::{AccountOutcome, AccountRefusal, Actor, PasswordHash, User},
 };
 use crate::{
-    state::{access::Permissions, refusal::ApplyError},
+    state::{access::Permissions, entries::refusal::ApplyError},
     storage::StoreError,
 };
 

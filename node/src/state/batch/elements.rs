@@ -7,9 +7,11 @@ use super::Batch;
 use crate::{
     state::{
         codec::fields,
-        keys,
-        list::{List, ListEdit, ListEditor},
-        record::StoredHeader,
+        rows::{
+            keys,
+            list::{List, ListEdit, ListEditor},
+            record::StoredHeader,
+        },
         tenants::TenantId,
     },
     storage::{Keyspace, StoreError},

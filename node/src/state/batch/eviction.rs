@@ -4,10 +4,9 @@
 
 use super::{Batch, write_state::Victims};
 use crate::state::change::ChangeKind;
-use crate::state::record::StoredHeader;
-use crate::state::refusal::ApplyError;
-use crate::state::tenants::Tenant;
-use crate::state::tenants::TenantId;
+use crate::state::entries::refusal::ApplyError;
+use crate::state::rows::record::StoredHeader;
+use crate::state::tenants::{Tenant, TenantId};
 
 impl Batch {
     /// Sets the eviction candidates for the current write. They must not include a key that the write refers to.

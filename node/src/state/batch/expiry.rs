@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::Batch;
 use crate::{
-    state::keys,
+    state::rows::keys,
     storage::{Keyspace, StoreError},
 };
 

@@ -7,12 +7,14 @@ use super::Batch;
 use crate::{
     state::{
         change::{Change, ChangeKind},
-        keys,
         maintenance::WorkLimit,
-        meta::encode_number,
-        op_time::OpTime,
-        ranges::RangeDelete,
-        record::{Header, Record, StoredHeader},
+        operation::op_time::OpTime,
+        rows::{
+            keys,
+            meta::encode_number,
+            ranges::RangeDelete,
+            record::{Header, Record, StoredHeader},
+        },
         tenants::TenantId,
     },
     storage::{Keyspace, StoreError},

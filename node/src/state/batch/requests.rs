@@ -4,11 +4,10 @@
 use bytes::Bytes;
 
 use super::Batch;
-use crate::state::codec::fields;
-use crate::state::keys;
-use crate::state::maintenance::WorkLimit;
-use crate::state::tenants::TenantId;
-use crate::storage::{Keyspace, StoreError};
+use crate::{
+    state::{codec::fields, maintenance::WorkLimit, rows::keys, tenants::TenantId},
+    storage::{Keyspace, StoreError},
+};
 
 #[derive(Default)]
 pub(crate) struct ReapedRequests {

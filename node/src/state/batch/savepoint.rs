@@ -4,9 +4,9 @@
 //! the work counters: [`Batch::is_full`] still counts the rows that a refused operation read.
 
 use super::{Batch, UndoEntry};
+use crate::state::rows::usage::Usage;
 use crate::state::tables::Tables;
 use crate::state::tenants::TenantId;
-use crate::state::usage::Usage;
 
 /// A state of a batch to roll back to. Savepoints nest; rolling back to one discards those created after it.
 #[must_use = "an unreleased savepoint keeps the batch logging every change"]

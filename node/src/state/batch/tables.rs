@@ -8,12 +8,9 @@ use super::Batch;
 use crate::{
     state::{
         codec::fields,
-        keys,
-        meta::encode_number,
-        ranges::RangeDelete,
+        rows::{keys, meta::encode_number, ranges::RangeDelete, usage::Usage},
         tenants::{Tenant, TenantId},
         transfers::table::{CommittedTransfer, MAX_COMMITTED, StagedTransfer},
-        usage::Usage,
     },
     storage::Keyspace,
 };

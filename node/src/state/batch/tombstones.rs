@@ -4,16 +4,18 @@
 use bytes::Bytes;
 
 use super::Batch;
-use crate::state::codec::fields;
-use crate::state::keys;
-use crate::state::refusal::Refusal;
-use crate::state::tenants::Tenant;
-use crate::state::tenants::TenantId;
-use crate::state::tombstone::Tombstone;
-use crate::state::tombstone::charge;
-use crate::state::tombstone::hard_limit;
-use crate::storage::Keyspace;
-use crate::storage::StoreError;
+use crate::{
+    state::{
+        codec::fields,
+        entries::refusal::Refusal,
+        rows::{
+            keys,
+            tombstone::{Tombstone, charge, hard_limit},
+        },
+        tenants::{Tenant, TenantId},
+    },
+    storage::{Keyspace, StoreError},
+};
 
 impl Batch {
     /// Returns the tombstone of `key`. Needs no read if the tenant has no tombstones.

@@ -2,7 +2,7 @@
 //! is applied, while later writes wait.
 
 use super::{Batch, write_state::WriteCost};
-use crate::state::refusal::Refusal;
+use crate::state::entries::refusal::Refusal;
 
 /// Limit on header and value bytes written. It exceeds any request size, so only operations that rewrite existing data approach it.
 const MAX_WRITTEN_BYTES: u64 = 32 << 20;

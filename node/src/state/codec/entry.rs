@@ -7,7 +7,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::DecodeError;
-use crate::state::command::Proposal;
+use crate::state::entries::command::Proposal;
 
 /// The first byte of a list. A single proposal starts with its own format byte.
 const MULTI_WRITE_TAG: u8 = 3;

@@ -2,7 +2,13 @@
 //! all rows deleted earlier. Headers are read once, one at a time, for their hash; large values are not read.
 
 use crate::{
-    state::{batch::Batch, keys, maintenance::WorkLimit, meta::decode_number, response::Response, tenants::TenantId},
+    state::{
+        batch::Batch,
+        entries::response::Response,
+        maintenance::WorkLimit,
+        rows::{keys, meta::decode_number},
+        tenants::TenantId,
+    },
     storage::{Keyspace, StoreError},
 };
 

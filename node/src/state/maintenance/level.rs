@@ -1,11 +1,12 @@
 //! Raises the feature level.
 
 use crate::state::batch::Batch;
-use crate::state::keys;
+use crate::state::entries::{
+    refusal::{ApplyError, Refusal},
+    response::Response,
+};
 use crate::state::level::Level;
-use crate::state::meta::encode_number;
-use crate::state::refusal::{ApplyError, Refusal};
-use crate::state::response::Response;
+use crate::state::rows::{keys, meta::encode_number};
 
 /// Raises the level by at most one. A binary that does not support the new level must stop, because it may not be able to read later
 /// entries.

@@ -3,13 +3,16 @@
 //! Nothing here scans a range: after many deletions an LSM scan traverses all their tombstones to find the next row, which would stall
 //! every member and all later writes. Instead the proposer selects the keys from a view that includes the range delete.
 
-use crate::state::batch::Batch;
-use crate::state::operation::checks;
-use crate::state::ranges::{self, RangeDelete, RangeProgress};
-use crate::state::refusal::Refusal;
-use crate::state::response::Response;
-use crate::state::tenants::TenantId;
-use crate::storage::StoreError;
+use crate::{
+    state::{
+        batch::Batch,
+        entries::{refusal::Refusal, response::Response},
+        operation::checks,
+        rows::ranges::{self, RangeDelete, RangeProgress},
+        tenants::TenantId,
+    },
+    storage::StoreError,
+};
 
 /// Hides all records whose key starts with `prefix`.
 pub(crate) fn delete(batch: &mut Batch, now_ms: u64, tenant: TenantId, prefix: String) -> Result<Response, Refusal> {

@@ -2,7 +2,7 @@
 //! resumes where the last one stopped. Headers are read once, one at a time, for their hash; large values are not read.
 
 use crate::{
-    state::{batch::Batch, keys, maintenance::WorkLimit, response::Response, tenants::TenantId},
+    state::{batch::Batch, entries::response::Response, maintenance::WorkLimit, rows::keys, tenants::TenantId},
     storage::{Keyspace, StoreError},
 };
 

@@ -3,10 +3,10 @@
 //!
 //! As for a range delete, the proposer selects the keys, so nothing here scans a range.
 
-use crate::state::batch::Batch;
-use crate::state::response::Response;
-use crate::state::tenants::TenantId;
-use crate::storage::StoreError;
+use crate::{
+    state::{batch::Batch, entries::response::Response, tenants::TenantId},
+    storage::StoreError,
+};
 
 /// Removes the tombstones of `keys` that were created at or before `until_ms`. Afterwards the tenant has none older than `next_ms`.
 pub(crate) fn reap(batch: &mut Batch, tenant: TenantId, keys: Vec<String>, until_ms: u64, next_ms: u64) -> Result<Response, StoreError> {

@@ -3,12 +3,13 @@
 use kvfleet_api::tenant::{Access, TenantLimits, TenantState, bounds};
 
 use crate::state::codec::numbered::choice;
-use crate::state::list;
-use crate::state::list::List;
-use crate::state::record::metadata_bytes;
-use crate::state::refusal::Refusal;
+use crate::state::entries::refusal::Refusal;
+use crate::state::rows::{
+    list::{self, List},
+    record::metadata_bytes,
+    usage::QuotaUsage,
+};
 use crate::state::tenants::Tenant;
-use crate::state::usage::QuotaUsage;
 
 /// Checks that the tenant accepts writes.
 pub(crate) fn writable(tenant: &Tenant) -> Result<(), Refusal> {

@@ -1,11 +1,9 @@
 //! Deletes one record.
 
-use super::checks::Condition;
-use super::key_slot::KeySlot;
+use super::{checks::Condition, key_slot::KeySlot, op_time::OpTime};
 use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
-use crate::state::op_time::OpTime;
-use crate::state::refusal::ApplyError;
+use crate::state::entries::refusal::ApplyError;
 use crate::state::tenants::Tenant;
 
 /// Deletes a record if it exists.

@@ -2,16 +2,20 @@
 
 use bytes::Bytes;
 
-use super::checks::{self, Condition, ReplacedRow, Ttl};
+use super::{
+    checks::{self, Condition, ReplacedRow, Ttl},
+    op_time::OpTime,
+};
 use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
+use crate::state::entries::refusal::{ApplyError, Refusal};
 use crate::state::level::Level;
-use crate::state::list::{List, ListEdit, ListEnd};
-use crate::state::op_time::OpTime;
-use crate::state::record::{Header, Kind, Record, StoredHeader, ValueLocation, charge};
-use crate::state::refusal::{ApplyError, Refusal};
+use crate::state::rows::{
+    list::{List, ListEdit, ListEnd},
+    record::{Header, Kind, Record, StoredHeader, ValueLocation, charge},
+    tombstone::Tombstone,
+};
 use crate::state::tenants::Tenant;
-use crate::state::tombstone::Tombstone;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PutResult {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::state::codec::numbered::message;
-use crate::state::record::{Header, ValueLocation};
+use crate::state::rows::record::{Header, ValueLocation};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListResult {

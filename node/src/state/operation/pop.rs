@@ -6,13 +6,15 @@ use super::{
     checks::{Condition, Ttl},
     key_slot::{Attrs, KeySlot},
     list_result::ListResult,
+    op_time::OpTime,
 };
 use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
-use crate::state::list::ListEnd;
-use crate::state::op_time::OpTime;
-use crate::state::record::{Header, ValueLocation};
-use crate::state::refusal::{ApplyError, Refusal};
+use crate::state::entries::refusal::{ApplyError, Refusal};
+use crate::state::rows::{
+    list::ListEnd,
+    record::{Header, ValueLocation},
+};
 use crate::state::tenants::Tenant;
 
 /// Removes up to `count` elements from one end of a list. The list still exists when it is empty.

@@ -6,13 +6,15 @@ use super::{
     checks::{self, Condition, Ttl},
     key_slot::{Attrs, KeySlot},
     list_result::ListResult,
+    op_time::OpTime,
 };
 use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
-use crate::state::list::{self, List, ListEnd};
-use crate::state::op_time::OpTime;
-use crate::state::record::{Header, Kind, ValueLocation};
-use crate::state::refusal::{ApplyError, Refusal};
+use crate::state::entries::refusal::{ApplyError, Refusal};
+use crate::state::rows::{
+    list::{self, List, ListEnd},
+    record::{Header, Kind, ValueLocation},
+};
 use crate::state::tenants::Tenant;
 
 /// Adds elements to one end of a list in order, creating the list if absent.

@@ -5,15 +5,17 @@ use bytes::Bytes;
 use super::{
     checks::{self, Condition, ReplacedRow, Ttl},
     key_slot::{Content, KeySlot, PutResult},
+    op_time::OpTime,
 };
 use crate::{
     state::{
         batch::Batch,
         codec::numbered::message,
-        list,
-        op_time::OpTime,
-        record::{Kind, charge},
-        refusal::{ApplyError, Refusal},
+        entries::refusal::{ApplyError, Refusal},
+        rows::{
+            list,
+            record::{Kind, charge},
+        },
         tenants::Tenant,
         view::View,
     },

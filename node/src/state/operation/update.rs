@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use super::{
     checks::{self, Condition, Ttl},
     key_slot::{Content, KeySlot, PutResult},
+    op_time::OpTime,
 };
 use crate::state::batch::Batch;
 use crate::state::codec::numbered::message;
-use crate::state::op_time::OpTime;
-use crate::state::record::{Kind, charge};
-use crate::state::refusal::{ApplyError, Refusal};
+use crate::state::entries::refusal::{ApplyError, Refusal};
+use crate::state::rows::record::{Kind, charge};
 use crate::state::tenants::Tenant;
 
 /// Updates a record. Refused if the record does not exist.

@@ -5,7 +5,7 @@ use kvfleet_identity::ClusterId;
 
 use super::header::{Origin, SnapshotHeader};
 use crate::{
-    state::{level::Level, meta::EntryId},
+    state::{level::Level, rows::meta::EntryId},
     storage::{FORMAT as ROWS_FORMAT, Keyspace, Row},
 };
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kvfleet_identity::ClusterId;
 
-use crate::state::{level::Level, meta::EntryId};
+use crate::state::{level::Level, rows::meta::EntryId};
 
 /// The cluster and shard that a snapshot belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,7 +12,10 @@ use super::{
     header::{Origin, SnapshotHeader},
 };
 use crate::{
-    state::{digest::Digest, keys, level::Level, meta},
+    state::{
+        level::Level,
+        rows::{digest::Digest, keys, meta},
+    },
     storage::{BulkLoader, FORMAT, Keyspace, Row, StoreError},
 };
 

@@ -11,7 +11,10 @@ use super::{
     header::{Origin, SnapshotHeader},
 };
 use crate::{
-    state::{digest::Digest, record::Header, view::View},
+    state::{
+        rows::{digest::Digest, record::Header},
+        view::View,
+    },
     storage::{Keyspace, Rows, StoreError},
 };
 

@@ -5,9 +5,11 @@ use kvfleet_api::tenant::{RateLimit, TenantConfig, TenantLimits, TenantState, We
 use crate::state::access::TenantAccess;
 use crate::state::accounts;
 use crate::state::batch::Batch;
+use crate::state::entries::{
+    refusal::{ApplyError, Refusal},
+    response::Response,
+};
 use crate::state::level::Level;
-use crate::state::refusal::{ApplyError, Refusal};
-use crate::state::response::Response;
 use crate::state::tenants::{Restored, Tenant, TenantId};
 
 /// Returns the feature level that these limits require. A binary would omit fields that it does not know from the tenant's row. Default

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::*;
+use crate::state::entries::command;
 
 /// Returns elements sized so that about twenty fit in a row.
 pub(super) fn numbered(numbers: Range<u32>) -> Vec<String> {
@@ -286,6 +287,6 @@ fn list_bytes_read_per_write_are_bounded() {
     let mut shard = TestShard::with_tenant(limits(|limits| limits.max_value_size = mib));
     shard.run(push("l", ListEnd::Tail, &["x".repeat(1 << 20)]));
     let mut batch = shard.new_batch();
-    pushes(20).apply(&mut batch, START).unwrap();
+    command::apply(pushes(20), &mut batch, START).unwrap();
     assert!(!batch.is_full());
 }

@@ -15,7 +15,7 @@ use kvfleet_api::{
 use super::*;
 use crate::{
     fixtures::{assert_golden_file, hex},
-    state::{
+    state::rows::{
         meta::{encode_applied, encode_membership, encode_number, encode_settings, encode_tokens},
         usage::Usage,
     },

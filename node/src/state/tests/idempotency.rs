@@ -1,7 +1,10 @@
 //! Tests of writes that are retried with the same request id.
 
 use super::*;
-use crate::state::{request_id, usage::Usage};
+use crate::state::{
+    entries::{command, request_id},
+    rows::usage::Usage,
+};
 
 const RETENTION_MS: u64 = 600_000;
 
@@ -235,15 +238,15 @@ fn request_id_storage_is_bounded_per_tenant() {
     });
     let limit = request_id::MIN_BUDGET_BYTES;
     assert_eq!(
-        command(2).apply(&mut batch, START).unwrap(),
+        command::apply(command(2), &mut batch, START).unwrap(),
         refused(Refusal::TooManyRequestIds { limit })
     );
     assert!(
-        matches!(command(1).apply(&mut batch, START).unwrap(), Response::Written { .. }),
+        matches!(command::apply(command(1), &mut batch, START).unwrap(), Response::Written { .. }),
         "a retry still gets its cached response"
     );
     assert!(matches!(
-        Command::single(ACME, add(1)).apply(&mut batch, START).unwrap(),
+        command::apply(Command::single(ACME, add(1)), &mut batch, START).unwrap(),
         Response::Written { .. }
     ));
 }

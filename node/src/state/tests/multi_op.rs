@@ -1,7 +1,7 @@
 //! Tests of writes with several operations: rollback, visibility between operations, and responses. `model` covers random combinations.
 
 use super::*;
-use crate::state::write::with_savepoint;
+use crate::state::entries::write::with_savepoint;
 
 fn multi_op(operations: Vec<Command>, all_or_nothing: bool) -> Command {
     let operations = operations.into_iter().filter_map(|command| command.single_operation().cloned());

@@ -8,8 +8,7 @@ use super::{
     types::{TransferCommand, TransferName, TransferRefusal},
 };
 use crate::state::batch::Batch;
-use crate::state::refusal::ApplyError;
-use crate::state::response::Response;
+use crate::state::entries::{refusal::ApplyError, response::Response};
 use crate::state::tenants::TenantId;
 
 pub(crate) fn apply(batch: &mut Batch, command: TransferCommand) -> Result<Response, ApplyError> {

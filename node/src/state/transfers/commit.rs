@@ -14,7 +14,7 @@ use super::{
 use crate::state::access::TenantAccess;
 use crate::state::accounts;
 use crate::state::batch::Batch;
-use crate::state::refusal::ApplyError;
+use crate::state::entries::refusal::ApplyError;
 use crate::state::tenants::{Restored, Tenant};
 
 /// The tenant of a commit that has passed its checks.

@@ -9,11 +9,13 @@ use super::{
 use crate::{
     state::{
         batch::Batch,
-        list::{List, ListEnd},
-        record::{Header, ValueLocation},
-        refusal::ApplyError,
+        entries::refusal::ApplyError,
+        rows::{
+            list::{List, ListEnd},
+            record::{Header, ValueLocation},
+            tombstone::Tombstone,
+        },
         tenants::TenantId,
-        tombstone::Tombstone,
     },
     storage::StoreError,
 };

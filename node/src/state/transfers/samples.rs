@@ -5,8 +5,8 @@ use kvfleet_api::backup::TransferSummary;
 
 use super::types::{Commit, LoadEntry, LoadedRow, Target, TransferCommand, TransferName};
 use crate::state::{
-    command::Command,
-    record::{Header, Kind, ValueLocation},
+    entries::command::Command,
+    rows::record::{Header, Kind, ValueLocation},
     tenants::TenantId,
 };
 

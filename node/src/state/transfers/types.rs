@@ -9,7 +9,7 @@ use kvfleet_api::{
 use crate::state::access::TenantAccess;
 use crate::state::accounts::User;
 use crate::state::codec::numbered::{choice, message};
-use crate::state::record::Header;
+use crate::state::rows::record::Header;
 use crate::state::tenants::TenantId;
 
 /// The highest revision that a transfer accepts from its source. After the commit, 2^32 revisions remain below 2^53, above which JSON

@@ -11,10 +11,12 @@ use crate::{
     state::{
         accounts::{self, keys::Trail},
         codec::fields,
-        keys,
-        record::{Header, Record},
+        rows::{
+            keys,
+            record::{Header, Record},
+            tombstone,
+        },
         tenants::{Tenant, TenantId},
-        tombstone,
     },
     storage::{Direction, Keyspace, StoreError},
 };

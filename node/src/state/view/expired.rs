@@ -2,7 +2,11 @@
 
 use super::View;
 use crate::{
-    state::{keys, maintenance::WorkLimit, tenants::TenantId, usage::QuotaUsage},
+    state::{
+        maintenance::WorkLimit,
+        rows::{keys, usage::QuotaUsage},
+        tenants::TenantId,
+    },
     storage::{Direction, Keyspace, StoreError},
 };
 

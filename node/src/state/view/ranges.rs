@@ -2,7 +2,10 @@
 
 use super::View;
 use crate::{
-    state::{keys, record::Header, tenants::TenantId},
+    state::{
+        rows::{keys, record::Header},
+        tenants::TenantId,
+    },
     storage::{Direction, Keyspace, StoreError},
 };
 

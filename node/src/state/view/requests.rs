@@ -1,12 +1,18 @@
 //! Looks up idempotency records in a view.
 
 use super::View;
-use crate::state::keys;
-use crate::state::refusal::Refusal;
-use crate::state::request_id::{self, RequestId};
-use crate::state::response::Response;
-use crate::state::tenants::TenantId;
-use crate::storage::{Keyspace, StoreError};
+use crate::{
+    state::{
+        entries::{
+            refusal::Refusal,
+            request_id::{self, RequestId},
+            response::Response,
+        },
+        rows::keys,
+        tenants::TenantId,
+    },
+    storage::{Keyspace, StoreError},
+};
 
 impl View {
     /// Returns the response that the state machine would give to a retry, or `None` if the request has not been applied. Blocks.

@@ -7,8 +7,10 @@ use bytes::Bytes;
 use super::View;
 use crate::{
     state::{
-        keys,
-        record::{Header, Record},
+        rows::{
+            keys,
+            record::{Header, Record},
+        },
         tenants::TenantId,
     },
     storage::{Direction, KeyRange, Keyspace, StoreError},

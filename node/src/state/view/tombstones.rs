@@ -1,13 +1,14 @@
 //! Selects the tombstones for `maintenance::tombstones` to remove.
 
 use super::View;
-use crate::state::keys;
-use crate::state::maintenance::WorkLimit;
-use crate::state::tenants::TenantId;
-use crate::state::tombstone::charge;
-use crate::storage::Direction;
-use crate::storage::Keyspace;
-use crate::storage::StoreError;
+use crate::{
+    state::{
+        maintenance::WorkLimit,
+        rows::{keys, tombstone::charge},
+        tenants::TenantId,
+    },
+    storage::{Direction, Keyspace, StoreError},
+};
 
 /// Tombstones to remove, up to the limit of one `ReapTombstones`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -20,7 +20,7 @@ use crate::{
         item::{self, Detail},
         time,
     },
-    state::{codec::fields, transfers::samples as transfers, *},
+    state::{codec::fields, rows::keys, transfers::samples as transfers, *},
     storage::Keyspace,
 };
 

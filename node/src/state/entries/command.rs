@@ -10,27 +10,25 @@ use kvfleet_api::{
     tenant::{TenantConfig, Weight},
 };
 
-use super::{
-    access::TenantAccess,
-    accounts::{self, AccountCommand},
-    batch::Batch,
-    codec::{
-        DecodeError, fields,
-        numbered::{choice, message},
+use super::{join_tokens, refusal::ApplyError, response::Response, settings, write::Write};
+use crate::{
+    state::{
+        access::TenantAccess,
+        accounts::{self, AccountCommand},
+        batch::Batch,
+        codec::{
+            DecodeError, fields,
+            numbered::{choice, message},
+        },
+        level::Level,
+        maintenance::{self, WorkLimit},
+        operation::Operation,
+        tenants::{self, TenantId},
+        transfers::{self, TransferCommand},
+        view::{ranges::HiddenKeys, tombstones::OldTombstones},
     },
-    join_tokens,
-    level::Level,
-    maintenance::{self, WorkLimit},
-    operation::Operation,
-    refusal::ApplyError,
-    response::Response,
-    settings,
-    tenants::{self, TenantId},
-    transfers::{self, TransferCommand},
-    view::{ranges::HiddenKeys, tombstones::OldTombstones},
-    write::Write,
+    storage::StoreError,
 };
-use crate::storage::StoreError;
 
 /// A command with the leader's time, which is the state machine's only clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -224,15 +222,6 @@ impl Command {
         }
     }
 
-    /// Applies the command at `now_ms`. A refused command changes nothing.
-    pub(super) fn apply(self, batch: &mut Batch, now_ms: u64) -> Result<Response, StoreError> {
-        match self.run(batch, now_ms) {
-            Ok(response) => Ok(response),
-            Err(ApplyError::Refused(refusal)) => Ok(Response::Refused(refusal)),
-            Err(ApplyError::Store(error)) => Err(error),
-        }
-    }
-
     fn run(self, batch: &mut Batch, now_ms: u64) -> Result<Response, ApplyError> {
         Ok(match self {
             Command::Write(write) => write.apply(batch, now_ms)?,
@@ -290,5 +279,14 @@ impl Command {
             Command::Write(write) => write.operations.first().filter(|_| write.operations.len() == 1),
             _ => None,
         }
+    }
+}
+
+/// Applies the command at `now_ms`. A refused command changes nothing.
+pub(crate) fn apply(command: Command, batch: &mut Batch, now_ms: u64) -> Result<Response, StoreError> {
+    match command.run(batch, now_ms) {
+        Ok(response) => Ok(response),
+        Err(ApplyError::Refused(refusal)) => Ok(Response::Refused(refusal)),
+        Err(ApplyError::Store(error)) => Err(error),
     }
 }

@@ -4,28 +4,28 @@
 //! A record that never had a client timestamp stores none, and the time of its last write is used instead. `tombstone` covers removed
 //! records.
 
-use super::refusal::Refusal;
+use crate::state::entries::refusal::Refusal;
 
 /// Maximum lead of a client's clock over the shard's.
 const MAX_CLOCK_SKEW_MS: u64 = 5_000;
 
 /// The time of an operation, in Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct OpTime {
+pub(crate) struct OpTime {
     /// The shard's clock.
-    pub(super) now_ms: u64,
+    pub(crate) now_ms: u64,
     /// The client's timestamp, if it sent one.
-    pub(super) client_ms: Option<u64>,
+    pub(crate) client_ms: Option<u64>,
 }
 
 impl OpTime {
     /// Returns the time of an operation without a client timestamp.
-    pub(super) fn at(now_ms: u64) -> Self {
+    pub(crate) fn at(now_ms: u64) -> Self {
         OpTime { now_ms, client_ms: None }
     }
 
     /// Refuses a client timestamp too far in the future. Every member checks it against the same clock, the entry's time.
-    pub(super) fn with_timestamp(now_ms: u64, client_ms: u64) -> Result<Self, Refusal> {
+    pub(crate) fn with_timestamp(now_ms: u64, client_ms: u64) -> Result<Self, Refusal> {
         if client_ms > now_ms.saturating_add(MAX_CLOCK_SKEW_MS) {
             return Err(Refusal::TimestampInFuture { now_ms });
         }
@@ -34,7 +34,7 @@ impl OpTime {
     }
 
     /// Refuses an operation that is older than the write at `last_ms`. Log order breaks ties.
-    pub(super) fn check(self, last_ms: Option<u64>) -> Result<(), Refusal> {
+    pub(crate) fn check(self, last_ms: Option<u64>) -> Result<(), Refusal> {
         match (self.client_ms, last_ms) {
             (Some(client_ms), Some(stored_ms)) if client_ms < stored_ms => Err(Refusal::StaleTimestamp { stored_ms }),
             _ => Ok(()),
@@ -43,7 +43,7 @@ impl OpTime {
 
     /// Returns the timestamp to store in place of `stored_ms`: the client's, or else one later than the stored one. The increment stops at
     /// the maximum skew, so that many writes per millisecond cannot drift away from the clock. Returns `None` if neither has a timestamp.
-    pub(super) fn next_timestamp(self, stored_ms: Option<u64>) -> Option<u64> {
+    pub(crate) fn next_timestamp(self, stored_ms: Option<u64>) -> Option<u64> {
         let later = |stored_ms: u64| {
             let next_ms = stored_ms.saturating_add(1).min(self.now_ms.saturating_add(MAX_CLOCK_SKEW_MS));
             next_ms.max(stored_ms).max(self.now_ms)

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use super::{batch::Batch, keys, meta::encode_tokens, response::Response};
+use super::response::Response;
+use crate::state::batch::Batch;
+use crate::state::rows::{keys, meta::encode_tokens};
 
 /// Retention of a token after it expires. The margin is needed because members check expiry against their own clocks.
 const RETENTION_MS: u64 = 24 * 3_600_000;
 
 /// Binds the token permanently to the first member that presents it, and returns that member.
-pub(super) fn spend(batch: &mut Batch, now_ms: u64, token: u64, member: u64, expires_at_ms: u64) -> Response {
+pub(crate) fn spend(batch: &mut Batch, now_ms: u64, token: u64, member: u64, expires_at_ms: u64) -> Response {
     if let Some((holder, _)) = batch.tables.tokens.get(&token) {
         return Response::TokenSpent { member: *holder };
     }

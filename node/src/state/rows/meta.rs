@@ -5,16 +5,18 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use kvfleet_api::admin::SettingsStatus;
 
-use super::{
-    codec::{
-        DecodeError,
-        fields::{self, Message},
-        numbered::message,
+use super::keys;
+use crate::{
+    state::{
+        codec::{
+            DecodeError,
+            fields::{self, Message},
+            numbered::message,
+        },
+        level::Level,
     },
-    keys,
-    level::Level,
+    storage::{self, Direction, KeyRange, Keyspace, Reader, StoreError},
 };
-use crate::storage::{self, Direction, KeyRange, Keyspace, Reader, StoreError};
 
 /// The position of an entry in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,14 +27,14 @@ pub struct EntryId {
 
 message!(EntryId { 1 = term, 2 = index });
 
-pub(super) fn load_level(reader: &dyn Reader, max_level: Level) -> Result<Level, StoreError> {
+pub(crate) fn load_level(reader: &dyn Reader, max_level: Level) -> Result<Level, StoreError> {
     let row = load_number(reader, keys::LEVEL)?.unwrap_or(Level::FIRST.0.into());
     let level = u32::try_from(row).map_err(|_| StoreError::damaged(Keyspace::Meta, "the level is too large"))?;
     max_level.ensure_supports(Level(level))
 }
 
 /// Rejects rows of another format. Returns `true` if the store is new.
-pub(super) fn check_format(reader: &dyn Reader) -> Result<bool, StoreError> {
+pub(crate) fn check_format(reader: &dyn Reader) -> Result<bool, StoreError> {
     if storage::check_format(reader.get(Keyspace::Meta, keys::FORMAT)?.as_deref())? {
         return Ok(false);
     }
@@ -47,11 +49,11 @@ pub(crate) fn encode_number(value: u64) -> Bytes {
     fields::encode(&(value,))
 }
 
-pub(super) fn load_number(reader: &dyn Reader, key: &[u8]) -> Result<Option<u64>, StoreError> {
+pub(crate) fn load_number(reader: &dyn Reader, key: &[u8]) -> Result<Option<u64>, StoreError> {
     Ok(load(reader, key, "a number")?.map(|(value,)| value))
 }
 
-pub(super) fn decode_number(row: &Bytes) -> Result<u64, DecodeError> {
+pub(crate) fn decode_number(row: &Bytes) -> Result<u64, DecodeError> {
     fields::decode("a number", row).map(|(value,)| value)
 }
 
@@ -74,7 +76,7 @@ pub(crate) fn encode_membership(id: EntryId, membership: &Bytes) -> Bytes {
 }
 
 /// Loads and decodes the row at `key`, if it exists. `what` names the row in errors.
-pub(super) fn load<M: Message>(reader: &dyn Reader, key: &[u8], what: &'static str) -> Result<Option<M>, StoreError> {
+pub(crate) fn load<M: Message>(reader: &dyn Reader, key: &[u8], what: &'static str) -> Result<Option<M>, StoreError> {
     let row = reader.get(Keyspace::Meta, key)?;
     row.map(|row| fields::decode(what, &row))
         .transpose()

@@ -6,17 +6,18 @@
 use std::ops::Deref;
 
 use bytes::Bytes;
-pub use kvfleet_api::record::Kind;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{
-    codec::{
+use super::list::List;
+use crate::{
+    state::codec::{
         DecodeError, fields,
         numbered::{choice, message, numbers},
     },
-    list::List,
+    storage::{Keyspace, StoreError},
 };
-use crate::storage::{Keyspace, StoreError};
+
+pub use kvfleet_api::record::Kind;
 
 /// Values up to this size are stored in the header. For smaller values a second row to write, find and remove costs more than it saves (a
 /// third of the write rate with 256-byte records). Larger values would be copied repeatedly by header compactions.
@@ -133,7 +134,7 @@ impl Header {
     }
 
     /// Verifies a separately stored value against the header. Returns a description of the mismatch, if any.
-    pub(super) fn value_mismatch(&self, found: Option<&[u8]>) -> Option<String> {
+    pub(crate) fn value_mismatch(&self, found: Option<&[u8]>) -> Option<String> {
         let (found, length, hash) = match (found, &self.value) {
             (None, ValueLocation::Inline(_)) => return None,
             (None, ValueLocation::Separate { .. }) => return Some("the value of a record is missing".to_owned()),
@@ -163,7 +164,7 @@ impl Header {
     }
 
     /// Builds the record. `separate` is the value if it is stored outside the header.
-    pub(super) fn into_record(self, separate: Option<Bytes>) -> Record {
+    pub(crate) fn into_record(self, separate: Option<Bytes>) -> Record {
         let value = match &self.value {
             ValueLocation::Inline(value) => value.clone(),
             ValueLocation::Separate { .. } => separate.unwrap_or_default(),
@@ -176,19 +177,19 @@ impl Header {
         fields::encode(self)
     }
 
-    pub(super) fn decode(row: &Bytes) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(row: &Bytes) -> Result<Self, DecodeError> {
         fields::decode("a record", row)
     }
 }
 
 /// A decoded header with its encoded row, which the digest hashes.
 pub(crate) struct StoredHeader {
-    pub(super) row: Bytes,
+    pub(crate) row: Bytes,
     header: Header,
 }
 
 impl StoredHeader {
-    pub(super) fn decode(row: Bytes) -> Result<Self, StoreError> {
+    pub(crate) fn decode(row: Bytes) -> Result<Self, StoreError> {
         let header = Header::decode(&row).map_err(|error| StoreError::damaged(Keyspace::Records, error))?;
         Ok(StoredHeader { row, header })
     }

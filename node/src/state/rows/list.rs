@@ -16,8 +16,10 @@ use serde::{
 };
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-use super::codec::numbered::{message, numbers};
-use crate::storage::StoreError;
+use crate::{
+    state::codec::numbered::{message, numbers},
+    storage::StoreError,
+};
 
 /// Maximum size of a chunk, unless it has only one element.
 const CHUNK_BYTES: usize = 1 << 10;
@@ -58,9 +60,9 @@ message!(List { 1 = count, 2 = bytes, 3 = text_len, 4 = tail, 5 = rows });
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowRange {
     /// The revision at which the list first got rows, which identifies it uniquely.
-    pub(super) id: u64,
-    pub(super) first: u64,
-    pub(super) end: u64,
+    pub(crate) id: u64,
+    pub(crate) first: u64,
+    pub(crate) end: u64,
     /// The sum of the row hashes.
     sum: u128,
 }
@@ -69,22 +71,22 @@ message!(RowRange { 1 = id, 2 = first, 3 = end, 4 = sum });
 
 impl List {
     /// Returns the size of the list as a JSON array.
-    pub(super) fn json_len(&self) -> u64 {
+    pub(crate) fn json_len(&self) -> u64 {
         2 + self.text_len + self.count.saturating_sub(1)
     }
 
     /// Adds an element to `count` and `bytes`, but not to `text_len`.
-    pub(super) fn count_element(&mut self, element: &str) {
+    pub(crate) fn count_element(&mut self, element: &str) {
         self.count += 1;
         self.bytes += element_charge(element);
     }
 
-    pub(super) fn rows(&self) -> Option<RowRange> {
+    pub(crate) fn rows(&self) -> Option<RowRange> {
         self.rows
     }
 
     /// Builds the JSON array from the list's rows, given in order. The inner error means that the rows fail verification.
-    pub(super) fn assemble(
+    pub(crate) fn assemble(
         &self,
         rows: impl Iterator<Item = Result<(u64, Bytes), StoreError>>,
     ) -> Result<Result<Bytes, String>, StoreError> {
@@ -111,7 +113,7 @@ impl List {
     }
 
     /// Returns the JSON array of a list without rows, or empty bytes if the list has rows.
-    pub(super) fn inline_json(&self) -> Bytes {
+    pub(crate) fn inline_json(&self) -> Bytes {
         match self.rows {
             None => [b"[", self.tail.as_ref(), b"]"].concat().into(),
             Some(_) => Bytes::new(),
@@ -125,7 +127,7 @@ pub(crate) fn text_limit(limits: &TenantLimits) -> u64 {
 }
 
 /// Returns the quota charge of a JSON array, or `None` if it is not an array of strings.
-pub(super) fn charge(json: &[u8]) -> Option<u64> {
+pub(crate) fn charge(json: &[u8]) -> Option<u64> {
     let mut bytes = 0;
     for_each(json, |element| bytes += element_charge(element)).ok()?;
     Some(bytes)
@@ -173,7 +175,7 @@ pub(crate) fn for_each(json: &[u8], visit: impl FnMut(&str)) -> Result<(), serde
 type ReadRow<'r> = dyn FnMut(u64) -> Result<Bytes, StoreError> + 'r;
 
 /// Pushes and pops elements, collecting the modified rows in memory.
-pub(super) struct ListEditor<'r> {
+pub(crate) struct ListEditor<'r> {
     list: List,
     read: &'r mut ReadRow<'r>,
     /// The original content of the rows that were read.
@@ -183,16 +185,16 @@ pub(super) struct ListEditor<'r> {
 }
 
 /// An edited list and its modified rows.
-pub(super) struct ListEdit {
-    pub(super) list: List,
+pub(crate) struct ListEdit {
+    pub(crate) list: List,
     /// The list id in the row keys.
-    pub(super) id: u64,
-    pub(super) rows: BTreeMap<u64, Option<Bytes>>,
+    pub(crate) id: u64,
+    pub(crate) rows: BTreeMap<u64, Option<Bytes>>,
 }
 
 impl<'r> ListEditor<'r> {
     /// `revision` is the revision of the change. It becomes the list id if the list has no rows yet.
-    pub(super) fn new(mut list: List, revision: u64, read: &'r mut ReadRow<'r>) -> Self {
+    pub(crate) fn new(mut list: List, revision: u64, read: &'r mut ReadRow<'r>) -> Self {
         list.rows.get_or_insert(RowRange {
             id: revision,
             first: START_INDEX,
@@ -207,7 +209,7 @@ impl<'r> ListEditor<'r> {
         }
     }
 
-    pub(super) fn finish(mut self) -> ListEdit {
+    pub(crate) fn finish(mut self) -> ListEdit {
         let mut rows = self.rows();
         let row_hash = |index: u64, row: Option<&Bytes>| row.map_or(0, |row| hash(index, row));
         for (index, row) in &self.new {
@@ -222,7 +224,7 @@ impl<'r> ListEditor<'r> {
         }
     }
 
-    pub(super) fn push(&mut self, end: ListEnd, element: &str) -> Result<(), StoreError> {
+    pub(crate) fn push(&mut self, end: ListEnd, element: &str) -> Result<(), StoreError> {
         let text = Bytes::from(serde_json::Value::from(element).to_string());
         self.list.count_element(element);
         self.list.text_len += text.len() as u64;
@@ -249,7 +251,7 @@ impl<'r> ListEditor<'r> {
     }
 
     /// Pushes the elements of a JSON array in order. Returns `false` if it is not an array of strings.
-    pub(super) fn push_all(&mut self, end: ListEnd, json: &[u8]) -> Result<bool, StoreError> {
+    pub(crate) fn push_all(&mut self, end: ListEnd, json: &[u8]) -> Result<bool, StoreError> {
         let mut pushed = Ok(());
         let parsed = for_each(json, |element| {
             if pushed.is_ok() {
@@ -260,7 +262,7 @@ impl<'r> ListEditor<'r> {
     }
 
     /// Removes an element and returns it as a JSON string, or `None` if the list is empty.
-    pub(super) fn pop(&mut self, end: ListEnd) -> Result<Option<Bytes>, StoreError> {
+    pub(crate) fn pop(&mut self, end: ListEnd) -> Result<Option<Bytes>, StoreError> {
         let RowRange { first, end: end_index, .. } = self.rows();
         let element = match end {
             ListEnd::Head if self.has_rows() => {

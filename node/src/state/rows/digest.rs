@@ -13,8 +13,10 @@ use std::{collections::VecDeque, sync::Arc};
 use bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128, xxh3_128_with_seed};
 
-use super::codec::{DecodeError, fields};
-use crate::storage::{Keyspace, Reader, StoreError};
+use crate::{
+    state::codec::{DecodeError, fields},
+    storage::{Keyspace, Reader, StoreError},
+};
 
 /// All other state is derived from these keyspaces or is included in each checkpoint directly.
 const COVERED_KEYSPACES: [Keyspace; 5] = [
@@ -36,11 +38,11 @@ impl Digest {
     }
 
     /// Subtracts a row that was added earlier.
-    pub(super) fn remove(&mut self, keyspace: Keyspace, key: &[u8], value: &[u8]) {
+    pub(crate) fn remove(&mut self, keyspace: Keyspace, key: &[u8], value: &[u8]) {
         self.0 = self.0.wrapping_sub(hash(keyspace, key, value));
     }
 
-    pub(super) fn replace(&mut self, keyspace: Keyspace, key: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
+    pub(crate) fn replace(&mut self, keyspace: Keyspace, key: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
         if let Some(old) = old {
             self.remove(keyspace, key, old);
         }
@@ -50,12 +52,12 @@ impl Digest {
     }
 
     /// Computes the digest with a full scan.
-    pub(super) fn from_rows(reader: &dyn Reader) -> Result<Self, StoreError> {
+    pub(crate) fn from_rows(reader: &dyn Reader) -> Result<Self, StoreError> {
         Digest::begin_scan(reader)()
     }
 
     /// Returns a function that computes the digest with a full scan. It does not hold the reader.
-    pub(super) fn begin_scan(reader: &dyn Reader) -> impl FnOnce() -> Result<Self, StoreError> + Send + use<> {
+    pub(crate) fn begin_scan(reader: &dyn Reader) -> impl FnOnce() -> Result<Self, StoreError> + Send + use<> {
         let scans = COVERED_KEYSPACES.map(|keyspace| (keyspace, reader.scan(keyspace)));
         move || {
             let mut digest = Digest::default();
@@ -70,7 +72,7 @@ impl Digest {
     }
 
     /// Fails with [`StoreError::DigestMismatch`] unless the digest that a scan has `found` is this one.
-    pub(super) fn verify(self, found: Digest) -> Result<(), StoreError> {
+    pub(crate) fn verify(self, found: Digest) -> Result<(), StoreError> {
         if found == self {
             return Ok(());
         }
@@ -81,7 +83,7 @@ impl Digest {
     }
 
     /// Hashes arbitrary bytes.
-    pub(super) fn from_bytes(bytes: &[u8]) -> Self {
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Self {
         Digest(xxh3_128(bytes))
     }
 
@@ -89,7 +91,7 @@ impl Digest {
         fields::encode(&(self.0,))
     }
 
-    pub(super) fn decode(row: &Bytes) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(row: &Bytes) -> Result<Self, DecodeError> {
         fields::decode("a digest", row).map(|(number,)| Digest(number))
     }
 
@@ -113,7 +115,7 @@ fn hash(keyspace: Keyspace, key: &[u8], value: &[u8]) -> u128 {
 }
 
 /// A checkpoint is taken at every multiple of this index: often enough to detect corruption early, at negligible cost.
-pub(super) const CHECKPOINT_INTERVAL: u64 = 4096;
+pub(crate) const CHECKPOINT_INTERVAL: u64 = 4096;
 /// Members are at different log indexes when they compare, so several checkpoints are kept. These cover a few seconds at peak load.
 const MAX_CHECKPOINTS: usize = 16;
 
@@ -128,10 +130,10 @@ pub struct Checkpoint {
 
 /// The most recent checkpoints, oldest first.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Checkpoints(Arc<VecDeque<Checkpoint>>);
+pub(crate) struct Checkpoints(Arc<VecDeque<Checkpoint>>);
 
 impl Checkpoints {
-    pub(super) fn push(&mut self, checkpoint: Checkpoint) {
+    pub(crate) fn push(&mut self, checkpoint: Checkpoint) {
         let recent = Arc::make_mut(&mut self.0);
         if recent.len() == MAX_CHECKPOINTS {
             recent.pop_front();
@@ -139,7 +141,7 @@ impl Checkpoints {
         recent.push_back(checkpoint);
     }
 
-    pub(super) fn to_vec(&self) -> Vec<Checkpoint> {
+    pub(crate) fn to_vec(&self) -> Vec<Checkpoint> {
         self.0.iter().copied().collect()
     }
 }

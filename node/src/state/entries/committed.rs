@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-use super::{command::Proposal, meta::EntryId};
+use super::command::Proposal;
+use crate::state::rows::meta::EntryId;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(

@@ -38,8 +38,10 @@
 
 use std::ops::Bound;
 
-use super::tenants::TenantId;
-use crate::storage::{self, KeyRange, Keyspace, StoreError};
+use crate::{
+    state::tenants::TenantId,
+    storage::{self, KeyRange, Keyspace, StoreError},
+};
 
 /// `meta`: the format version of all rows.
 pub const FORMAT: &[u8] = storage::FORMAT_KEY;
@@ -97,7 +99,7 @@ pub fn committed_transfer(revision: u64) -> Vec<u8> {
     [[COMMITTED_TRANSFER].as_slice(), &revision.to_be_bytes()].concat()
 }
 
-pub(super) fn tagged(tag: u8, tenant: TenantId) -> Vec<u8> {
+pub(crate) fn tagged(tag: u8, tenant: TenantId) -> Vec<u8> {
     [&[tag], tenant.0.to_be_bytes().as_slice()].concat()
 }
 
@@ -115,11 +117,11 @@ pub enum TenantRow {
 }
 
 /// Converts a parse failure into a corruption error.
-pub(super) fn or_damaged<T>(keyspace: Keyspace, parsed: Option<T>) -> Result<T, StoreError> {
+pub(crate) fn or_damaged<T>(keyspace: Keyspace, parsed: Option<T>) -> Result<T, StoreError> {
     parsed.ok_or_else(|| StoreError::damaged(keyspace, "unknown key"))
 }
 
-pub(super) fn tenant_id(key: &[u8]) -> Option<TenantId> {
+pub(crate) fn tenant_id(key: &[u8]) -> Option<TenantId> {
     Some(TenantId(u32::from_be_bytes(key.try_into().ok()?)))
 }
 

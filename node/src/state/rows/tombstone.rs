@@ -5,14 +5,14 @@
 
 use kvfleet_api::tenant::TenantLimits;
 
-use super::codec::numbered::message;
+use crate::state::codec::numbered::message;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Tombstone {
+pub(crate) struct Tombstone {
     /// Writes older than this are refused. Unix milliseconds.
-    pub(super) timestamp_ms: u64,
+    pub(crate) timestamp_ms: u64,
     /// Creation time by the shard's clock, in Unix milliseconds.
-    pub(super) since_ms: u64,
+    pub(crate) since_ms: u64,
 }
 
 message!(Tombstone { 1 = timestamp_ms, 2 = since_ms });
@@ -23,16 +23,16 @@ const OVERHEAD_BYTES: u64 = 40;
 const MIN_BUDGET_BYTES: u64 = 16 << 20;
 
 /// Returns the bytes charged for the tombstone of `key`.
-pub(super) fn charge(key: &str) -> u64 {
+pub(crate) fn charge(key: &str) -> u64 {
     2 * key.len() as u64 + OVERHEAD_BYTES
 }
 
 /// Returns the bytes of tombstones that a tenant retains.
-pub(super) fn budget(limits: &TenantLimits) -> u64 {
+pub(crate) fn budget(limits: &TenantLimits) -> u64 {
     limits.quota_storage.max(MIN_BUDGET_BYTES)
 }
 
 /// Returns the size at which deletions that would add a tombstone are refused until the oldest have been reaped.
-pub(super) fn hard_limit(limits: &TenantLimits) -> u64 {
+pub(crate) fn hard_limit(limits: &TenantLimits) -> u64 {
     budget(limits).saturating_add(budget(limits) / 4)
 }

@@ -14,7 +14,7 @@ use crate::storage::{Direction, KeyRange, Keyspace, PerKeyspace, Reader, Row, Ro
 type PendingRows = BTreeMap<Vec<u8>, Option<Bytes>>;
 
 /// Pending rows on top of a reader.
-pub(super) struct Overlay {
+pub(crate) struct Overlay {
     base: Arc<dyn Reader>,
     changes: PerKeyspace<PendingRows>,
     /// The undo log since the first open savepoint, or `None` if there is no savepoint.
@@ -30,7 +30,7 @@ struct UndoEntry {
 }
 
 impl Overlay {
-    pub(super) fn new(base: Arc<dyn Reader>) -> Self {
+    pub(crate) fn new(base: Arc<dyn Reader>) -> Self {
         Overlay {
             base,
             changes: PerKeyspace::new(|_| PendingRows::new()),
@@ -38,23 +38,23 @@ impl Overlay {
         }
     }
 
-    pub(super) fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+    pub(crate) fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         match self.changes.get(keyspace).get(key) {
             Some(pending) => Ok(pending.clone()),
             None => self.base.get(keyspace, key),
         }
     }
 
-    pub(super) fn put(&mut self, keyspace: Keyspace, key: Vec<u8>, value: Bytes) {
+    pub(crate) fn put(&mut self, keyspace: Keyspace, key: Vec<u8>, value: Bytes) {
         self.change(keyspace, key, Some(value));
     }
 
-    pub(super) fn delete(&mut self, keyspace: Keyspace, key: Vec<u8>) {
+    pub(crate) fn delete(&mut self, keyspace: Keyspace, key: Vec<u8>) {
         self.change(keyspace, key, None);
     }
 
     /// Puts a row, or deletes it if `value` is `None`.
-    pub(super) fn change(&mut self, keyspace: Keyspace, key: Vec<u8>, value: Option<Bytes>) {
+    pub(crate) fn change(&mut self, keyspace: Keyspace, key: Vec<u8>, value: Option<Bytes>) {
         if self.undo.is_none() {
             self.changes.get_mut(keyspace).insert(key, value);
             return;
@@ -64,12 +64,12 @@ impl Overlay {
     }
 
     /// Enables the undo log and returns its current position.
-    pub(super) fn savepoint(&mut self) -> usize {
+    pub(crate) fn savepoint(&mut self) -> usize {
         self.undo.get_or_insert_default().len()
     }
 
     /// Undoes all changes after this position in the undo log.
-    pub(super) fn roll_back(&mut self, savepoint: usize) {
+    pub(crate) fn roll_back(&mut self, savepoint: usize) {
         while let Some(entry) = self.undo.as_mut().filter(|undo| undo.len() > savepoint).and_then(Vec::pop) {
             let UndoEntry { keyspace, key, old } = entry;
             match old {
@@ -80,17 +80,17 @@ impl Overlay {
     }
 
     #[cfg(test)]
-    pub(super) fn undo_len(&self) -> usize {
+    pub(crate) fn undo_len(&self) -> usize {
         self.undo.as_ref().map_or(0, Vec::len)
     }
 
     /// Discards and disables the undo log.
-    pub(super) fn clear_undo(&mut self) {
+    pub(crate) fn clear_undo(&mut self) {
         self.undo = None;
     }
 
     /// Iterates over a key range in ascending order.
-    pub(super) fn range(&self, keyspace: Keyspace, range: KeyRange) -> Merged<'_> {
+    pub(crate) fn range(&self, keyspace: Keyspace, range: KeyRange) -> Merged<'_> {
         let pending = if range.is_empty() {
             BTreeMap::range(self.changes.get(keyspace), ..=vec![])
         } else {
@@ -103,7 +103,7 @@ impl Overlay {
     }
 
     /// Returns the writes, sorted by keyspace and key.
-    pub(super) fn into_batch(self) -> Vec<RowWrite> {
+    pub(crate) fn into_batch(self) -> Vec<RowWrite> {
         self.changes
             .into_iter()
             .flat_map(|(keyspace, changes)| changes.into_iter().map(move |(key, value)| RowWrite { keyspace, key, value }))
@@ -112,7 +112,7 @@ impl Overlay {
 }
 
 /// Merges two ascending iterators. For equal keys the pending row wins.
-pub(super) struct Merged<'a> {
+pub(crate) struct Merged<'a> {
     pending: Peekable<btree_map::Range<'a, Vec<u8>, Option<Bytes>>>,
     base: Peekable<Rows>,
 }

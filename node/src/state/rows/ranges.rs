@@ -7,26 +7,24 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::{
-    codec::{DecodeError, fields, numbered::message},
-    tenants::TenantId,
-};
+use crate::state::codec::{DecodeError, fields, numbered::message};
+use crate::state::tenants::TenantId;
 
 /// Maximum pending range deletes per tenant. Every read and write of the tenant checks all of them.
-pub(super) const MAX_PENDING: usize = 16;
+pub(crate) const MAX_PENDING: usize = 16;
 
 /// A range delete whose records have not all been removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct RangeDelete {
+pub(crate) struct RangeDelete {
     /// The revision of the range delete. Only older records are hidden.
-    pub(super) revision: u64,
-    pub(super) prefix: String,
+    pub(crate) revision: u64,
+    pub(crate) prefix: String,
     /// The time of the deletion, in Unix milliseconds. Records that had expired by then count as expired, not deleted.
-    pub(super) at_ms: u64,
+    pub(crate) at_ms: u64,
     /// No hidden record precedes this key.
-    pub(super) next: String,
+    pub(crate) next: String,
     /// Number of records removed so far.
-    pub(super) deleted: u64,
+    pub(crate) deleted: u64,
 }
 
 message!(RangeDelete {
@@ -38,15 +36,15 @@ message!(RangeDelete {
 });
 
 impl RangeDelete {
-    pub(super) fn hides(&self, key: &str, revision: u64) -> bool {
+    pub(crate) fn hides(&self, key: &str, revision: u64) -> bool {
         revision < self.revision && key.starts_with(&self.prefix)
     }
 
-    pub(super) fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         fields::encode(self)
     }
 
-    pub(super) fn decode(row: &Bytes) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(row: &Bytes) -> Result<Self, DecodeError> {
         fields::decode("a range delete", row)
     }
 }
@@ -70,24 +68,24 @@ message!(RangeProgress {
 
 /// The pending range deletes of all tenants. Almost always empty.
 #[derive(Clone, Debug, Default)]
-pub(super) struct RangeDeletes {
+pub(crate) struct RangeDeletes {
     /// Oldest first. No list is empty.
     pending: BTreeMap<TenantId, Vec<RangeDelete>>,
 }
 
 impl RangeDeletes {
     /// Returns a tenant's range deletes, oldest first.
-    pub(super) fn of(&self, tenant: TenantId) -> &[RangeDelete] {
+    pub(crate) fn of(&self, tenant: TenantId) -> &[RangeDelete] {
         self.pending.get(&tenant).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the oldest range delete that hides this record, if any.
-    pub(super) fn hiding(&self, tenant: TenantId, key: &str, revision: u64) -> Option<&RangeDelete> {
+    pub(crate) fn hiding(&self, tenant: TenantId, key: &str, revision: u64) -> Option<&RangeDelete> {
         self.of(tenant).iter().find(|range| range.hides(key, revision))
     }
 
     /// Inserts or updates a range delete.
-    pub(super) fn insert(&mut self, tenant: TenantId, range: RangeDelete) {
+    pub(crate) fn insert(&mut self, tenant: TenantId, range: RangeDelete) {
         let pending = self.pending.entry(tenant).or_default();
         match pending.binary_search_by_key(&range.revision, |existing| existing.revision) {
             Ok(index) => {
@@ -99,7 +97,7 @@ impl RangeDeletes {
         }
     }
 
-    pub(super) fn remove(&mut self, tenant: TenantId, revision: u64) {
+    pub(crate) fn remove(&mut self, tenant: TenantId, revision: u64) {
         if let Some(pending) = self.pending.get_mut(&tenant) {
             pending.retain(|range| range.revision != revision);
             if pending.is_empty() {
@@ -109,12 +107,12 @@ impl RangeDeletes {
     }
 
     /// Returns the range delete with this revision, or `None` if it has finished.
-    pub(super) fn get(&self, tenant: TenantId, revision: u64) -> Option<&RangeDelete> {
+    pub(crate) fn get(&self, tenant: TenantId, revision: u64) -> Option<&RangeDelete> {
         self.of(tenant).iter().find(|range| range.revision == revision)
     }
 
     /// Returns the next tenant after `last` with a range delete at or before `until_ms`, for round-robin reaping.
-    pub(super) fn tenant_after(&self, last: Option<TenantId>, until_ms: u64) -> Option<TenantId> {
+    pub(crate) fn tenant_after(&self, last: Option<TenantId>, until_ms: u64) -> Option<TenantId> {
         let is_due = |pending: &Vec<RangeDelete>| pending.first().is_some_and(|range| range.at_ms <= until_ms);
         let mut tenants = self
             .pending

@@ -9,48 +9,46 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvfleet_api::{tenant::TenantLimits, usage::Used};
 
-use super::{
-    codec::{DecodeError, fields},
-    tenants::TenantId,
-};
+use crate::state::codec::{DecodeError, fields};
+use crate::state::tenants::TenantId;
 
 const TENANTS_PER_CHUNK: usize = 64;
 
 /// The counters of one tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Usage {
+pub(crate) struct Usage {
     /// Bytes charged, including expired records until they are swept.
-    pub(super) bytes: u64,
+    pub(crate) bytes: u64,
     /// Records, including expired ones until they are swept.
-    pub(super) rows: u64,
+    pub(crate) rows: u64,
     /// Number of `rows` counted as expired. Derived from keyspace `ttl`, so it is not stored.
-    pub(super) expired: u64,
+    pub(crate) expired: u64,
     /// Bytes of idempotency records. Not part of the quota.
-    pub(super) request_bytes: u64,
+    pub(crate) request_bytes: u64,
     /// Bytes of tombstones. Not part of the quota.
-    pub(super) tombstones: u64,
+    pub(crate) tombstones: u64,
     /// A lower bound on the creation time of the tenant's tombstones, in Unix milliseconds.
-    pub(super) tombstones_from_ms: u64,
+    pub(crate) tombstones_from_ms: u64,
 }
 
 impl Usage {
     /// Returns the usage that the API reports, in which expired records do not count as keys.
-    pub(super) fn used(self) -> Used {
+    pub(crate) fn used(self) -> Used {
         Used {
             storage: self.bytes,
             keys: self.live_keys(),
         }
     }
 
-    pub(super) fn live_keys(self) -> u64 {
+    pub(crate) fn live_keys(self) -> u64 {
         self.rows.saturating_sub(self.expired)
     }
 
-    pub(super) fn encode(self) -> Bytes {
+    pub(crate) fn encode(self) -> Bytes {
         fields::encode(&(self.bytes, self.rows, self.request_bytes, self.tombstones, self.tombstones_from_ms))
     }
 
-    pub(super) fn decode(row: &Bytes) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(row: &Bytes) -> Result<Self, DecodeError> {
         let (bytes, rows, request_bytes, tombstones, tombstones_from_ms) = fields::decode("a usage", row)?;
         Ok(Usage {
             bytes,
@@ -90,19 +88,19 @@ pub(crate) struct QuotaUsage {
 
 impl QuotaUsage {
     /// Whether the usage exceeds a quota, which happens when the quota is lowered.
-    pub(super) fn exceeds(self, limits: &TenantLimits) -> bool {
+    pub(crate) fn exceeds(self, limits: &TenantLimits) -> bool {
         self.keys > limits.quota_keys || self.bytes > limits.quota_storage
     }
 }
 
 /// The counters of all tenants. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
-pub(super) struct UsageTable {
+pub(crate) struct UsageTable {
     chunks: Vec<Arc<[Usage; TENANTS_PER_CHUNK]>>,
 }
 
 impl UsageTable {
-    pub(super) fn get(&self, tenant: TenantId) -> Usage {
+    pub(crate) fn get(&self, tenant: TenantId) -> Usage {
         let (chunk, offset) = locate(tenant);
         self.chunks
             .get(chunk)
@@ -112,13 +110,13 @@ impl UsageTable {
     }
 
     /// Iterates in id order over the tenants after `last` that have tombstones, including deleted tenants.
-    pub(super) fn with_tombstones(&self, last: Option<TenantId>) -> impl Iterator<Item = (TenantId, Usage)> {
+    pub(crate) fn with_tombstones(&self, last: Option<TenantId>) -> impl Iterator<Item = (TenantId, Usage)> {
         let all = self.chunks.iter().flat_map(|chunk| chunk.iter()).copied();
         let with_ids = (0..).map(TenantId).zip(all);
         with_ids.filter(move |(tenant, usage)| usage.tombstones > 0 && Some(*tenant) > last)
     }
 
-    pub(super) fn change(&mut self, tenant: TenantId, change: impl FnOnce(&mut Usage)) {
+    pub(crate) fn change(&mut self, tenant: TenantId, change: impl FnOnce(&mut Usage)) {
         let (chunk, offset) = locate(tenant);
         if self.chunks.len() <= chunk {
             self.chunks

@@ -6,15 +6,20 @@
 
 use bytes::Bytes;
 
-use super::batch::Batch;
-use super::batch::requests::unexpired_payload;
-use super::codec::{DecodeError, fields, numbered::message};
-use super::operation::OpResponse;
-use super::record::Header;
-use super::refusal::{ApplyError, Refusal};
-use super::response::Response;
-use super::tenants::Tenant;
-use crate::storage::{Keyspace, StoreError};
+use super::{
+    refusal::{ApplyError, Refusal},
+    response::Response,
+};
+use crate::{
+    state::{
+        batch::{Batch, requests::unexpired_payload},
+        codec::{DecodeError, fields, numbered::message},
+        operation::OpResponse,
+        rows::record::Header,
+        tenants::Tenant,
+    },
+    storage::{Keyspace, StoreError},
+};
 
 /// A tenant's idempotency records may use as many bytes as its storage quota, but at least this many.
 pub const MIN_BUDGET_BYTES: u64 = 16 << 20;
@@ -40,7 +45,7 @@ message!(RequestId {
 
 /// The payload of an idempotency record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct CachedResponse {
+pub(crate) struct CachedResponse {
     content: u128,
     response: Response,
 }
@@ -48,7 +53,7 @@ pub(super) struct CachedResponse {
 message!(CachedResponse { 1 = content, 2 = response });
 
 /// Decodes an idempotency record, or returns `None` if it has expired.
-pub(super) fn decode_cached(row: &Bytes, now_ms: u64) -> Result<Option<CachedResponse>, StoreError> {
+pub(crate) fn decode_cached(row: &Bytes, now_ms: u64) -> Result<Option<CachedResponse>, StoreError> {
     unexpired_payload(row, now_ms)?.map(|row| CachedResponse::decode(&row)).transpose()
 }
 
@@ -59,7 +64,7 @@ impl CachedResponse {
     }
 
     /// Returns the cached response if `id` identifies the same request.
-    pub(super) fn response_for(self, id: &RequestId) -> Result<Response, Refusal> {
+    pub(crate) fn response_for(self, id: &RequestId) -> Result<Response, Refusal> {
         if self.content == id.content {
             Ok(self.response)
         } else {

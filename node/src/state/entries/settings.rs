@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use kvfleet_api::admin::{Settings, SettingsStatus};
 
-use super::{batch::Batch, keys, level::Level, meta::encode_settings, refusal::Refusal, response::Response};
+use super::{refusal::Refusal, response::Response};
+use crate::state::batch::Batch;
+use crate::state::level::Level;
+use crate::state::rows::{keys, meta::encode_settings};
 
 /// Resets the fields that need [`Level::FULL_API`]. Members of an earlier release omit them from their rows, and all members must store the
 /// same row.
@@ -20,7 +23,7 @@ fn without_new_fields(settings: Settings) -> Settings {
 }
 
 /// Stores the settings and returns those in effect. The generation must not decrease. Identical settings change nothing.
-pub(super) fn put(batch: &mut Batch, settings: Settings) -> Result<Response, Refusal> {
+pub(crate) fn put(batch: &mut Batch, settings: Settings) -> Result<Response, Refusal> {
     let settings = match batch.tables.level < Level::FULL_API {
         true => without_new_fields(settings),
         false => settings,

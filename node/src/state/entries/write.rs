@@ -7,18 +7,18 @@ use std::{collections::HashSet, sync::Arc};
 use kvfleet_api::tenant::TenantLimits;
 
 use super::{
-    batch::Batch,
-    codec::numbered::message,
-    level::Level,
-    operation::{
-        Operation,
-        checks::{self, Condition},
-    },
     refusal::{ApplyError, Refusal},
     request_id::RequestId,
     response::{Response, WritePart},
-    tenants::{Tenant, TenantId},
 };
+use crate::state::batch::Batch;
+use crate::state::codec::numbered::message;
+use crate::state::level::Level;
+use crate::state::operation::{
+    Operation,
+    checks::{self, Condition},
+};
+use crate::state::tenants::{Tenant, TenantId};
 
 /// Operations on the records of one tenant, applied in order. Each gets its own revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,7 +129,7 @@ impl Write {
     }
 
     /// Returns the required feature level.
-    pub(super) fn level(&self) -> Level {
+    pub(crate) fn level(&self) -> Level {
         let required = self.operations.iter().map(Operation::level).max().unwrap_or(Level::FIRST);
         if self.request.is_some() || self.otherwise.is_some() || !self.victims.is_empty() {
             Level::FULL_API
@@ -246,7 +246,7 @@ fn apply_atomic(operations: Vec<Operation>, batch: &mut Batch, now_ms: u64, tena
 }
 
 /// Runs `run` and rolls back its changes if it is refused.
-pub(super) fn with_savepoint<T>(
+pub(crate) fn with_savepoint<T>(
     batch: &mut Batch,
     run: impl FnOnce(&mut Batch) -> Result<T, ApplyError>,
 ) -> Result<Result<T, Refusal>, ApplyError> {

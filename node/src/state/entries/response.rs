@@ -8,15 +8,13 @@ use kvfleet_api::{
     tenant::{TenantStatus, Weight},
 };
 
-use super::{
-    access::TenantAccess,
-    accounts::AccountOutcome,
-    codec::{DecodeError, fields, numbered::choice},
-    level::Level,
-    operation::OpResponse,
-    ranges::RangeProgress,
-    refusal::Refusal,
-};
+use super::refusal::Refusal;
+use crate::state::access::TenantAccess;
+use crate::state::accounts::AccountOutcome;
+use crate::state::codec::{DecodeError, fields, numbered::choice};
+use crate::state::level::Level;
+use crate::state::operation::OpResponse;
+use crate::state::rows::ranges::RangeProgress;
 
 /// The response to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]

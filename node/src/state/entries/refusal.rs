@@ -1,7 +1,9 @@
 //! The reasons for refusing a command. Every member reaches the same decision, and the proposer receives it.
 
-use super::{accounts::AccountRefusal, codec::numbered::choice, level::Level, record::Kind, transfers::TransferRefusal};
-use crate::storage::StoreError;
+use crate::{
+    state::{accounts::AccountRefusal, codec::numbered::choice, level::Level, rows::record::Kind, transfers::TransferRefusal},
+    storage::StoreError,
+};
 
 /// The reason why a command was refused. A refused command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -183,7 +185,7 @@ choice!("refusal", Refusal {
 
 /// An error that aborts a command.
 #[derive(Debug)]
-pub(super) enum ApplyError {
+pub(crate) enum ApplyError {
     /// The command changed nothing, and the proposer receives the refusal.
     Refused(Refusal),
     /// Rows could not be read, so the member must restart.

@@ -1,0 +1,10 @@
+//! The input and output of the state machine: committed entries, their commands, and the responses and refusals.
+
+pub(super) mod command;
+pub(super) mod committed;
+pub(super) mod join_tokens;
+pub(super) mod refusal;
+pub(super) mod request_id;
+pub(super) mod response;
+pub(super) mod settings;
+pub(super) mod write;

@@ -39,7 +39,7 @@ def test_rust_test_that_hangs_fails(tmp_path):
 
 def test_python_test_that_hangs_fails_with_its_stack(tmp_path):
     (tmp_path / "test_stuck.py").write_text("import time\ndef test_waits(): time.sleep(20)\n")
-    result = run(tmp_path, ROOT / "clients/tests/run", tmp_path)
+    result = run(tmp_path, ROOT / "dev/pytest", tmp_path)
     assert result.returncode == 1
     assert "Timeout" in result.stderr and "most recent call first" in result.stderr
 
@@ -54,7 +54,7 @@ def test_ci_passes_only_if_its_steps_end_with_success(tmp_path, steps, status):
     assert (result.returncode, "passed" in result.stdout) == (status, status == 0)
 
 
-@pytest.mark.parametrize("script", ["dev/preflight", "clients/tests/run"])
+@pytest.mark.parametrize("script", ["dev/preflight", "dev/pytest"])
 def test_timeout_with_a_unit_is_refused(script):
     result = run(ROOT, script, KVFLEET_TEST_TIMEOUT="10m")
     assert (result.returncode, result.stderr) == (1, 'error: KVFLEET_TEST_TIMEOUT is "10m": use whole seconds, or 0 for no timeout\n')

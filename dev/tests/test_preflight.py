@@ -38,7 +38,7 @@ def preflight(checkout, *needs, **variables):
 def test_every_missing_tool_is_named_once_with_its_remedy(checkout):
     status, errors = preflight(checkout, "rust", "python", "verify")
     assert status == 1
-    assert [error.split()[1] for error in errors] == ["cc", "cargo", "python3", "c++", "go", "npm", "git", "flock"]
+    assert [error.split()[1] for error in errors] == ["cc", "cargo", "python3", "flock", "c++", "go", "npm", "git"]
     assert all(": install " in error for error in errors), errors
 
 
@@ -50,8 +50,8 @@ def test_missing_root_is_named(checkout, need, remedy):
 
 
 def test_an_nginx_in_the_tool_cache_is_enough(checkout):
-    (checkout / "cache/nginx/bin").mkdir(parents=True)
-    (checkout / "cache/nginx/bin/nginx").symlink_to(shutil.which("true"))
+    (checkout / "cache/bin").mkdir(parents=True)
+    (checkout / "cache/bin/nginx").symlink_to(shutil.which("true"))
     assert preflight(checkout, "nginx", KIND_CACHE=str(checkout / "cache")) == (0, [])
 
 
